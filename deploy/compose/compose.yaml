@@ -1,4 +1,4 @@
-# Envoy with Latchkey in front of a payment service. The README has the commands to try it.
+# Envoy with Latchkey in front of a payment service. docs/install.md has the commands to try it.
 #
 # To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach`.
 # It needs Docker Compose 2.23.1 or later.
@@ -25,14 +25,14 @@ services:
       interval: 1s
       retries: 60
 
-  latchkey: # It starts when a token for its dashboard exists. The README says how to create one.
+  latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
     image: ghcr.io/latchkey/latchkey:0.1.0
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070
       LATCHKEY_ADMIN_LISTEN: 0.0.0.0:7072
       LATCHKEY_STORE: redis://redis:6379
-      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as the README says}
-      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as the README says}
+      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as docs/install.md says}
+      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as docs/install.md says}
     ports: [ "127.0.0.1:7072:7072" ]
     read_only: true
     restart: unless-stopped

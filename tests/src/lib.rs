@@ -9,6 +9,7 @@ pub mod client;
 pub mod http1;
 pub mod http2;
 pub mod interruption;
+pub mod manual;
 pub mod payments;
 pub mod ports;
 pub mod processes;

@@ -11,9 +11,7 @@ use crate::{Outcome, fail};
 /// How the native binaries are built. The filter is always optimised: its host is.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// To be tried.
-    Dev,
-    /// To be tested. `cargo test` uses the same dependencies, with the same features.
+    /// To be tried and tested. `cargo test` uses the same dependencies, with the same features.
     Test,
     /// To be measured.
     Release,
@@ -54,10 +52,6 @@ pub(crate) fn everything(profile: Profile) -> Outcome<Built> {
     native.arg("--bins");
     let shipped = ["-p", "latchkey-admin-api", "-p", "latchkey-dist"];
     let folder = match profile {
-        Profile::Dev => {
-            native.args(shipped).args(["-p", "latchkey-tests"]);
-            "debug"
-        }
         Profile::Test => {
             // With a test among the targets, Cargo adds the features that only tests need.
             native.args(["--workspace", "--test", "language"]);

@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         _ => None,
     };
     let envoy = envoy()?;
-    let built = everything(Profile::Dev)?;
+    let built = everything(Profile::Test)?;
     let mut demo = Command::new(built.binaries.join("latchkey-demo"));
     demo.args(arguments).envs(server);
     let error = built.tell(&mut demo, &envoy).exec();

@@ -28,9 +28,13 @@ Latchkey's commands
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]
+                    [--workers N] [--tls]
         Measures requests through Envoy alone and through Latchkey, and prints tables of medians.
         --compare  also another proxy that knows idempotency keys, at several sizes of load
         --against  also another build of Latchkey
+  cargo xtask bench outage|hostile|scale|store [--help]
+        Measures retries in an outage, payments under attack, many gateways, or the admin API with
+        many keys. --help builds the benchmark and lists its options.
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the
@@ -70,10 +74,26 @@ macro_rules! fail {
 }
 pub(crate) use fail;
 
+/// The part of [`HELP`] that these arguments ask for.
+fn help(command: &str, arguments: &[String]) -> Option<&'static str> {
+    let mut own = arguments.iter().take_while(|it| *it != "--");
+    let command = match (command, arguments.first()?) {
+        ("help", command) => command,
+        // Each benchmark has its own.
+        ("bench", first) if !first.starts_with('-') => return None,
+        _ => own.any(|it| it == "--help" || it == "-h").then_some(command)?,
+    };
+    HELP.split("\n\n").find(|part| part.split_whitespace().take(3).eq(["cargo", "xtask", command]))
+}
+
 fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     let command = arguments.next().unwrap_or_else(|| "help".to_owned());
     let rest: Vec<String> = arguments.collect();
+    if let Some(help) = help(&command, &rest) {
+        println!("{help}");
+        return ExitCode::SUCCESS;
+    }
     let outcome = match command.as_str() {
         "demo" => demo::run(&rest),
         "test" => test::run(&rest),

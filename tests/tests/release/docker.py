@@ -18,15 +18,19 @@ import sys
 import tarfile
 import time
 
-RELEASE, STATE = (pathlib.Path(os.environ[name]) for name in ("RELEASE", "STATE"))
+STATE = pathlib.Path(os.environ["STATE"])
 OURS = "ghcr.io/latchkey/"
+
+
+def archive(name):
+    """Where `docker load` has left an image. No registry has ours."""
+    return STATE / (name.replace("/", "_") + ".tar")
 
 
 def image(name):
     """Unpacks one of our images, once, and returns its folder and its configuration."""
-    name = name.removeprefix(OURS).split(":")[0]
-    root = STATE / name
-    with tarfile.open(next(RELEASE.glob(f"image-{name}*.tar"))) as layout:
+    root = STATE / name.removeprefix(OURS).split(":")[0]
+    with tarfile.open(archive(name)) as layout:
         blob = lambda it: layout.extractfile("blobs/" + it["digest"].replace(":", "/"))
         index = json.load(layout.extractfile("index.json"))
         manifest = json.load(blob(index["manifests"][0]))
@@ -144,6 +148,11 @@ def wait_for(model, name):
             sys.exit("\n".join([f"{name} is not healthy", *logs]))
         time.sleep(0.1)
 
+
+if sys.argv[1:3] == ["load", "--input"]:
+    for name in json.load(tarfile.open(sys.argv[3]).extractfile("manifest.json"))[0]["RepoTags"]:
+        archive(name).symlink_to(os.path.realpath(sys.argv[3]))
+    sys.exit()
 
 # The loopback interface of a new namespace is down.
 fcntl.ioctl(socket.socket(), 0x8914, struct.pack("16sh14x", b"lo", 1))

@@ -13,6 +13,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, ensure};
+use latchkey_tests::manual;
 use latchkey_tests::tools::{Tools, program};
 
 /// The version of the workspace.
@@ -64,6 +65,22 @@ fn can_run(command: &[&str], test: &str) -> bool {
     can.is_ok()
 }
 
+/// The manual names the files for amd64.
+fn for_this_machine(text: &str) -> String {
+    text.replace("amd64", if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" })
+}
+
+#[test]
+fn the_release_has_each_file_that_the_manual_names() -> anyhow::Result<()> {
+    for (page, text) in manual::pages()? {
+        for rest in text.split("target/dist/").skip(1) {
+            let name = for_this_machine(rest.split([' ', '`', '\n']).next().unwrap_or_default());
+            assert!(RELEASE.join(&name).is_file(), "{}: no file {name}", page.display());
+        }
+    }
+    Ok(())
+}
+
 #[test]
 fn the_same_files_give_the_same_bytes() -> anyhow::Result<()> {
     let sums = |release: &Path| std::fs::read_to_string(release.join("SHA256SUMS"));
@@ -80,11 +97,13 @@ fn files_for_users_name_this_version() {
         include_str!("../../../deploy/compose/compose.yaml"),
         include_str!("../../../deploy/helm/latchkey/Chart.yaml"),
         include_str!("../../../docs/kubernetes.md"),
-        include_str!("../../../docs/debian.md"),
+        include_str!("../../../docs/install.md"),
+        include_str!("../../../docs/istio.md"),
+        include_str!("../../../docs/envoy-gateway.md"),
     ];
     let names_one = |line: &&str| {
         let start = ["version: ", "appVersion: "].iter().any(|it| line.starts_with(it));
-        start || ["ghcr.io/latchkey/", "download/v"].iter().any(|it| line.contains(it))
+        start || ["ghcr.io/latchkey/", "/filter:", "/latchkey:"].iter().any(|it| line.contains(it))
     };
     for line in files.iter().flat_map(|text| text.lines()).filter(names_one) {
         assert!(line.contains(VERSION), "write {VERSION} here: {line}");

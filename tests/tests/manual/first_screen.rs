@@ -1,0 +1,54 @@
+//! The commands on the README's first screen. In CI, this checkout is a fresh clone.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use latchkey_tests::manual::{ROOT, commands};
+use latchkey_tests::processes::{Process, Watchdog};
+use latchkey_tests::tools::program;
+use latchkey_tests::wait::DEADLINE;
+
+const README: &str = include_str!("../../../README.md");
+const CI: &str = include_str!("../../../.ci/run");
+const SCREEN_LINES: usize = 25;
+
+fn shell(command: &str) -> Command {
+    let mut shell = program(Path::new("sh"));
+    shell.current_dir(ROOT).args(["-c", &format!("exec {command}")]);
+    shell
+}
+
+fn printed(command: &str) -> anyhow::Result<String> {
+    let output = shell(command).output()?;
+    ensure!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+#[test]
+fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
+    let screen: String = README.split_inclusive('\n').take(SCREEN_LINES).collect();
+    let commands = commands(&screen, "Try it")?.concat();
+    let commands = commands.lines().filter_map(|it| it.split('#').next()).map(str::trim);
+    let (in_ci, others): (Vec<_>, Vec<_>) =
+        commands.partition(|it| CI.lines().any(|line| line == *it));
+    assert_eq!((in_ci, others.len()), (vec!["cargo xtask test"], 1));
+
+    let folder = tempfile::tempdir()?.keep();
+    let watchdog = Watchdog::start(&folder, false)?;
+    let mut demo = Process::start("demo", &mut shell(others[0]), &folder, &watchdog)?;
+    // No deadline, since it may have to compile. Each step of the demo has its own.
+    while !demo.log()?.contains("/login?once=") {
+        demo.check_alive()?;
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    let (shown, promised) = (demo.log()?, "Every step was right.");
+    assert!(screen.contains(promised) && shown.contains(promised), "{shown}");
+    let (_, rest) = shown.split_once("is a replay.\n").context("no command to pay")?;
+    let pay = rest.split("\n\n").next().unwrap_or_default();
+    let replayed =
+        [printed(pay)?, printed(pay)?].map(|it| it.contains("idempotent-replayed: true"));
+    assert_eq!(replayed, [false, true]);
+    demo.terminate(DEADLINE).map(drop)
+}
