@@ -38,6 +38,20 @@ groups:
         rejected, and nothing else runs twice. A huge number after a failover of the store is not a
         count: the store has lost data, and retries of lost requests may have run again.
       runbook: docs/guarantees.md#what-is-counted
+  # It ends with the acknowledgement, which is in the store, so a restart does not end it.
+  - alert: LatchkeyStoreLostData
+    expr: max by (job) (latchkey_store_loss_open) > 0
+    for: 0m
+    labels: { severity: page }
+    annotations:
+      summary: The store has lost data
+      description: >-
+        The store of {{ $labels.job }} lacks keys that it had. Their retries run again, unless the
+        rule says `on_store_loss: reject`. Then all its new requests get 503. Why: the store was
+        emptied, restored, replaced or damaged, or it failed over to a replica that lagged behind.
+        What to do: the server's log and `latchkey store check` name the missing time. Restore your
+        latest backup, and tell the owners of the upstreams. Then run `latchkey store acknowledge`.
+      runbook: docs/stores.md#if-the-store-has-lost-data
   # Any increase: a store that keeps its data never causes this.
   - alert: LatchkeyRecordsRestored
     expr: max by (job) (increase(latchkey_restored_total[30m])) > 0
@@ -48,8 +62,8 @@ groups:
       summary: The store has lost records
       description: >-
         The store lost about {{ $value | printf "%.0f" }} records of running requests. The gateways
-        restored them. Records of finished requests cannot be restored: their retries run again and
-        are not counted. Why: the store was wiped, evicts keys, or failed over to a replica that
+        restored them. Records of finished requests cannot be restored: their retries run again.
+        LatchkeyStoreLostData has more. Why: the store was wiped, evicts keys, or failed over to a replica that
         lagged behind. What to do: check whether the number keeps rising. Redis needs
         `maxmemory-policy noeviction` and free memory. After a failover, check whether you can still
         read the old primary. Tell the owners of the upstreams when the store lost records, so that

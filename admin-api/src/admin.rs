@@ -49,6 +49,7 @@ mod settings;
 mod slots;
 mod sso;
 mod statistics;
+mod store;
 mod view;
 mod visitor;
 
@@ -65,6 +66,7 @@ pub(crate) use open::{OPEN_CHUNK, OPEN_READ_MAX};
 pub use openapi::document;
 pub use secrets::{GatewaySecrets, Signer};
 pub use settings::{AdminSettings, Rights, SsoSettings};
+pub(crate) use store::acknowledge as acknowledge_loss;
 
 use access::Access;
 use access_log::AccessLog;

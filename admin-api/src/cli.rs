@@ -11,6 +11,7 @@ use crate::config::Flags;
 
 pub mod keys;
 pub mod operator;
+pub mod store;
 pub mod token;
 
 use operator::OperatorCommand;

@@ -16,6 +16,7 @@ mod find;
 mod http;
 mod keys;
 mod look;
+mod maintain;
 mod show;
 mod stats;
 mod store;
@@ -25,6 +26,7 @@ mod text;
 mod tokens;
 
 pub use failure::{EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure};
+pub(crate) use text::time;
 
 use crate::cli::keys::KeysCommand;
 use crate::cli::operator::OperatorCommand;
@@ -53,7 +55,8 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Gateways(server) => look::gateways(server),
         OperatorCommand::Audit(arguments) => look::audit(arguments),
         OperatorCommand::Me(server) => look::me(server),
-        OperatorCommand::Token(command) => tokens::run(command),
+        OperatorCommand::Token(command) => store::block_on(tokens::run(command)),
+        OperatorCommand::Store(command) => store::block_on(maintain::run(command)),
     }
 }
 

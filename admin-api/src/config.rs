@@ -22,6 +22,7 @@ use settings::Settings;
 pub use settings::{Flags, Variables, process_variables};
 pub use tls::TlsFiles;
 use value::Part;
+pub(crate) use value::store as parse_store;
 
 /// The SQLite file in the data directory.
 const SQLITE_FILE: &str = "state.sqlite";
@@ -43,6 +44,8 @@ pub struct Config {
     pub store: StoreUrl,
     /// How long to wait at the start for a store that is unavailable.
     pub store_wait: Duration,
+    /// Whether a new store is an error.
+    pub store_must_exist: bool,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -120,6 +123,7 @@ pub fn resolve(arguments: &ServeArguments, variables: &Variables) -> Result<Conf
         statistics: settings.get("statistics").parse(value::boolean)?,
         store: store(&settings, variables)?,
         store_wait: settings.get("store_wait_s").parse(value::seconds(0..=3600))?,
+        store_must_exist: settings.get("store_must_exist").parse(value::boolean)?,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
         tls,

@@ -21,6 +21,7 @@ pub mod config;
 #[cfg(test)]
 mod faulty;
 pub mod logs;
+mod loss;
 mod namespaces;
 pub mod serve;
 pub mod store;

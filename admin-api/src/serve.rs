@@ -22,11 +22,11 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
-use crate::admin::{AdminPlane, GatewaySecrets, LOCAL_NAME, token_texts};
+use crate::admin::{AdminPlane, GatewaySecrets, LOCAL_NAME};
 use crate::cli::ServeArguments;
 use crate::config::{AdminConfig, Config, ConfigError, TlsFiles, process_variables, resolve};
 use crate::logs;
-use crate::store::open;
+use crate::store::open_to_serve;
 
 mod connection;
 mod connections;
@@ -36,6 +36,7 @@ mod files;
 mod health;
 mod held;
 mod keeper;
+mod losses;
 mod metrics;
 mod routes;
 
@@ -120,11 +121,10 @@ async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), Ser
     let metrics = config.metrics_listen.map(|at| Socket::bind("metrics_listen", at)).transpose()?;
     let admin = config.admin.as_ref();
     let admin_socket = admin.map(|it| Socket::bind("admin_listen", it.listen)).transpose()?;
-    let opened = tokio::select! {
-        opened = open(&config.store, config.store_wait) => opened?,
+    let (opened, has_tokens) = tokio::select! {
+        opened = open_to_serve(config) => opened?,
         () = signals.next() => return Ok(()),
     };
-    let has_tokens = !token_texts(&opened).await.map_err(ServeError::Tokens)?.is_empty();
     if let Some(admin) = admin.filter(|it| !it.listen.ip().is_loopback() && !has_tokens) {
         return Err(ServeError::AdminOpen { address: admin.listen });
     }
@@ -204,22 +204,29 @@ impl Doors {
     }
 }
 
-/// SIGTERM and SIGINT (Ctrl-C).
+/// SIGTERM and SIGINT (Ctrl-C) stop the server. SIGHUP and SIGUSR1, which logrotate sends, do not.
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
+    hangup: Signal,
 }
 
 impl Signals {
     fn new() -> std::io::Result<Self> {
         let terminate = signal(SignalKind::terminate())?;
-        Ok(Self { terminate, interrupt: signal(SignalKind::interrupt())? })
+        let (interrupt, hangup) = (signal(SignalKind::interrupt())?, signal(SignalKind::hangup())?);
+        // Its handler stays.
+        drop(signal(SignalKind::user_defined1())?);
+        Ok(Self { terminate, interrupt, hangup })
     }
 
     async fn next(&mut self) {
-        tokio::select! {
-            _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
+        loop {
+            tokio::select! {
+                _ = self.terminate.recv() => return,
+                _ = self.interrupt.recv() => return,
+                _ = self.hangup.recv() => files::reload(),
+            }
         }
     }
 }
@@ -238,6 +245,7 @@ impl Server {
         let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics);
         let health = Arc::new(StoreHealth::up());
         tasks.spawn(keeper::ping(driver.clone(), health.clone()));
+        tasks.spawn_on(losses::watch(driver.clone(), endpoint.clone(), health.clone()), others);
         if let Some(file) = config.token_file.clone() {
             tasks.spawn_on(files::tokens(file, endpoint.clone()), others);
         }

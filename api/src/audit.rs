@@ -29,6 +29,10 @@ pub enum Action {
     SignIn,
     /// A user signed out of the dashboard.
     SignOut,
+    /// A loss of data in the store was acknowledged.
+    AcknowledgeLoss,
+    /// A backup was restored.
+    Restore,
 }
 
 /// Whether an entry was written before or after the action.

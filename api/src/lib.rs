@@ -18,6 +18,7 @@ pub mod observations;
 pub mod operations;
 pub mod problem;
 pub mod statistics;
+pub mod store;
 
 /// The path of the API, below the base path.
 pub const PREFIX: &str = "/api/v1";

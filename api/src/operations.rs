@@ -190,7 +190,7 @@ pub fn reason(text: &str) -> Option<&str> {
     is_valid.then_some(text)
 }
 
-fn reason_schema() -> Object {
+pub(crate) fn reason_schema() -> Object {
     ObjectBuilder::new()
         .schema_type(Type::String)
         .description(Some("Why, for the audit log; 1 to 500 characters."))

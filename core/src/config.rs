@@ -18,8 +18,8 @@ pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method};
 pub use profile::{Profile, Source};
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
-    NoStore, OnConflict, OnStateFailure, ResponseRule, RetryRule, Rule, RuleMode, StoreRule,
-    UnkeyedRetries, UpstreamKey,
+    NoStore, OnConflict, OnStateFailure, OnStoreLoss, ResponseRule, RetryRule, Rule, RuleMode,
+    StoreRule, UnkeyedRetries, UpstreamKey,
 };
 
 /// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.

@@ -7,7 +7,7 @@
 //!   [`fingerprint`] compares requests.
 //! * [`record`] is what is stored for a key, and [`transition`] everything that can happen to it.
 //!   [`seal`] encrypts its outcome.
-//! * [`budget`] limits retries.
+//! * [`budget`] limits retries, and [`stamp`] shows whether a store has lost data.
 //! * [`observe`] says what a rule that only observes would have done.
 //! * [`classify`] finds the outcome in an upstream's response, and [`headers`] what of it is
 //!   stored.
@@ -36,6 +36,7 @@ pub mod problem;
 pub mod record;
 pub mod retry_after;
 pub mod seal;
+pub mod stamp;
 pub mod time;
 pub mod transition;
 pub mod wire;

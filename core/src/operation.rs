@@ -75,6 +75,8 @@ pub struct Claim {
     /// Whether its client has waited for another execution. If that one failed, its client gets
     /// a failure too: the next attempt is for the client to start.
     pub waited: bool,
+    /// Whether it must not run while the store has a loss that is not acknowledged.
+    pub heeds_loss: bool,
 }
 
 impl Claim {
@@ -198,6 +200,8 @@ pub enum Reply {
     /// To a claim: it would be executed again if that were paid. Asked again without a budget,
     /// it is. For whoever stands before the store; clients are never told.
     Unpaid,
+    /// To a claim: it would run, but the store has lost data, so it may have run before.
+    Suspended,
     /// To a renewal: go on for this many µs, counted from when it was sent.
     Renewed {
         /// In µs.

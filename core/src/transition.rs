@@ -41,6 +41,8 @@ pub struct Env {
     pub now: StoreTime,
     /// When the store was last found to have resumed after an outage; 0 if never.
     pub resumed_at: StoreTime,
+    /// Whether the store has a loss that is not acknowledged.
+    pub has_loss: bool,
     /// The safeguard that the model removes.
     #[cfg(test)]
     pub(crate) without: Option<Safeguard>,
@@ -139,6 +141,7 @@ impl Env {
         Self {
             now,
             resumed_at,
+            has_loss: false,
             #[cfg(test)]
             without: None,
         }

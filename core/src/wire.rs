@@ -44,6 +44,9 @@ pub struct RawReply {
     /// The results, for [`read_result`].
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub results: Vec<Vec<u8>>,
+    /// What to remember of the store.
+    #[prost(message, optional, tag = "3")]
+    pub sighting: Option<state_v1::Sighting>,
 }
 
 /// Reads a reply.

@@ -20,6 +20,7 @@ mod icons;
 mod in_flight;
 mod key;
 mod location;
+mod loss;
 mod overview;
 mod page;
 mod parts;
@@ -32,6 +33,7 @@ mod stream;
 use std::time::Duration;
 
 use latchkey_api::access::Me;
+use latchkey_api::store::StoreLoss;
 use leptos::prelude::*;
 
 use crate::logic::failure::Failure;
@@ -65,6 +67,8 @@ pub(crate) struct App {
     pub(crate) ahead_us: RwSignal<i64>,
     /// How many keys are stuck, where that is known, and whether there are more.
     pub(crate) stuck: RwSignal<Option<(u64, bool)>>,
+    /// What the store has lost, until an operator acknowledges it.
+    pub(crate) loss: RwSignal<Option<StoreLoss>>,
     /// What the server tells by itself.
     pub(crate) stream: stream::Stream,
     /// What is about to be done to keys.
@@ -99,6 +103,7 @@ impl App {
             second: RwSignal::new(dom::now_ms()),
             ahead_us: RwSignal::new(0),
             stuck: RwSignal::new(None),
+            loss: RwSignal::new(None),
             stream: stream::Stream { connected: RwSignal::new(false), news: RwSignal::new(0) },
             acting: act::Acting::new(),
             finding: RwSignal::new(false),

@@ -406,6 +406,7 @@ impl Plan {
             gateway: gateway.to_owned(),
             budget: rule.retry.budget,
             waited: false,
+            heeds_loss: rule.heeds_loss,
         };
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
         let send = send(rule, self.headers, body);

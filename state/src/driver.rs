@@ -16,7 +16,9 @@ mod clocks;
 mod entries;
 mod log;
 mod owned;
+mod recent;
 mod records;
+mod stamps;
 mod sweep;
 
 use std::sync::Arc;
@@ -31,11 +33,14 @@ use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
 
 pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
+pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use sweep::Swept;
 
 use clocks::Clocks;
 use log::LastEntry;
 use owned::Owned;
+use recent::Recent;
+use stamps::Stamps;
 
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
@@ -54,6 +59,8 @@ pub struct Driver {
     store: Arc<dyn Store>,
     clocks: Clocks,
     owned: Owned,
+    recent: Recent,
+    stamps: Stamps,
     last_entry: LastEntry,
     /// One server's postings do not compete with each other.
     posting: tokio::sync::Mutex<()>,
@@ -102,6 +109,8 @@ impl Driver {
             store,
             clocks: Clocks::new(clock),
             owned: Owned::default(),
+            recent: Recent::default(),
+            stamps: Stamps::default(),
             last_entry: LastEntry::default(),
             posting: tokio::sync::Mutex::default(),
         }
@@ -113,12 +122,7 @@ impl Driver {
     /// # Errors
     /// If no part of the store answers.
     pub async fn ping(&self) -> Result<StoreTime, StoreError> {
-        let name = |shard: u8| {
-            let mut name = [0; 32];
-            name[0] = shard << 4;
-            Name(name)
-        };
-        let names: Vec<_> = (0..Name::SHARDS as u8).map(name).collect();
+        let names: Vec<_> = (0..Name::SHARDS).map(Name::first_in).collect();
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
         let mut earliest = Err(busy());
         for (name, answer) in names.iter().zip(self.store.swap(Collection::Records, checks).await) {

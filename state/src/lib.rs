@@ -21,12 +21,14 @@ pub mod sqlite;
 pub mod statistics;
 pub mod store;
 pub mod tls;
+pub mod transfer;
 pub mod url;
 
 pub use clock::StoreClock;
 pub use driver::{Applied, Driver, Incident, IncidentKind, Moment};
 pub use open::open;
 pub use store::{
-    Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Version, Write,
+    Change, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Store, StoreError, SwapResult,
+    Swapped, Value, Version, Write,
 };
 pub use url::StoreUrl;

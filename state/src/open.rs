@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::postgres::PostgresStore;
 use crate::redis::RedisStore;
 use crate::sqlite::SqliteStore;
-use crate::{Driver, Store, StoreClock, StoreError, StoreUrl};
+use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl};
 
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or redis://<host>:<port>";
@@ -46,7 +46,15 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
 /// # Errors
 /// [`StoreError::Unavailable`] if it may help to try again, else [`StoreError::Unfit`].
 pub async fn open(url: &StoreUrl) -> Result<Arc<Driver>, StoreError> {
-    let store: Arc<dyn Store> = match url.scheme.as_str() {
+    drive(connect(url).await?).await
+}
+
+/// Opens the store at `url`.
+///
+/// # Errors
+/// Those of [`open`].
+pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
+    Ok(match url.scheme.as_str() {
         "sqlite" => {
             let url = url.clone();
             let opened = tokio::task::spawn_blocking(move || SqliteStore::open(&url)).await;
@@ -54,7 +62,14 @@ pub async fn open(url: &StoreUrl) -> Result<Arc<Driver>, StoreError> {
         }
         "postgres" | "postgresql" => Arc::new(PostgresStore::connect(url).await?),
         _ => Arc::new(RedisStore::connect(url).await?),
-    };
+    })
+}
+
+/// A driver that is in touch with `store`.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn drive(store: Arc<dyn Store>) -> Result<Arc<Driver>, StoreError> {
     let driver = Driver::new(store, StoreClock::system());
     driver.ping().await?;
     Ok(Arc::new(driver))

@@ -8,13 +8,18 @@ mod settings;
 
 use async_trait::async_trait;
 use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::time::StoreTime;
+use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use self::batch::Batch;
 use self::connections::{Connections, parameter};
 use self::settings::Settings;
 use crate::store::KEPT_LONGER_US;
-use crate::{Collection, Name, Store, StoreError, StoreUrl, SwapResult, Value, Version, Write};
+use crate::{
+    Collection, Cursor, Entry, Inventory, Kept, Name, Page, Store, StoreError, StoreUrl,
+    SwapResult, Value, Version, Write,
+};
 
 /// A store in Postgres 14 or later.
 #[derive(Debug)]
@@ -50,7 +55,7 @@ impl Store for PostgresStore {
         let call = format!(
             "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
             self.schema,
-            self.connections.timeout().as_millis()
+            self.connections.lock_timeout().as_millis()
         );
         let (batch, parameters) = Batch::new(collection, writes);
         match self.connections.query(call, parameters).await {
@@ -73,14 +78,7 @@ impl Store for PostgresStore {
             parameter(after, Type::BYTEA),
             parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
         ];
-        let rows = self.connections.query(list, parameters).await?;
-        let entry = |row: tokio_postgres::Row| {
-            let name = row.get::<_, &[u8]>(0).try_into();
-            let name = name.map_err(|_| StoreError::Unreadable("its name is too short".into()))?;
-            let version = Version(row.get::<_, i64>(1).cast_unsigned());
-            Ok((Name(name), Value { version, bytes: row.get(2) }))
-        };
-        rows.into_iter().map(entry).collect()
+        self.connections.query(list, parameters).await?.iter().map(named).collect()
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
@@ -110,4 +108,45 @@ impl Store for PostgresStore {
         ];
         Ok(self.connections.query(delete, parameters).await?.len())
     }
+}
+
+#[async_trait]
+impl Inventory for PostgresStore {
+    async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
+        let select = format!(
+            "SELECT name, version, value, collection, until FROM {}.entries
+             WHERE (collection, name) > ($1, $2) ORDER BY collection, name LIMIT {limit}",
+            self.schema
+        );
+        let after =
+            vec![parameter(from.part as i16, Type::INT2), parameter(from.name, Type::BYTEA)];
+        let entry = |row: &Row| {
+            let (name, value) = named(row)?;
+            let collection = Collection::find(|it| *it as i16 == row.get::<_, i16>(3))?;
+            let end = row.get::<_, Option<i64>>(4).map(|us| StoreTime(us.cast_unsigned()));
+            Ok(Entry { collection, name, value, kept: end.map_or(Kept::Listed, Kept::Until) })
+        };
+        let rows = self.connections.query(select, after).await?;
+        let entries = rows.iter().map(entry).collect::<Result<Vec<_>, StoreError>>()?;
+        let last = entries.last().filter(|_| entries.len() == limit);
+        let next = last.map(|it| Cursor {
+            part: it.collection as usize,
+            number: 0,
+            name: it.name.0.into(),
+        });
+        Ok((entries, next))
+    }
+
+    async fn bytes(&self) -> Result<u64, StoreError> {
+        let select = format!("SELECT pg_total_relation_size('{}.entries')", self.schema);
+        Ok(self.connections.query(select, Vec::new()).await?[0].get::<_, i64>(0).cast_unsigned())
+    }
+}
+
+/// A row that begins with a name, a version and a value.
+fn named(row: &Row) -> Result<(Name, Value), StoreError> {
+    let name = row.get::<_, &[u8]>(0).try_into();
+    let name = name.map_err(|_| StoreError::Unreadable("its name is too short".into()))?;
+    let version = Version(row.get::<_, i64>(1).cast_unsigned());
+    Ok((Name(name), Value { version, bytes: row.get(2) }))
 }

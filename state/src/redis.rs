@@ -6,6 +6,7 @@
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 
 mod connection;
+mod inventory;
 mod keys;
 mod links;
 mod locate;
@@ -160,5 +161,9 @@ impl Store for RedisStore {
             }
         }
         Ok(counts)
+    }
+
+    fn parts(&self) -> usize {
+        self.0.groups().count()
     }
 }

@@ -20,6 +20,7 @@ use axum::http::HeaderValue;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use latchkey_core::wire::state_v1::{Gateway, Sighting};
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -187,6 +188,17 @@ impl Endpoint {
         }
     }
 
+    /// What `gateway` is to remember of the store.
+    fn sighted(&self, gateway: &Gateway, access: Option<&Access>) -> Option<Sighting> {
+        let only = match access.filter(|it| it.is_limited()) {
+            Some(access) => {
+                Some(access.allows(&gateway.namespace).then(|| gateway.namespace.clone())?)
+            }
+            None => None,
+        };
+        self.0.driver.sighted(gateway.sighting, only)
+    }
+
     async fn reply(&self, request: Request) -> Result<Vec<u8>, Refusal> {
         let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
         let access = check(&request, &tokens)?;
@@ -196,6 +208,7 @@ impl Endpoint {
             batch.check(access)?;
         }
         let unguarded = gateway.as_ref().map_or((0, 0), |it| (it.unkeyed, it.state_failures));
+        let sighting = gateway.as_ref().and_then(|gateway| self.sighted(gateway, access));
         if let Some(gateway) = gateway {
             self.0.gateways.note(gateway, Instant::now());
         }
@@ -206,7 +219,7 @@ impl Endpoint {
                 let (now, took) = (applied.now, started.elapsed());
                 let incidents = std::mem::take(&mut applied.incidents);
                 self.0.meters.store_took(took);
-                let (reply, notes) = pending.encode(applied, &self.0.meters);
+                let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
                 if self.0.notes {
                     self.0.statistics.note(now, took, &notes);
                     self.0.statistics.note_unguarded(now, unguarded);

@@ -3,6 +3,7 @@
 //! One thread writes. All swaps that wait when it looks share one transaction, and so one flush to the
 //! disk; none is answered before that. Lists are read on a second connection, so they hold nothing up.
 
+mod damage;
 mod schema;
 mod writer;
 
@@ -11,16 +12,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::time::StoreTime;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 
+use self::damage::Damage;
 use self::writer::{Job, Writer};
-use crate::{Collection, Name, Store, StoreError, StoreUrl, SwapResult, Value, Version, Write};
+use crate::{
+    Collection, Cursor, Entry, Inventory, Kept, Name, Page, Store, StoreError, StoreUrl,
+    SwapResult, Value, Version, Write,
+};
 
 /// A store in one file, for servers on one machine.
 #[derive(Debug)]
 pub struct SqliteStore {
-    writer: Writer,
+    // The writer closes last, and moves the log into the file.
     reader: Arc<Mutex<Connection>>,
+    writer: Writer,
+    damage: Damage,
 }
 
 // === impl SqliteStore ===
@@ -42,11 +50,24 @@ impl SqliteStore {
                 return Err(StoreError::Unfit(why));
             }
         };
+        schema::make_private(path)?;
         let mut writing = schema::open(path, synchronous)?;
         schema::create(&mut writing, path)?;
-        let reading = schema::open(path, synchronous)?;
-        let writer = Writer::start(writing)?;
-        Ok(Self { writer, reader: Arc::new(Mutex::new(reading)) })
+        Self::start(writing, schema::open(path, synchronous)?, path)
+    }
+
+    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Swaps fail.
+    ///
+    /// # Errors
+    /// [`StoreError::Unfit`] if the file is not a store of this version.
+    pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
+        Self::start(schema::open_to_read(path)?, schema::open_to_read(path)?, path)
+    }
+
+    fn start(writing: Connection, reading: Connection, path: &Path) -> Result<Self, StoreError> {
+        let damage = Damage::new(path);
+        let writer = Writer::start(writing, damage.clone())?;
+        Ok(Self { writer, reader: Arc::new(Mutex::new(reading)), damage })
     }
 
     /// Runs `read` on the second connection.
@@ -60,7 +81,8 @@ impl SqliteStore {
             read(&reader.lock().unwrap_or_else(PoisonError::into_inner))
         });
         let read = reading.await.map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        read.map_err(unavailable)
+        self.damage.none()?;
+        read.map_err(|error| self.damage.explain(&error))
     }
 }
 
@@ -116,13 +138,45 @@ impl Store for SqliteStore {
     }
 }
 
+#[async_trait]
+impl Inventory for SqliteStore {
+    async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
+        let scan = move |connection: &Connection| {
+            let mut select = connection.prepare_cached(
+                "SELECT id, collection, name, ends_at_us, version, value FROM entries
+                 WHERE id > ?1 ORDER BY id LIMIT ?2",
+            )?;
+            let entry = |row: &Row<'_>| {
+                let (kind, end): (u8, Option<u64>) = (row.get(1)?, row.get(3)?);
+                let (name, value) = (Name(row.get(2)?), value(row, 4)?);
+                let kept = end.map(StoreTime).map_or(Kept::Listed, Kept::Until);
+                let collection = Collection::find(|it| *it as u8 == kind);
+                Ok((
+                    row.get(0)?,
+                    collection.map(|collection| Entry { collection, name, value, kept }),
+                ))
+            };
+            select.query_map(params![from.number, limit], entry)?.collect()
+        };
+        let rows: Vec<(u64, _)> = self.read(scan).await?;
+        let last = rows.last().filter(|_| rows.len() == limit);
+        let next = last.map(|(id, _)| Cursor { number: *id, ..Cursor::default() });
+        Ok((rows.into_iter().map(|(_, entry)| entry).collect::<Result<_, _>>()?, next))
+    }
+
+    async fn bytes(&self) -> Result<u64, StoreError> {
+        let select = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
+        self.read(move |connection| connection.query_row(select, [], |row| row.get(0))).await
+    }
+
+    async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
+        let damage = self.damage.clone();
+        self.read(move |connection| damage.search(connection, thorough)).await
+    }
+}
+
 /// The value in the columns from `at` on: its version and its bytes.
 fn value(row: &Row<'_>, at: usize) -> rusqlite::Result<Value> {
     let version: i64 = row.get(at)?;
     Ok(Value { version: Version(version.cast_unsigned()), bytes: row.get(at + 1)? })
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn unavailable(error: rusqlite::Error) -> StoreError {
-    StoreError::Unavailable(format!("SQLite: {error}"))
 }

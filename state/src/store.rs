@@ -59,6 +59,61 @@ pub trait Store: Debug + Send + Sync + 'static {
         let _ = limit;
         Ok(0)
     }
+
+    /// How many parts can lose data independently: 1, or one for each shard.
+    fn parts(&self) -> usize {
+        1
+    }
+}
+
+/// A store as a whole, for administrators. Claims need none of this.
+#[async_trait]
+pub trait Inventory: Store {
+    /// About `limit` entries of any collection, and where the next page begins. An entry that exists
+    /// all the time is on at least one page.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, or an entry is unreadable.
+    async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError>;
+
+    /// How much disk or memory the store takes.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn bytes(&self) -> Result<u64, StoreError>;
+
+    /// Looks for damage, and if `thorough` also compares indexes. Database servers check their own files.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if there is some.
+    async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
+        let _ = thorough;
+        Ok(())
+    }
+}
+
+/// Entries, and where the next page begins unless this is the last.
+pub type Page = (Vec<Entry>, Option<Cursor>);
+
+/// A place in a scan, which only its store understands. The default is the beginning.
+#[derive(Clone, Debug, Default)]
+pub struct Cursor {
+    pub(crate) part: usize,
+    pub(crate) number: u64,
+    pub(crate) name: Vec<u8>,
+}
+
+/// An entry, with all that a copy needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its kind.
+    pub collection: Collection,
+    /// Its name.
+    pub name: Name,
+    /// What it holds.
+    pub value: Value,
+    /// How long.
+    pub kept: Kept,
 }
 
 /// What kind of entry it is. Each kind has names of its own, and is listed on its own.
@@ -80,6 +135,8 @@ pub enum Collection {
     Namespaces,
     /// The first runs of requests that are only observed.
     Observed,
+    /// Which store this is, and when it was last written: one for each part.
+    Stamps,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -168,13 +225,32 @@ pub enum StoreError {
     /// The store cannot be used with its present settings. Only opening a store returns this.
     #[error("the store cannot be used: {0}")]
     Unfit(String),
+    /// Any answer of the store may be wrong, so it gives none until it is opened again.
+    #[error("the store is damaged: {0}")]
+    Damaged(String),
+}
+
+/// Adds `counts` without changing an entry, and returns the store's time.
+pub(crate) async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
+    // No stamp has this name.
+    let write = Write { counts, ..Write::check(Name([1; 32]), None) };
+    Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
+}
+
+// === impl StoreError ===
+
+impl StoreError {
+    /// The error of a store that was fit when it was opened, and may be so again.
+    pub(crate) fn while_open(self) -> Self {
+        if let Self::Unfit(why) = self { Self::Unavailable(why) } else { self }
+    }
 }
 
 // === impl Collection ===
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -183,6 +259,7 @@ impl Collection {
         Self::Sessions,
         Self::Namespaces,
         Self::Observed,
+        Self::Stamps,
     ];
 
     /// The name in stores.
@@ -197,7 +274,14 @@ impl Collection {
             Self::Sessions => "sessions",
             Self::Namespaces => "namespaces",
             Self::Observed => "observed",
+            Self::Stamps => "stamps",
         }
+    }
+
+    /// The one that `is_it` chooses.
+    pub(crate) fn find(is_it: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
+        let newer = || StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned());
+        Self::ALL.into_iter().find(is_it).ok_or_else(newer)
     }
 }
 
@@ -207,6 +291,14 @@ impl Name {
     /// How many shards there are. A store may keep each of them on a machine of its own, with a clock
     /// of its own.
     pub const SHARDS: usize = 16;
+
+    /// The first name in `shard`.
+    #[must_use]
+    pub const fn first_in(shard: usize) -> Self {
+        let mut name = [0; 32];
+        name[0] = (shard as u8) << 4;
+        Self(name)
+    }
 
     /// The shard that the entry is in, from 0. Names are in the order of their shards.
     #[must_use]

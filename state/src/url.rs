@@ -75,6 +75,15 @@ impl StoreUrl {
         self.options.get(name).map(String::as_str)
     }
 
+    /// The same store with time for large requests, for commands that no gateway waits for.
+    #[must_use]
+    pub fn patient(mut self) -> Self {
+        if self.file().is_none() {
+            self.options.insert("timeout_ms".to_owned(), "30000".to_owned());
+        }
+        self
+    }
+
     /// Refuses options other than the common ones and `known`.
     ///
     /// # Errors

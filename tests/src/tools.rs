@@ -1,5 +1,6 @@
 //! Where the programs under test are.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -71,11 +72,19 @@ impl Tools {
 /// # Errors
 /// When it cannot be downloaded.
 pub fn envoy(version: &str) -> anyhow::Result<PathBuf> {
+    fetched(&["envoy", version])
+}
+
+/// What `cargo xtask tool` has for these arguments.
+///
+/// # Errors
+/// When it cannot be downloaded.
+pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
     let xtask =
-        variable("LATCHKEY_XTASK").context("use `cargo xtask test`, which fetches Envoy")?;
-    let output = program(&xtask).args(["tool", "envoy", version]).output()?;
+        variable("LATCHKEY_XTASK").context("use `cargo xtask test`, which fetches tools")?;
+    let output = program(&xtask).arg("tool").args(tool).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "no Envoy {version}: {stderr}");
+    ensure!(output.status.success(), "no {tool:?}: {stderr}");
     Ok(PathBuf::from(String::from_utf8(output.stdout)?.trim()))
 }
 
@@ -131,6 +140,28 @@ pub fn program(path: &Path) -> Command {
         }
     }
     command
+}
+
+/// What a program prints, if it succeeds.
+///
+/// # Errors
+/// If it does not, with all that it printed.
+pub fn output(command: &mut Command) -> anyhow::Result<String> {
+    let name = command.get_program().to_owned();
+    let output = command.output().with_context(|| format!("cannot start {name:?}"))?;
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{name:?}: {}\n{text}\n{errors}", output.status);
+    Ok(text)
+}
+
+/// Whether this machine can run a command. If not, says which test is skipped, also if it passes.
+pub fn can_run(command: &[&str], test: &str) -> bool {
+    let can = output(Command::new(command[0]).args(&command[1..]));
+    if let Err(error) = &can {
+        let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: {error:#}");
+    }
+    can.is_ok()
 }
 
 fn variable(name: &str) -> Option<PathBuf> {

@@ -48,7 +48,7 @@ Latchkey's commands
         Builds a release in target/dist: server, filter, images, Debian package, chart, man pages,
         completions, bill of materials and checksums. The same commit gives the same bytes.
 
-  cargo xtask tool envoy|redis|postgres|cargo-deny|chromium|axe|grafana-sdk|compose|kubernetes
+  cargo xtask tool envoy|redis|valkey|postgres|cargo-deny|chromium|axe|grafana-sdk|compose|kubernetes
   cargo xtask tool envoy VERSION
         Prints the path of a tool that the commands use, after fetching it if it is missing.
 

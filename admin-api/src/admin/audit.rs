@@ -10,6 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
 use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::operations::{self, REASON_MAX};
 use latchkey_api::problem::Code;
 use latchkey_state::{Driver, StoreError};
 
@@ -46,6 +47,14 @@ pub(crate) fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntr
         status: None,
         outcome: None,
     }
+}
+
+/// The reason in `text`, if it is valid.
+pub(super) fn reason(text: &str) -> ApiResult<&str> {
+    operations::reason(text).ok_or_else(|| {
+        let why = format!("reason: write 1 to {REASON_MAX} characters on one line.");
+        Refusal::new(Code::Unprocessable, why)
+    })
 }
 
 /// Appends `entries`, and returns their numbers.

@@ -13,7 +13,7 @@ use utoipa_axum::routes;
 
 use super::{
     Admin, audit, budgets, events, find, gateways, keys, list, observations, operate, session,
-    statistics,
+    statistics, store,
 };
 
 #[derive(OpenApi)]
@@ -30,6 +30,7 @@ use super::{
         (name = "operations", description = "Change keys."),
         (name = "statistics", description = "Request outcomes and retry budgets."),
         (name = "gateways", description = "Connected gateways."),
+        (name = "store", description = "Data loss in the store."),
         (name = "audit", description = "The audit log."),
         (name = "access", description = "Sign-in, tokens and permissions."),
     ),
@@ -71,6 +72,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(budgets::list))
         .routes(routes!(events::listen))
         .routes(routes!(gateways::list))
+        .routes(routes!(store::show_store))
+        .routes(routes!(store::acknowledge_loss))
         .routes(routes!(audit::list))
         .routes(routes!(audit::export))
         .routes(routes!(session::sign_in, session::sign_out))

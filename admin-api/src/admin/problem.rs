@@ -71,6 +71,9 @@ impl IntoResponses for Refusal {
 impl From<StoreError> for Refusal {
     fn from(error: StoreError) -> Self {
         match error {
+            StoreError::Damaged(why) => {
+                Self::new(Code::StoreUnavailable, format!("The store is damaged: {why}."))
+            }
             StoreError::Unavailable(why) | StoreError::Unfit(why) => Self::new(
                 Code::StoreUnavailable,
                 format!(

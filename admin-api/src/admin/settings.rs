@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 use latchkey_api::access::{LinkTemplate, Role};
-use openidconnect::{ClientSecret, IssuerUrl};
+use openidconnect::IssuerUrl;
 use serde::{Deserialize, Serialize};
 
 /// What a user may do.
@@ -24,7 +24,7 @@ pub struct SsoSettings {
     /// This server's id at the provider.
     pub client_id: String,
     /// Its secret.
-    pub client_secret: ClientSecret,
+    pub client_secret_file: std::path::PathBuf,
     /// The groups that may sign in.
     pub groups: Vec<(String, Rights)>,
 }

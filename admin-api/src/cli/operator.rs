@@ -9,6 +9,7 @@ use latchkey_api::audit::Action;
 use latchkey_api::statistics::By;
 
 use super::keys::KeysCommand;
+use super::store::StoreCommand;
 use super::token::TokenCommand;
 
 /// The server, the token and the output format.
@@ -128,6 +129,10 @@ pub enum OperatorCommand {
     /// Create, list and revoke tokens, directly in the store
     #[command(subcommand, after_long_help = super::token::AFTER)]
     Token(TokenCommand),
+
+    /// Copy, back up, restore and check the store
+    #[command(subcommand, after_long_help = super::store::AFTER)]
+    Store(StoreCommand),
 }
 
 /// The end of the help of commands that call the server.

@@ -126,7 +126,9 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::CreateToken
             | Action::RevokeToken
             | Action::SignIn
-            | Action::SignOut,
+            | Action::SignOut
+            | Action::AcknowledgeLoss
+            | Action::Restore,
         ) => "done",
     }
 }

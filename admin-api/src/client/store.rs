@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_state::Driver;
+use latchkey_state::{Driver, StoreUrl};
 
 use super::failure::Failure;
+use crate::admin::Actor;
 use crate::cli::token::StoreArguments;
 use crate::config::{process_variables, resolve_store};
 
@@ -23,22 +24,38 @@ pub(super) async fn open(
     arguments: &StoreArguments,
     absent: Absent,
 ) -> Result<(Arc<Driver>, String), Failure> {
-    let flags = arguments.flags();
-    let url = resolve_store(arguments.config.as_deref(), &flags, &process_variables())?;
-    let location = url.to_string();
+    let url = locate(arguments, absent)?;
+    let opened = crate::store::open(&url, Duration::ZERO).await;
+    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
+    Ok((driver, url.to_string()))
+}
+
+/// The URL of the store of `arguments`.
+pub(super) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
+    let url = resolve_store(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
     if url.file().is_some_and(|path| !path.exists()) {
         if absent == Absent::Tell {
             return Err(Failure::Unreachable(format!(
-                "No store at {location}. Pass the server's --store or --data-dir, or its \
+                "No store at {url}. Pass the server's --store or --data-dir, or its \
                  configuration file with --config."
             )));
         }
         crate::say_aside(&format!(
-            "This creates a new store at {location}. If the server has another one, pass its \
+            "This creates a new store at {url}. If the server has another one, pass its \
              --store, --data-dir or --config.\n"
         ));
     }
-    let opened = crate::store::open(&url, Duration::ZERO).await;
-    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
-    Ok((driver, location))
+    Ok(url)
+}
+
+/// Who runs these commands, in the audit log.
+pub(super) fn actor() -> Actor {
+    Actor::without_token("command line", "local")
+}
+
+/// Runs a command that opens a store.
+pub(super) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let failed = |why| Failure::Unreachable(format!("The runtime cannot be started: {why}."));
+    runtime.map_err(failed)?.block_on(command)
 }

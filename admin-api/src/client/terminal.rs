@@ -64,7 +64,7 @@ pub(super) fn confirm(arguments: &ChangeArguments) -> Result<(), Failure> {
 }
 
 /// Checks a reason as the server does, so that you don't confirm what it then rejects.
-fn valid_reason(text: &str) -> Result<String, Failure> {
+pub(super) fn valid_reason(text: &str) -> Result<String, Failure> {
     operations::reason(text).map(str::to_owned).ok_or_else(|| {
         Failure::Usage(format!(
             "--reason: write 1 to {REASON_MAX} characters on one line. Nothing was changed."

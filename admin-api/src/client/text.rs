@@ -70,7 +70,7 @@ pub(super) fn age(at_us: u64, now_us: u64) -> String {
 }
 
 /// A time, in UTC: 2026-01-31T23:59:59Z.
-pub(super) fn time(at_us: u64) -> String {
+pub(crate) fn time(at_us: u64) -> String {
     let at = UNIX_EPOCH + Duration::from_micros(at_us.min(LAST_US));
     humantime::format_rfc3339_seconds(at).to_string()
 }

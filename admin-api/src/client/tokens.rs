@@ -13,17 +13,11 @@ use super::failure::Failure;
 use super::table::Table;
 use super::{print, print_json, store, text};
 use crate::admin::{
-    Actor, GatewaySecrets, Signer, append_to_audit_log, audit_entry, create_token, parse_token,
+    GatewaySecrets, Signer, append_to_audit_log, audit_entry, create_token, parse_token,
     remove_token, token_texts,
 };
 use crate::cli::token::{CreateArguments, RevokeArguments, StoreArguments, TokenCommand};
 use crate::config::{process_variables, resolve_secrets};
-
-/// Who it was, in the audit log.
-const ACTOR: &str = "command line";
-
-/// From where, in the audit log.
-const ADDRESS: &str = "local";
 
 /// A new token, for programs.
 #[derive(Serialize)]
@@ -34,17 +28,12 @@ struct Created<'a> {
 }
 
 /// The subcommand.
-pub(super) fn run(command: &TokenCommand) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime
-        .map_err(|why| Failure::Unreachable(format!("The runtime cannot be started: {why}.")))?;
-    runtime.block_on(async {
-        match command {
-            TokenCommand::Create(arguments) => create(arguments).await,
-            TokenCommand::List(store) => list(store).await,
-            TokenCommand::Revoke(arguments) => revoke(arguments).await,
-        }
-    })
+pub(super) async fn run(command: &TokenCommand) -> Result<(), Failure> {
+    match command {
+        TokenCommand::Create(arguments) => create(arguments).await,
+        TokenCommand::List(store) => list(store).await,
+        TokenCommand::Revoke(arguments) => revoke(arguments).await,
+    }
 }
 
 async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
@@ -138,7 +127,7 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
 }
 
 /// All tokens that can be read.
-async fn all(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
+pub(super) async fn all(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
     let mut all = Vec::new();
     for (id, text) in token_texts(driver).await.map_err(unavailable)? {
         match parse_token(&id, &text, &Signer::default()) {
@@ -157,7 +146,7 @@ async fn audit(driver: &Driver, action: Action, token: &TokenInfo) -> Result<(),
         phase: Phase::Outcome,
         reason: format!("{} ({})", token.name, may(token)),
         subject: Some(token.id.clone()),
-        ..audit_entry(driver, &Actor::without_token(ACTOR, ADDRESS), action)
+        ..audit_entry(driver, &store::actor(), action)
     };
     append_to_audit_log(driver, &[entry]).await.map(drop)
 }

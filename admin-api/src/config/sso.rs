@@ -2,7 +2,7 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::access::Role;
-use openidconnect::{ClientSecret, IssuerUrl};
+use openidconnect::IssuerUrl;
 
 use super::ConfigError;
 use super::settings::Settings;
@@ -28,12 +28,7 @@ pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, Config
     Ok(Some(SsoSettings {
         issuer: issuer.parse(issuer_url)?,
         client_id: client_id.parse(|text| Ok(text.to_owned()))?,
-        client_secret: secret.parse(|path| {
-            let secret = std::fs::read_to_string(path);
-            let secret =
-                secret.map_err(|error| format!("cannot read {path}: {error}. Check it."))?;
-            Ok(ClientSecret::new(secret.trim().to_owned()))
-        })?,
+        client_secret_file: secret.parse(super::value::readable_file)?,
         groups: groups.parse(|text| text.split(',').map(group).collect())?,
     }))
 }

@@ -1,7 +1,7 @@
 //! The settings of `latchkey serve`. Each one is a flag, a variable and a field of the file.
 
 /// The name, the kind of value, the default and the help of each setting.
-pub(super) const SETTINGS: [(&str, &str, &str, &str); 28] = [
+pub(super) const SETTINGS: [(&str, &str, &str, &str); 29] = [
     ("only", "PART", "", "Run only the `state` endpoint or only the `admin` API [default: both]"),
     (
         "listen",
@@ -79,6 +79,7 @@ pub(super) const SETTINGS: [(&str, &str, &str, &str); 28] = [
         "30",
         "How long to wait at the start for a store that is unavailable",
     ),
+    ("store_must_exist", "BOOLEAN", "false", "Do not start with a store that is new or empty"),
     ("token_file", "FILE", "", "File with the token that filters must send"),
     ("secret_file", "FILE", "", "File with the gateways' secret, to read and record responses"),
     ("tls_cert_file", "FILE", "", "Certificate of all listeners, PEM. Turns on TLS"),

@@ -82,7 +82,7 @@ pub(super) fn readable_file(text: &str) -> Result<PathBuf, String> {
     }
 }
 
-pub(super) fn store(text: &str) -> Result<StoreUrl, String> {
+pub(crate) fn store(text: &str) -> Result<StoreUrl, String> {
     let url = text.parse::<StoreUrl>().map_err(str::to_owned);
     url.and_then(|url| latchkey_state::open::check(&url).map(|()| url))
         .map_err(|reason| format!("{reason}. Use {}.", latchkey_state::open::FORMS))

@@ -2,8 +2,6 @@
 
 use std::net::SocketAddr;
 
-use latchkey_state::StoreError;
-
 use crate::config::ConfigError;
 use crate::store::OpenError;
 
@@ -40,9 +38,6 @@ pub enum ServeError {
         /// The address.
         address: SocketAddr,
     },
-    /// The tokens in the store are unreadable.
-    #[error("cannot read the tokens in the store: {0}")]
-    Tokens(StoreError),
     /// A background task ended, which is a bug.
     #[error("a background task has ended: {0}")]
     TaskEnded(String),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use latchkey_state::router::Endpoint;
 use rustls::ServerConfig;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
 use super::keeper::every;
@@ -19,6 +19,14 @@ const LOOK: Duration = Duration::from_secs(2);
 
 /// The permissions of users who do not own a file, nor belong to its group.
 const OTHERS: u32 = 0o007;
+
+static RELOAD: Notify = Notify::const_new();
+
+/// Reads all files now. The other secrets are read whenever they are needed.
+pub(super) fn reload() {
+    info!("reading tokens and certificates again. Other settings need a restart");
+    RELOAD.notify_waiters();
+}
 
 /// The certificate of a listener. New connections use the latest one.
 pub(super) type Certificate = watch::Receiver<Arc<ServerConfig>>;
@@ -54,7 +62,10 @@ async fn follow(files: &[PathBuf], secret: &Path, read: impl Fn() -> Result<(), 
     let mut known = Vec::new();
     let mut due = every(LOOK);
     loop {
-        due.tick().await;
+        tokio::select! {
+            _ = due.tick() => {}
+            () = RELOAD.notified() => known.clear(),
+        }
         let mut found = Vec::new();
         for file in files {
             found.push(tokio::fs::read(file).await.map_err(|error| error.kind()));

@@ -3,12 +3,17 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use super::losses::Losses;
+
 /// The maximum age of the last successful ping.
 pub(super) const READY: Duration = Duration::from_secs(3);
 
 /// The result of the last ping.
 #[derive(Debug)]
-pub(super) struct StoreHealth(Mutex<Last>);
+pub(super) struct StoreHealth {
+    last: Mutex<Last>,
+    pub(super) losses: Losses,
+}
 
 #[derive(Debug)]
 struct Last {
@@ -31,7 +36,10 @@ impl StoreHealth {
     /// A store that just answered.
     #[must_use]
     pub(super) fn up() -> Self {
-        Self(Mutex::new(Last { good: Instant::now(), failure: None }))
+        Self {
+            last: Mutex::new(Last { good: Instant::now(), failure: None }),
+            losses: Losses::default(),
+        }
     }
 
     /// Records the result of a ping.
@@ -71,7 +79,7 @@ impl StoreHealth {
 
     fn last(&self) -> MutexGuard<'_, Last> {
         // Both fields are valid even if a thread panicked.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

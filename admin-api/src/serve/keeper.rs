@@ -27,9 +27,12 @@ const SWEEP_PAUSE: Duration = Duration::from_millis(100);
 /// The timeout of a ping.
 const PING_TIMEOUT: Duration = PING_INTERVAL;
 
+/// How many different reasons for one outage are logged.
+const REASONS_MAX: usize = 5;
+
 /// Pings the store and updates `health`.
 pub(super) async fn ping(driver: Arc<Driver>, health: Arc<StoreHealth>) {
-    let mut due = every(PING_INTERVAL);
+    let (mut due, mut reasons) = (every(PING_INTERVAL), BTreeSet::new());
     loop {
         due.tick().await;
         let pinged = match timeout(PING_TIMEOUT, driver.ping()).await {
@@ -38,9 +41,17 @@ pub(super) async fn ping(driver: Arc<Driver>, health: Arc<StoreHealth>) {
         };
         let why = pinged.as_ref().err().cloned().unwrap_or_default();
         match health.note(pinged, Instant::now()) {
-            Change::None => {}
-            Change::Down => warn!(%why, "the store does not answer: batches get 503"),
+            // The first reason is often only that the store is late.
+            Change::None | Change::Down => {
+                if !why.is_empty() && reasons.len() < REASONS_MAX && reasons.insert(why.clone()) {
+                    match reasons.len() {
+                        1 => warn!(%why, "the store does not answer: batches get 503"),
+                        _ => warn!(%why, "the store is still unavailable"),
+                    }
+                }
+            }
             Change::Up(silent) => {
+                reasons.clear();
                 info!(silent_s = silent.as_secs(), "the store answers again");
             }
         }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use latchkey_core::counter::{Counter, Counts};
@@ -28,6 +29,16 @@ const CLOCK_JUMPS: Family = Family(
     "latchkey_store_clock_jumps_total",
     "counter",
     "How often the store's clock jumped by more than 2 s.",
+);
+const STORE_LOST: Family = Family(
+    "latchkey_store_lost_total",
+    "counter",
+    "How often the store was found empty, older, damaged or replaced.",
+);
+const LOSS_OPEN: Family = Family(
+    "latchkey_store_loss_open",
+    "gauge",
+    "1 while the store is damaged, or a loss is not acknowledged.",
 );
 const CONNECTIONS: Family =
     Family("latchkey_connections", "gauge", "Connections to the state endpoint.");
@@ -108,6 +119,8 @@ impl Metrics {
         text.family(&BUILD_INFO);
         text.sample(&BUILD_INFO, &[("version", env!("CARGO_PKG_VERSION"))], 1);
         text.value(&STORE_UP, self.health.ready(Instant::now()).is_ok().into());
+        text.value(&STORE_LOST, self.health.losses.count.load(Ordering::Relaxed));
+        text.value(&LOSS_OPEN, self.health.losses.is_open.load(Ordering::Relaxed).into());
         text.value(&CLOCK_JUMPS, self.driver.clock_jumps());
         text.value(&CONNECTIONS, self.connections.count() as u64);
     }

@@ -148,6 +148,8 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     insta::assert_snapshot!(types.join("\n"), @r"
     # TYPE latchkey_build_info gauge
     # TYPE latchkey_store_up gauge
+    # TYPE latchkey_store_lost_total counter
+    # TYPE latchkey_store_loss_open gauge
     # TYPE latchkey_store_clock_jumps_total counter
     # TYPE latchkey_connections gauge
     # TYPE latchkey_gateway_workers gauge

@@ -128,5 +128,6 @@ fn claim(key: &str) -> Claim {
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }
 }

@@ -46,6 +46,7 @@ fn claim(execution: u8) -> Vec<u8> {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     };
     batch(FilterEvent::Claim(claim))
 }

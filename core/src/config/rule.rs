@@ -37,6 +37,8 @@ pub struct Rule {
     pub mismatch_status: u16,
     /// What happens if the state is unavailable.
     pub on_state_failure: OnStateFailure,
+    /// Whether no request runs while the store has a loss that is not acknowledged.
+    pub heeds_loss: bool,
     /// Statuses with a special meaning.
     pub statuses: Statuses,
     /// Larger requests are refused, in bytes.
@@ -202,6 +204,18 @@ pub enum OnStateFailure {
     Reject,
     /// It passes unguarded, and its response says so. Only if keys are optional.
     Pass,
+}
+
+/// What happens after the store has lost data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum OnStoreLoss {
+    /// Requests run. Retries of those that the store has lost run again.
+    #[default]
+    Continue,
+    /// No request runs. Stored responses are still replayed.
+    Reject,
 }
 
 /// When a key is tried again. How often, the terms say.

@@ -53,6 +53,9 @@ fn first(claim: &Claim, env: &Env) -> Step {
     let Some(candidate) = claim.candidates.first().cloned() else {
         return Step::unchanged(None, Reply::Refused(Verdict::Mismatch));
     };
+    if claim.heeds_loss && env.has_loss {
+        return Step::unchanged(None, Reply::Suspended);
+    }
     let record = Record {
         subject: claim.subject.clone(),
         candidate,
@@ -102,6 +105,7 @@ fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
         Reply::Claimed(_) => step.counting(Counter::TakeOvers),
         Reply::Refused(_)
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)
@@ -121,6 +125,10 @@ fn again(
 ) -> Step {
     if record.sent >= record.terms.attempts_max && env.holds(Safeguard::AttemptsLimited) {
         return Step::unchanged(Some(record), Reply::Refused(Verdict::Exhausted { last_status }));
+    }
+    // The attempt that succeeded may be what the store has lost.
+    if claim.heeds_loss && env.has_loss {
+        return Step::unchanged(Some(record), Reply::Suspended);
     }
     if claim.budget != Budget::default() {
         return Step::unchanged(Some(record), Reply::Unpaid);

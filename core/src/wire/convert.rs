@@ -68,6 +68,7 @@ fn encode_claim(claim: Claim) -> wire::Claim {
         gateway: claim.gateway,
         budget: encode_budget(claim.budget),
         waited: claim.waited,
+        heeds_loss: claim.heeds_loss,
     }
 }
 
@@ -84,6 +85,7 @@ fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         gateway: text(claim.gateway, "gateway")?,
         budget: decode_budget(claim.budget)?,
         waited: claim.waited,
+        heeds_loss: claim.heeds_loss,
     })
 }
 
@@ -343,6 +345,11 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         Reply::Fenced(verdict) => wire::result::Kind::Fenced(encode_verdict(verdict)),
         Reply::Gone => wire::result::Kind::Gone(wire::Gone {}),
         Reply::Void => wire::result::Kind::Void(wire::Void {}),
+        Reply::Suspended => wire::result::Kind::Failed(wire::Failed {
+            why: "the store has lost data, and the rule's `on_store_loss` is `reject`. See \
+                  `latchkey store check`"
+                .to_owned(),
+        }),
         Reply::Unpaid => wire::result::Kind::Failed(wire::Failed {
             why: "a re-execution that no budget has paid for".to_owned(),
         }),

@@ -13,6 +13,19 @@ pub struct BatchReply {
     pub now_us: u64,
     #[prost(message, repeated, tag = "2")]
     pub results: ::prost::alloc::vec::Vec<Result>,
+    /// For the gateway to remember. Absent until the server has checked the gateway's last one.
+    #[prost(message, optional, tag = "3")]
+    pub sighting: ::core::option::Option<Sighting>,
+}
+/// Which store was seen, and the last time that was written into it.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Sighting {
+    #[prost(fixed64, tag = "1")]
+    pub store: u64,
+    #[prost(uint64, tag = "2")]
+    pub born_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub at_us: u64,
 }
 /// Who is asking. Sent with every batch, also with empty ones, so that the server can list its
 /// gateways.
@@ -37,6 +50,9 @@ pub struct Gateway {
     /// The namespace of its keys.
     #[prost(string, tag = "8")]
     pub namespace: ::prost::alloc::string::String,
+    /// From the last reply that had one.
+    #[prost(message, optional, tag = "9")]
+    pub sighting: ::core::option::Option<Sighting>,
 }
 /// What a gateway has observed. Sent by itself, so that no claim waits for it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -124,6 +140,9 @@ pub struct Claim {
     /// The client has waited for another execution, and gets its failure.
     #[prost(bool, tag = "7")]
     pub waited: bool,
+    /// It must not run while the store has a loss that is not acknowledged.
+    #[prost(bool, tag = "8")]
+    pub heeds_loss: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {

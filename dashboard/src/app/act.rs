@@ -121,7 +121,7 @@ impl Form {
             <form on:submit=submit>
                 {preview::preview(action, &keys)}
                 {(action == KeyAction::Resolve).then(|| supplied::fields(self.supplied))}
-                {fields::reason(self.reason)}
+                {fields::reason(self.reason, "reasons", &fields::REASONS)}
                 {(running > 0 && action != KeyAction::Delete).then(|| preview::force(action, running, self.force))}
                 {live(move || self.wrong.get().map(|failure| parts::change_failed(&failure)))}
                 <div class="buttons">

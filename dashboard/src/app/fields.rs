@@ -43,23 +43,27 @@ pub(crate) fn choice(
     .into_any()
 }
 
-/// Common reasons.
-const REASONS: [&str; 4] = [
+/// Common reasons to change a key.
+pub(crate) const REASONS: [&str; 4] = [
     "The provider has no record of this request",
     "The provider has completed this request",
     "The gateway is gone",
     "Requested by the client, ticket ",
 ];
 
-/// The field for a reason.
-pub(crate) fn reason(reason: RwSignal<String>) -> AnyView {
-    let options = REASONS.map(|text| view! { <option value=text></option> }).collect_view();
+/// The field for a reason, with `common` ones in the list `id`.
+pub(crate) fn reason(
+    reason: RwSignal<String>,
+    id: &'static str,
+    common: &[&'static str],
+) -> AnyView {
+    let options = common.iter().map(|&text| view! { <option value=text></option> }).collect_view();
     view! {
         <label class="field wide">
             <span>"Reason (for the audit log)"</span>
             <input type="text" required maxlength=latchkey_api::operations::REASON_MAX.to_string()
-                list="reasons" autocomplete="off" data-focus="" bind:value=reason />
-            <datalist id="reasons">{options}</datalist>
+                list=id autocomplete="off" data-focus="" bind:value=reason />
+            <datalist id=id>{options}</datalist>
         </label>
     }
     .into_any()

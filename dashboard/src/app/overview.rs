@@ -75,7 +75,7 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
     };
     view! {
         <div class="stack">
-            {live(move || verdict(&found.get(), ran_twice.get()))}
+            {live(move || verdict(&found.get(), ran_twice.get() || app.loss.with(Option::is_some)))}
             {observed::card(app, data)}
             {figures::figures(data, rule)}
             {more::choices(app, data)}
@@ -90,9 +90,9 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
     .into_any()
 }
 
-/// `ran_twice` is whether observe mode found duplicates. The next card tells of them.
-fn verdict(found: &[Finding], ran_twice: bool) -> AnyView {
-    if found.is_empty() && ran_twice {
+/// `has_other` is whether another card shows trouble: lost data, or duplicates in observe mode.
+fn verdict(found: &[Finding], has_other: bool) -> AnyView {
+    if found.is_empty() && has_other {
         return ().into_any();
     }
     if found.is_empty() {

@@ -11,7 +11,7 @@ use super::parts::live;
 use super::parts::notice;
 use super::{
     App, Who, access, act, audit, budgets, conflicts, dom, fetch, find, gateways, help, in_flight,
-    key, overview, parts, poll, sign_in, stream,
+    key, loss, overview, parts, poll, sign_in, stream,
 };
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
@@ -93,7 +93,7 @@ fn signed_in(app: App) -> AnyView {
             {side::side(app, route)}
             <div class="content">
                 {read_only(app)}
-                <main id="main" tabindex="-1">{page}</main>
+                <main id="main" tabindex="-1">{loss::banner(app)}{page}</main>
             </div>
         </div>
         {act::dialog(app)}

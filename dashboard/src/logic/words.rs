@@ -139,6 +139,8 @@ pub const fn action(action: Action) -> &'static str {
         Action::RevokeToken => "Revoke token",
         Action::SignIn => "Sign in",
         Action::SignOut => "Sign out",
+        Action::AcknowledgeLoss => "Acknowledge data loss",
+        Action::Restore => "Restore backup",
     }
 }
 

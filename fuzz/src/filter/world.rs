@@ -421,7 +421,7 @@ impl World {
         let applied = at_once(self.driver.apply(operations)).expect("memory does not fail");
         let results = applied.results.into_iter();
         let results = results.map(|it| encode_reply(it.expect("memory does not fail"))).collect();
-        wire::BatchReply { now_us: applied.now.0, results }.encode_to_vec()
+        wire::BatchReply { now_us: applied.now.0, results, sighting: None }.encode_to_vec()
     }
 
     fn end_with(&mut self, token: u32, answer: Upstream) {

@@ -173,6 +173,7 @@ impl Engine {
         match read(answer) {
             Ok(reply) => {
                 self.clock.observe(reply.now_us, now_us, self.timeout_us());
+                self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
                 let mut results = reply.results.into_iter();
                 for id in batch.executions {
                     let answer = results.next().map(|result| read_result(&result));

@@ -47,6 +47,7 @@ impl Engine {
                 | Reply::Claimed(_)
                 | Reply::Refused(_)
                 | Reply::Unpaid
+                | Reply::Suspended
                 | Reply::Renewed { .. }
                 | Reply::Operator(_) => execution.stage = Stage::Gone,
             },
@@ -114,6 +115,7 @@ impl Engine {
             | Reply::Settled
             | Reply::Gone
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Operator(_) => {
                 execution.claim_may_have_landed = true;
                 self.failed(id, sent_us, now_us);
@@ -142,6 +144,7 @@ impl Engine {
             | Reply::Settled
             | Reply::Gone
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Operator(_) => {
                 self.failed(id, sent_us, now_us);
             }
@@ -178,6 +181,7 @@ impl Engine {
             | Reply::Claimed(_)
             | Reply::Renewed { .. }
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Operator(_) => {
                 self.voided(id, sent_us, now_us);
             }

@@ -430,7 +430,7 @@ impl World {
             let applied = block_on(self.driver.apply(operations)).unwrap();
             let now_us = applied.now.0;
             let results = applied.results.into_iter().map(|reply| encode_reply(reply.unwrap()));
-            let reply = wire::BatchReply { now_us, results: results.collect() };
+            let reply = wire::BatchReply { now_us, results: results.collect(), sighting: None };
             CallResult::Ended { status: Some(200), headers: vec![], body: reply.encode_to_vec() }
         } else {
             ended(503, true, "the store is unavailable")

@@ -209,12 +209,7 @@ impl Text {
     /// A write that creates the entry. Decided at `now`.
     pub(super) fn write(self, name: Name, now: StoreTime) -> Write {
         let change = match self {
-            Self::Put(text, kept) => {
-                let mut bytes = Vec::with_capacity(1 + text.len());
-                bytes.push(FORMAT);
-                bytes.extend_from_slice(text.as_bytes());
-                Change::Put(Value::new(bytes), kept)
-            }
+            Self::Put(text, kept) => Change::Put(value(&text), kept),
             Self::Delete => Change::Delete,
         };
         let (void_after, counts) = (now.plus(WRITE_LIVES_US), Counts::default());
@@ -222,7 +217,11 @@ impl Text {
     }
 }
 
-fn read(value: &Value) -> Result<&str, StoreError> {
+pub(super) fn value(text: &str) -> Value {
+    Value::new([&[FORMAT], text.as_bytes()].concat())
+}
+
+pub(super) fn read(value: &Value) -> Result<&str, StoreError> {
     let text = value.bytes.strip_prefix(&[FORMAT]).map(std::str::from_utf8);
     match text {
         Some(Ok(text)) => Ok(text),

@@ -5,9 +5,10 @@ use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::{self, Step};
+use latchkey_core::transition::{self, Env, Step};
 use latchkey_core::wire::{decode_record, encode_record};
 
+use super::recent::Ended;
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
@@ -31,6 +32,9 @@ struct Turn<'o> {
     /// What was sent: the new version, and the record if it is a running execution's. `None` after a
     /// check.
     sent: Option<(Version, Option<Record>)>,
+    /// The execution that what was sent ends.
+    ends: Option<Ended>,
+    has_loss: bool,
     /// The store's clock in its last answer.
     clock: Option<StoreTime>,
     replies: Vec<Reply>,
@@ -58,6 +62,7 @@ impl Driver {
         let same = |a: &(usize, Operation), b: &(usize, Operation)| a.1.identity == b.1.identity;
         let mut turns: Vec<_> =
             operations.chunk_by(same).map(|operations| self.turn(operations)).collect();
+        self.heed_losses(&mut turns).await;
         for _ in 0..ROUNDS_MAX {
             let mut open: Vec<_> = turns.iter_mut().filter(|turn| turn.ended.is_none()).collect();
             let mut writes = Vec::with_capacity(open.len());
@@ -94,6 +99,27 @@ impl Driver {
         }
         let now = now.ok_or_else(|| failure.unwrap_or_else(busy))?;
         Ok(Applied { now, results, incidents })
+    }
+
+    /// Looks at the store for the claims that must not run after a loss. A store can be emptied at any
+    /// time, so the last regular look is not enough.
+    async fn heed_losses(&self, turns: &mut [Turn<'_>]) {
+        let heeding = turns.iter().filter(|turn| turn.heeding_namespace().is_some());
+        let mut parts: Vec<_> = heeding.map(|turn| self.part(&turn.name)).collect();
+        if parts.is_empty() {
+            return;
+        }
+        // Gateways report on the first part.
+        parts.insert(0, 0);
+        parts.dedup();
+        let stamps = Box::pin(self.inspect(&parts, false)).await;
+        let loss = self.last_loss();
+        for turn in turns {
+            let Some(namespace) = turn.heeding_namespace() else { continue };
+            let place = parts.partition_point(|part| *part < self.part(&turn.name));
+            turn.ended = stamps[place].as_ref().err().cloned().map(Err);
+            turn.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
+        }
     }
 
     fn turn<'o>(&self, operations: &'o [(usize, Operation)]) -> Turn<'o> {
@@ -166,7 +192,28 @@ pub(super) fn read(name: &Name, value: &Value) -> Result<Record, StoreError> {
 impl<'o> Turn<'o> {
     fn new(name: Name, operations: &'o [(usize, Operation)], basis: Basis) -> Self {
         let (sent, clock, replies, incidents, ended) = (None, None, Vec::new(), Vec::new(), None);
-        Self { name, operations, basis, sent, clock, replies, incidents, ended }
+        Self {
+            name,
+            operations,
+            basis,
+            sent,
+            ends: None,
+            has_loss: false,
+            clock,
+            replies,
+            incidents,
+            ended,
+        }
+    }
+
+    /// The key's namespace, if one of its claims heeds losses.
+    fn heeding_namespace(&self) -> Option<&'o str> {
+        self.operations.iter().find_map(|(_, operation)| match &operation.event {
+            Event::Filter { event: FilterEvent::Claim(claim), .. } if claim.heeds_loss => {
+                Some(&*claim.subject.namespace)
+            }
+            Event::Filter { .. } | Event::Operator { .. } => None,
+        })
     }
 
     /// What to ask of the store; `None` if the replies hold already.
@@ -187,16 +234,21 @@ impl<'o> Turn<'o> {
             self.basis = Basis::Assumed(expected.zip(record));
             return Some(Write::check(self.name, expected));
         }
-        let (version, owned, change) = match record {
+        let version = Version::random();
+        let has_settled = self.replies.contains(&Reply::Settled);
+        self.ends = record
+            .as_ref()
+            .filter(|_| has_settled)
+            .and_then(|it| Ended::of(self.name, version, it));
+        let (owned, change) = match record {
             Some(record) => {
                 let kept = kept(&record);
                 // Its owner will renew it or end it.
                 let owned =
                     matches!(record.state, State::InProgress { .. }).then(|| record.clone());
-                let value = Value::new(encode_record(record));
-                (value.version, owned, Change::Put(value, kept))
+                (owned, Change::Put(Value { version, bytes: encode_record(record) }, kept))
             }
-            None => (Version(0), None, Change::Delete),
+            None => (None, Change::Delete),
         };
         self.sent = Some((version, owned));
         let void_after = self.void_after().min(moment.now.plus(WRITE_LIVES_US));
@@ -210,6 +262,7 @@ impl<'o> Turn<'o> {
         moment: Moment,
     ) -> (Option<Record>, bool, Counts) {
         let (mut changed, mut counts) = (false, Counts::default());
+        let env = Env { has_loss: self.has_loss, ..moment.into() };
         self.replies.clear();
         self.incidents.clear();
         for (_, operation) in self.operations {
@@ -217,7 +270,7 @@ impl<'o> Turn<'o> {
                 self.replies.push(Reply::Void);
                 continue;
             }
-            let step = transition::apply(record, &operation.event, &moment.into());
+            let step = transition::apply(record, &operation.event, &env);
             self.incidents.extend(incidents(operation, &step));
             record = step.record;
             changed |= step.changed;
@@ -255,6 +308,9 @@ impl<'o> Turn<'o> {
     /// The record is written. Its owner gets the lease that the record has, by the store's clock.
     fn done(&mut self, version: Version, owned: Option<Record>, now: StoreTime, driver: &Driver) {
         self.ended = Some(Ok(()));
+        if let Some(ended) = self.ends {
+            driver.recent.add(driver.part(&self.name), ended, now);
+        }
         let Some(record) = owned else { return };
         let left = record.lease_left_us(now);
         for reply in &mut self.replies {
@@ -263,6 +319,7 @@ impl<'o> Turn<'o> {
                 Reply::Renewed { lease_left_us } => *lease_left_us = left,
                 Reply::Refused(_)
                 | Reply::Unpaid
+                | Reply::Suspended
                 | Reply::Settled
                 | Reply::Fenced(_)
                 | Reply::Gone

@@ -5,10 +5,13 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
+use tokio::task::AbortHandle;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::error::{reason, refused, unavailable};
+use super::error::{locked, reason, refused, unavailable};
 use super::schema;
 use super::settings::Settings;
 use crate::StoreError;
@@ -26,6 +29,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long connecting may take. It goes on when the request that needs it has failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How much longer than its caller a connection waits for an answer, before it is replaced.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// For how long a lock explains why other requests are late.
+const LOCK_REMEMBERED: Duration = Duration::from_secs(3);
+
 #[derive(Debug)]
 pub(super) struct Connections(Arc<Inner>);
 
@@ -39,8 +48,17 @@ struct Inner {
 
 #[derive(Default)]
 struct Idle {
-    clients: Vec<Client>,
+    clients: Vec<Connection>,
     failed: Option<(Instant, StoreError)>,
+    locked: Option<(Instant, StoreError)>,
+    damaged: Option<StoreError>,
+}
+
+struct Connection {
+    client: Client,
+    tls: MakeRustlsConnect,
+    /// Reads and writes.
+    task: AbortHandle,
 }
 
 // === impl Connections ===
@@ -48,18 +66,19 @@ struct Idle {
 impl Connections {
     pub(super) async fn open(settings: Settings) -> Result<Self, StoreError> {
         let open = async {
-            let client = connect(&settings).await.map_err(|error| refused(&error))?;
-            schema::prepare(&client, &settings.schema).await?;
+            let client = Connection::open(&settings).await?;
+            schema::prepare(&client.client, &settings.schema).await?;
             Ok(client)
         };
         let client = within(CONNECT_TIMEOUT, open).await?;
         let free = Arc::new(Semaphore::new(settings.connections));
-        let idle = Mutex::new(Idle { clients: vec![client], failed: None });
+        let idle = Mutex::new(Idle { clients: vec![client], ..Idle::default() });
         Ok(Self(Arc::new(Inner { runtime: Handle::current(), settings, free, idle })))
     }
 
-    pub(super) fn timeout(&self) -> Duration {
-        self.0.settings.timeout
+    /// How long Postgres waits for a lock. Its error has to arrive before the caller gives up.
+    pub(super) fn lock_timeout(&self) -> Duration {
+        self.0.settings.timeout * 3 / 4
     }
 
     /// Sends a statement, once.
@@ -78,7 +97,12 @@ impl Connections {
             });
             request.await.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string())))
         };
-        within(self.timeout(), request).await
+        let limit = self.0.settings.timeout;
+        tokio::time::timeout(limit, request).await.unwrap_or_else(|_| {
+            let locked =
+                self.0.idle().locked.clone().filter(|(at, _)| at.elapsed() < LOCK_REMEMBERED);
+            Err(locked.map_or_else(|| late(limit), |(_, error)| error))
+        })
     }
 }
 
@@ -96,24 +120,50 @@ impl Inner {
             return Err(StoreError::Unavailable("connecting took too long".into()));
         }
         let values: Vec<_> = values.iter().map(|(it, kind)| (&**it as _, kind.clone())).collect();
+        let exchange = async {
+            match client.client.query_typed(statement, &values).await {
+                Ok(rows) => Ok(rows),
+                Err(error) => Err(self.explain(&client.client, &error).await),
+            }
+        };
+        let Ok(rows) = tokio::time::timeout(self.settings.timeout + GRACE, exchange).await else {
+            client.abandon(!statement.starts_with("CALL")).await;
+            return Err(late(self.settings.timeout));
+        };
         // After an error the connection is closed: it may lead to a replica now.
-        let rows = client.query_typed(statement, &values).await;
-        let rows = rows.map_err(|error| unavailable(&error))?;
-        self.idle().clients.push(client);
-        Ok(rows)
+        rows.inspect(|_| self.idle().clients.push(client))
     }
 
-    async fn new_client(&self) -> Result<Client, StoreError> {
-        let connect = async { connect(&self.settings).await.map_err(|error| unavailable(&error)) };
+    async fn explain(&self, client: &Client, error: &Error) -> StoreError {
+        match error.code() {
+            Some(&SqlState::LOCK_NOT_AVAILABLE) => {
+                let error = locked(client, &self.settings.schema).await;
+                self.idle().locked.insert((Instant::now(), error)).1.clone()
+            }
+            Some(&SqlState::DATA_CORRUPTED | &SqlState::INDEX_CORRUPTED) => {
+                let why = format!(
+                    "Postgres says \"{}\". Repair or restore the database, and restart the server",
+                    reason(error)
+                );
+                self.idle().damaged.insert(StoreError::Damaged(why)).clone()
+            }
+            _ => unavailable(error),
+        }
+    }
+
+    async fn new_client(&self) -> Result<Connection, StoreError> {
+        let connect =
+            async { Connection::open(&self.settings).await.map_err(StoreError::while_open) };
         within(CONNECT_TIMEOUT, connect).await.inspect_err(|error| {
             self.idle().failed = Some((Instant::now(), error.clone()));
         })
     }
 
-    fn idle_client(&self) -> Result<Option<Client>, StoreError> {
+    fn idle_client(&self) -> Result<Option<Connection>, StoreError> {
         let mut idle = self.idle();
+        idle.damaged.clone().map_or(Ok(()), Err)?;
         while let Some(client) = idle.clients.pop() {
-            if !client.is_closed() {
+            if !client.client.is_closed() {
                 return Ok(Some(client));
             }
         }
@@ -138,17 +188,38 @@ async fn within<T>(
     limit: Duration,
     work: impl Future<Output = Result<T, StoreError>>,
 ) -> Result<T, StoreError> {
-    let late =
-        |_| Err(StoreError::Unavailable(format!("Postgres did not answer within {limit:?}")));
-    tokio::time::timeout(limit, work).await.unwrap_or_else(late)
+    tokio::time::timeout(limit, work).await.unwrap_or_else(|_| Err(late(limit)))
 }
 
-async fn connect(settings: &Settings) -> Result<Client, Error> {
-    let (client, connection) = settings.config.connect(settings.tls.clone()).await?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::warn!("lost a connection to Postgres: {}", reason(&error));
+fn late(limit: Duration) -> StoreError {
+    StoreError::Unavailable(format!("Postgres did not answer within {limit:?}"))
+}
+
+// === impl Connection ===
+
+impl Connection {
+    async fn open(settings: &Settings) -> Result<Self, StoreError> {
+        let (config, tls) = settings.current()?;
+        let (client, connection) =
+            config.connect(tls.clone()).await.map_err(|error| refused(&error))?;
+        let task = tokio::spawn(async move {
+            if let Err(error) = connection.await {
+                tracing::warn!("lost a connection to Postgres: {}", reason(&error));
+            }
+        });
+        Ok(Self { client, tls, task: task.abort_handle() })
+    }
+
+    /// Ends a request without an answer. A session that waits for a lock does not notice that its client
+    /// is gone, so such sessions would use up all that Postgres allows.
+    ///
+    /// Swaps limit that wait themselves, and are never cancelled: one that waits for a synchronous
+    /// standby would become visible without it.
+    async fn abandon(self, cancel: bool) {
+        if cancel {
+            let token = self.client.cancel_token();
+            let _may_be_gone = tokio::time::timeout(GRACE, token.cancel_query(self.tls)).await;
         }
-    });
-    Ok(client)
+        self.task.abort();
+    }
 }

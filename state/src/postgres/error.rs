@@ -3,13 +3,27 @@
 use std::error::Error as _;
 use std::io;
 
-use tokio_postgres::Error;
+use tokio_postgres::{Client, Error};
 
 use crate::StoreError;
 
 /// A request failed.
 pub(super) fn unavailable(error: &Error) -> StoreError {
     StoreError::Unavailable(reason(error))
+}
+
+/// A request waited too long for a lock. Names the session that has one on a whole table.
+pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
+    let select = format!(
+        "SELECT format('the session with pid %s holds or wants %s on %s', pid, mode, relation::regclass)
+         FROM pg_locks JOIN pg_class ON oid = relation
+         WHERE relnamespace = '{schema}'::regnamespace
+           AND mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+         ORDER BY granted DESC, relkind DESC LIMIT 1"
+    );
+    let holder = client.query_typed_one(&select, &[]).await.map(|row| row.get(0));
+    let holder: String = holder.unwrap_or_else(|_| "another transaction holds it".to_owned());
+    StoreError::Unavailable(format!("Postgres waits for a lock: {holder}. End that transaction"))
 }
 
 /// Connecting failed.

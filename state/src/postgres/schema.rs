@@ -31,10 +31,24 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
         version => version.map_err(|error| refused(&error)),
     }?;
     match version.get(0) {
-        VERSION => Ok(()),
+        VERSION => check_rights(client, schema).await,
         other => Err(StoreError::Unfit(format!(
             "the schema `{schema}` has version {other}, and this Latchkey needs {VERSION}. Use the \
              Latchkey that created it, or another schema with the option `schema`"
         ))),
     }
+}
+
+async fn check_rights(client: &Client, schema: &str) -> Result<(), StoreError> {
+    let select = format!(
+        "SELECT bool_and(has_table_privilege('{schema}.entries', it))
+         FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS it"
+    );
+    let row = client.query_typed_one(&select, &[]).await.map_err(|error| refused(&error))?;
+    row.get::<_, bool>(0).then_some(()).ok_or_else(|| {
+        StoreError::Unfit(format!(
+            "this user may not change its tables. Ask an administrator to run `GRANT SELECT, INSERT, \
+             UPDATE, DELETE ON ALL TABLES IN SCHEMA {schema} TO` and the name of Latchkey's user"
+        ))
+    })
 }

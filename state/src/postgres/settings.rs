@@ -12,8 +12,9 @@ const OPTIONS: [&str; 6] = ["host", "port", "sslmode", "schema", "connections", 
 
 /// What a URL says.
 pub(super) struct Settings {
-    pub(super) config: Config,
-    pub(super) tls: MakeRustlsConnect,
+    url: StoreUrl,
+    /// Without the login.
+    config: Config,
     pub(super) schema: String,
     /// How many connections there are at most.
     pub(super) connections: usize,
@@ -41,13 +42,6 @@ impl Settings {
             }
             _ => return Err(unfit("name hosts, or the folder of a socket with the option `host`")),
         }
-        let login = url.login()?;
-        if let Some(user) = login.user {
-            config.user(user);
-        }
-        if let Some(password) = login.password {
-            config.password(password);
-        }
         if !url.path.is_empty() {
             config.dbname(&url.path);
         }
@@ -72,14 +66,27 @@ impl Settings {
             .keepalives_idle(Duration::from_secs(5))
             .keepalives_interval(Duration::from_secs(1))
             .keepalives_retries(2);
-        let tls = tls::client(encrypted.then(|| url.certificates()).transpose()?.as_ref())?;
         Ok(Self {
             config,
-            tls: MakeRustlsConnect::new(tls),
+            url: url.clone(),
             schema: schema.to_owned(),
             connections: number("connections", 8)?.into(),
             // Less than the 500 ms that gateways wait, so that they get the error.
             timeout: Duration::from_millis(number("timeout_ms", 400)?.into()),
         })
+    }
+
+    /// How to connect. Read for each connection, since administrators replace the files.
+    pub(super) fn current(&self) -> Result<(Config, MakeRustlsConnect), StoreError> {
+        let (mut config, login) = (self.config.clone(), self.url.login()?);
+        if let Some(user) = login.user {
+            config.user(user);
+        }
+        if let Some(password) = login.password {
+            config.password(password);
+        }
+        let encrypted = config.get_ssl_mode() == SslMode::Require;
+        let tls = tls::client(encrypted.then(|| self.url.certificates()).transpose()?.as_ref())?;
+        Ok((config, MakeRustlsConnect::new(tls)))
     }
 }

@@ -11,6 +11,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
+use tokio_rustls::TlsConnector;
 
 use super::settings::{Address, Settings};
 use crate::StoreError;
@@ -45,8 +46,9 @@ impl Connection {
         }
         // Callers have a time limit of their own.
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let tls = settings.tls()?;
         let connect = async {
-            let stream = stream(settings, address).await?;
+            let stream = stream(tls, address).await?;
             MultiplexedConnection::new_with_config(&info, stream, config).await
         };
         let (redis, driver) = connect.await.map_err(|error| explain(address, &error))?;
@@ -91,14 +93,14 @@ impl Connection {
     }
 }
 
-async fn stream(settings: &Settings, address: &Address) -> RedisResult<Box<dyn Stream>> {
+async fn stream(tls: Option<TlsConnector>, address: &Address) -> RedisResult<Box<dyn Stream>> {
     let (host, port) = match address {
         Address::Unix(path) => return Ok(Box::new(UnixStream::connect(path).await?)),
         Address::Tcp(host, port) => (host, *port),
     };
     let tcp = TcpStream::connect((host.as_str(), port)).await?;
     tcp.set_nodelay(true)?;
-    let Some(tls) = &settings.tls else { return Ok(Box::new(tcp)) };
+    let Some(tls) = tls else { return Ok(Box::new(tcp)) };
     Ok(Box::new(
         tls.connect(ServerName::try_from(host.clone()).map_err(std::io::Error::other)?, tcp)
             .await?,
@@ -114,6 +116,20 @@ fn explain(address: &Address, error: &RedisError) -> StoreError {
         (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
             server("is part of a cluster. Use redis+cluster:// in its URL")
         }
-        _ => StoreError::Unavailable(format!("Redis at {address}: {error}")),
+        _ => forbidden(&error.to_string())
+            .unwrap_or_else(|| StoreError::Unavailable(format!("Redis at {address}: {error}"))),
     }
+}
+
+/// The error for a command that is renamed, or that this user may not run. Scripts have no code for it.
+pub(super) fn forbidden(error: &str) -> Option<StoreError> {
+    // What follows is the script's source.
+    let error = error.split(", with args").next().unwrap_or(error);
+    let signs =
+        ["no permissions", "unknown command", "unknown redis command", "user executing the script"];
+    signs.iter().any(|sign| error.to_lowercase().contains(sign)).then(|| {
+        StoreError::Unfit(format!(
+            "Redis: {error}. Allow the commands and keys that docs/stores.md lists"
+        ))
+    })
 }

@@ -52,3 +52,8 @@ pub(super) fn entry(collection: Collection, name: &Name) -> Vec<u8> {
 pub(super) fn name(key: &[u8]) -> Option<Name> {
     key.last_chunk().copied().map(Name)
 }
+
+/// The pattern for the entries of one shard, or of all.
+pub(super) fn entries(shard: Option<usize>) -> String {
+    format!("lk:{{{}}}:*:*", shard.map_or("???", |shard| TAGS[shard].0))
+}

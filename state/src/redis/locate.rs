@@ -15,7 +15,7 @@ pub(super) async fn by_sentinel(
     name: &str,
 ) -> Result<Address, StoreError> {
     // Sentinels have the login of the servers, or none.
-    let connection = match Connection::open(settings, sentinel, &settings.login, 0).await {
+    let connection = match Connection::open(settings, sentinel, &settings.login()?, 0).await {
         Err(StoreError::Unfit(_)) => {
             Connection::open(settings, sentinel, &Login::default(), 0).await?
         }

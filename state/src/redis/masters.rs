@@ -7,7 +7,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use redis::{RedisResult, Value};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::connection::Connection;
+use super::connection::{Connection, forbidden};
 use super::links::{Connected, Links};
 use super::script::Call;
 use super::settings::{Address, Settings, Topology};
@@ -60,11 +60,7 @@ impl Masters {
                 }
             },
         };
-        answer.map_err(|error| match error {
-            // It was fit when it was opened.
-            StoreError::Unfit(why) => StoreError::Unavailable(why),
-            StoreError::Unavailable(_) | StoreError::Unreadable(_) => error,
-        })
+        answer.map_err(StoreError::while_open)
     }
 
     /// A connection to the master of `group`.
@@ -104,7 +100,18 @@ impl Masters {
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
         // Replicas refuse this, and clusters refuse it for several shards.
         match Call::checks(shards).run(&master).await {
-            Ok(_) => Ok(master),
+            Ok(reply) => {
+                let forbidden = |result: &Value| {
+                    let Value::ServerError(error) = result else { return None };
+                    forbidden(&error.to_string())
+                };
+                reply
+                    .as_sequence()
+                    .into_iter()
+                    .flatten()
+                    .find_map(forbidden)
+                    .map_or(Ok(master), Err)
+            }
             Err(error) => Err(master.give_up(&error)),
         }
     }
@@ -113,8 +120,9 @@ impl Masters {
     async fn server(&self, address: Address) -> Connected {
         let (this, key) = (self.clone(), address.clone());
         let connect = async move {
-            let Settings { login, database, .. } = &this.0.settings;
-            let server = Connection::open(&this.0.settings, &address, login, *database).await?;
+            let settings = &this.0.settings;
+            let server =
+                Connection::open(settings, &address, &settings.login()?, settings.database).await?;
             policy::check(&server).await?;
             Ok(Arc::new(server))
         };

@@ -1,4 +1,6 @@
-//! Redis must not drop entries to make room.
+//! Redis must not drop entries to make room, and should keep them in a crash.
+
+use std::sync::Once;
 
 use super::connection::Connection;
 use crate::StoreError;
@@ -8,18 +10,25 @@ const NEEDED: &str = "noeviction";
 /// Refuses a server with another eviction policy.
 pub(super) async fn check(server: &Connection) -> Result<(), StoreError> {
     // Managed services that forbid CONFIG allow INFO.
-    let answer = server.send(redis::cmd("INFO").arg("memory")).await;
+    let answer = server.send(&redis::cmd("INFO")).await;
     if let Err(error) = &answer
         && (error.is_io_error() || matches!(error.code(), Some("NOAUTH")))
     {
         return Err(server.explain(error));
     }
     let info = answer.ok().and_then(|info| redis::from_redis_value::<String>(info).ok());
-    let policy = info.as_deref().and_then(|info| {
-        info.lines().find_map(|line| line.strip_prefix("maxmemory_policy:")).map(str::trim)
-    });
-    let address = server.address();
-    match policy {
+    let (info, address) = (info.unwrap_or_default(), server.address());
+    if field(&info, "aof_enabled") == Some("0") {
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            tracing::warn!(
+                %address,
+                "Redis has no append-only file, so requests can run again after it crashes. Run \
+                 `CONFIG SET appendonly yes` before you change its configuration file, or it starts empty"
+            );
+        });
+    }
+    match field(&info, "maxmemory_policy") {
         Some(NEEDED) => Ok(()),
         Some(policy) => Err(StoreError::Unfit(format!(
             "Redis at {address} has the maxmemory-policy `{policy}`, which deletes keys when memory \
@@ -33,4 +42,9 @@ pub(super) async fn check(server: &Connection) -> Result<(), StoreError> {
             Ok(())
         }
     }
+}
+
+/// A value in the answer to `INFO`.
+pub(super) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
 }

@@ -18,9 +18,9 @@ pub(super) struct Settings {
     pub(super) topology: Topology,
     /// The server, the Sentinels, or some nodes of the cluster.
     pub(super) hosts: Vec<Address>,
-    pub(super) login: Login,
+    url: StoreUrl,
     pub(super) database: i64,
-    pub(super) tls: Option<TlsConnector>,
+    encrypted: bool,
     /// How long a request may take.
     pub(super) timeout: Duration,
 }
@@ -58,17 +58,26 @@ impl Settings {
         Ok(Self {
             topology,
             hosts,
-            login: url.login()?,
+            url: url.clone(),
             database: number(database, "the database")?.into(),
-            tls: match scheme {
-                "redis" | "valkey" => None,
-                "rediss" | "valkeys" => {
-                    Some(Arc::new(tls::client(Some(&url.certificates()?))?).into())
-                }
+            encrypted: match scheme {
+                "redis" | "valkey" => false,
+                "rediss" | "valkeys" => true,
                 _ => return Err(unfit("use redis:// or rediss://")),
             },
             timeout: Duration::from_millis(number(timeout_ms, "`timeout_ms`")?.into()),
         })
+    }
+
+    /// Read for each connection, since administrators replace the files.
+    pub(super) fn login(&self) -> Result<Login, StoreError> {
+        self.url.login()
+    }
+
+    /// The same for certificates.
+    pub(super) fn tls(&self) -> Result<Option<TlsConnector>, StoreError> {
+        let read = || Ok(Arc::new(tls::client(Some(&self.url.certificates()?))?).into());
+        self.encrypted.then(read).transpose()
     }
 }
 

@@ -3,7 +3,9 @@
 use axum::body::Bytes;
 use latchkey_core::operation::{Event, Operation, Reply};
 use latchkey_core::record::Subject;
-use latchkey_core::wire::state_v1::{Alone, BatchReply, Failed, Gateway, Unreadable, result};
+use latchkey_core::wire::state_v1::{
+    Alone, BatchReply, Failed, Gateway, Sighting, Unreadable, result,
+};
 use latchkey_core::wire::state_v1::{Operation as OperationMessage, Result as ResultMessage};
 use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply};
 
@@ -99,7 +101,12 @@ impl Pending {
     /// The reply to the batch, in which the store's results take the places of their
     /// operations, and what it is to be noted as. Of several results, those that the reply has
     /// no room for are `Alone`.
-    pub(super) fn encode(self, applied: Applied, meters: &Meters) -> (Vec<u8>, Vec<Note>) {
+    pub(super) fn encode(
+        self,
+        applied: Applied,
+        sighting: Option<Sighting>,
+        meters: &Meters,
+    ) -> (Vec<u8>, Vec<Note>) {
         let count = self.0.len();
         let room = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
         let mut used = 0;
@@ -131,7 +138,7 @@ impl Pending {
             results.push(message);
             notes.extend(note);
         }
-        (BatchReply { now_us: applied.now.0, results }.encode_to_vec(), notes)
+        (BatchReply { now_us: applied.now.0, results, sighting }.encode_to_vec(), notes)
     }
 }
 
@@ -141,7 +148,9 @@ fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, Resu
         Some(Err(StoreError::Unreadable(why))) => {
             (ResultKind::Unreadable, message_of(result::Kind::Unreadable(Unreadable { why })))
         }
-        Some(Err(StoreError::Unavailable(why) | StoreError::Unfit(why))) => failed(why),
+        Some(Err(
+            StoreError::Unavailable(why) | StoreError::Unfit(why) | StoreError::Damaged(why),
+        )) => failed(why),
         None => failed("the store gave no result".to_owned()),
     }
 }

@@ -79,6 +79,7 @@ impl Gateways {
             namespace,
             unkeyed: _,
             state_failures: _,
+            sighting: _,
         } = gateway;
         let texts = [node.len(), filter_version.len(), namespace.len()];
         let ids = [worker.len(), configuration_hash.len()];

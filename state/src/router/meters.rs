@@ -182,7 +182,7 @@ impl ResultKind {
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,
             Reply::Void => Self::Void,
-            Reply::Unpaid | Reply::Operator(_) => Self::Failed,
+            Reply::Unpaid | Reply::Suspended | Reply::Operator(_) => Self::Failed,
         }
     }
 }

@@ -218,6 +218,7 @@ fn claim(key: u8, execution: u8) -> Operation {
             gateway: "edge-1".into(),
             budget: Budget::default(),
             waited: false,
+            heeds_loss: false,
         }),
     )
 }

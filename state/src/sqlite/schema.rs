@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use rusqlite::{Connection, OpenFlags, TransactionBehavior};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
-use super::unavailable;
+use super::damage::Damage;
 use crate::StoreError;
 
 /// Says that a file is ours: "LKEY". In SQLite's header, where `file` shows it.
@@ -17,6 +19,8 @@ const SCHEMA_VERSION: i32 = 4;
 /// How long to wait for another server that writes to the file. Longer than any transaction takes, and
 /// no longer than gateways wait.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+
+const RIGHTS: &str = "This user has to be able to write to the file and to its folder";
 
 /// `entries` is an ordinary table, because its rows may hold a response each: a search walks the small
 /// index of names and not the large rows. Entries without an end are listed.
@@ -37,17 +41,22 @@ const SCHEMA: &str = "
 
 /// A connection to the file at `path`.
 pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreError> {
-    make_private(path).map_err(|error| {
-        StoreError::Unavailable(format!("cannot create {}: {error}", path.display()))
-    })?;
+    let unavailable = |error| explain(path, &error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(path, flags).map_err(|error| {
-        StoreError::Unavailable(format!("cannot open {}: {error}", path.display()))
-    })?;
+    // SQLite would read a name that begins with `file:` as a URI.
+    let connection =
+        Connection::open_with_flags(Path::new(".").join(path), flags).map_err(unavailable)?;
+    // SQLite falls back to reading.
+    if connection.is_readonly("main").map_err(unavailable)? {
+        return Err(StoreError::Unfit(format!("it is read-only. {RIGHTS}")));
+    }
+    keep_log(&connection, true).map_err(unavailable)?;
     connection.busy_timeout(BUSY_TIMEOUT).map_err(unavailable)?;
+    // Before anything changes another program's file.
+    is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
     let mode: String = connection
         .pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))
-        .map_err(|error| not_a_store(path, error))?;
+        .map_err(unavailable)?;
     if mode != "wal" {
         return Err(StoreError::Unfit(format!(
             "{} cannot have a write-ahead log. Put it on a local file system",
@@ -60,42 +69,45 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreEr
     Ok(connection)
 }
 
-/// Empties the write-ahead log, which has old values too. Readers delay that until the next time.
-pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<()> {
+/// A connection that only reads.
+pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
+    let missing =
+        || StoreError::Unfit("the file is missing or unreadable. Check its path".to_owned());
+    let path = &path.canonicalize().map_err(|_| missing())?;
+    // Without `immutable`, SQLite needs to create files next to it. A file with a server has a log.
+    let has_log = Path::new(&format!("{}-wal", path.display())).exists();
+    let file = percent_encode(path.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC);
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
+    let uri = format!("file:{file}?immutable={}", !has_log);
+    let connection = Connection::open_with_flags(uri, flags).map_err(|_| missing())?;
+    match is_empty(&connection, path)? {
+        true => Err(StoreError::Unfit(format!("{} is empty", path.display()))),
+        false => Ok(connection),
+    }
+}
+
+/// Whether the log stays out of the file at the end. Another file's log would ruin a backup.
+pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<()> {
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
+}
+
+/// Empties the write-ahead log, which has old values too. Returns whether a reader prevented that.
+pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
     connection.busy_timeout(Duration::ZERO)?;
-    let emptied = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()));
+    let emptied = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
     connection.busy_timeout(BUSY_TIMEOUT)?;
     emptied
 }
 
 /// Creates the schema in a new file, or says why the file cannot be used.
 pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), StoreError> {
+    let unavailable = |error| explain(path, &error);
     // Immediate, so that two servers that start at once create one schema.
     let transaction = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .map_err(unavailable)?;
-    let pragma = |name| transaction.pragma_query_value(None, name, |row| row.get(0));
-    let application: i32 = pragma("application_id").map_err(unavailable)?;
-    let version: i32 = pragma("user_version").map_err(unavailable)?;
-    let tables: i64 = transaction
-        .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
-        .map_err(unavailable)?;
-    match (application, version) {
-        (APPLICATION_ID, SCHEMA_VERSION) => return Ok(()),
-        (0, 0) if tables == 0 => {}
-        (APPLICATION_ID, version) => {
-            return Err(StoreError::Unfit(format!(
-                "{} was written by another version of Latchkey (schema {version}, not \
-                 {SCHEMA_VERSION}). Use that version, or another file",
-                path.display()
-            )));
-        }
-        _ => {
-            return Err(StoreError::Unfit(format!(
-                "{} is a SQLite file of another program. Use another file",
-                path.display()
-            )));
-        }
+    if !is_empty(&transaction, path)? {
+        return Ok(());
     }
     transaction.execute_batch(SCHEMA).map_err(unavailable)?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID).map_err(unavailable)?;
@@ -103,9 +115,37 @@ pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), Sto
     transaction.commit().map_err(unavailable)
 }
 
+/// Whether the file has no schema. Fails if it has another than ours.
+fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
+    let number = |select| {
+        connection
+            .query_row(select, [], |row| row.get::<_, i32>(0))
+            .map_err(|error| explain(path, &error))
+    };
+    let tables = number("SELECT count(*) FROM sqlite_schema")?;
+    match (number("PRAGMA application_id")?, number("PRAGMA user_version")?) {
+        (APPLICATION_ID, SCHEMA_VERSION) => Ok(false),
+        (0, 0) if tables == 0 => Ok(true),
+        (APPLICATION_ID, version) => Err(StoreError::Unfit(format!(
+            "{} was written by another version of Latchkey (schema {version}, not \
+             {SCHEMA_VERSION}). Use that version. With a new file, all retries would run again",
+            path.display()
+        ))),
+        _ => Err(StoreError::Unfit(format!(
+            "{} is a SQLite file of another program. Use another file",
+            path.display()
+        ))),
+    }
+}
+
 /// Creates the file and its folder for their owner only: responses are other people's payments. SQLite
 /// gives its log the same rights.
-fn make_private(path: &Path) -> std::io::Result<()> {
+pub(super) fn make_private(path: &Path) -> Result<(), StoreError> {
+    // Closing a file drops all locks of this process on it. The next reader would then delete the log
+    // ("How To Corrupt An SQLite Database File", 2.2). So only SQLite opens one that exists.
+    if path.exists() {
+        return Ok(());
+    }
     let mut file = std::fs::OpenOptions::new();
     let mut folder = std::fs::DirBuilder::new();
     #[cfg(unix)]
@@ -113,17 +153,24 @@ fn make_private(path: &Path) -> std::io::Result<()> {
         std::os::unix::fs::OpenOptionsExt::mode(&mut file, 0o600);
         std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
     }
-    if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        folder.recursive(true).create(parent)?;
-    }
-    file.write(true).create(true).truncate(false).open(path).map(drop)
+    let made = path.parent().map_or(Ok(()), |parent| folder.recursive(true).create(parent));
+    made.and_then(|()| file.write(true).create(true).truncate(false).open(path).map(drop)).map_err(
+        |error| {
+            StoreError::Unavailable(format!("cannot create {}: {error}. {RIGHTS}", path.display()))
+        },
+    )
 }
 
-fn not_a_store(path: &Path, error: rusqlite::Error) -> StoreError {
+fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
     match error.sqlite_error_code() {
-        Some(rusqlite::ErrorCode::NotADatabase) => {
-            StoreError::Unfit(format!("{} is not a SQLite file. Use another file", path.display()))
+        Some(ErrorCode::NotADatabase) => StoreError::Unfit(format!(
+            "{} is not a SQLite file. Check the path, or unpack it. If it was your server's file, \
+             move it away and restore a backup",
+            path.display()
+        )),
+        Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly) => {
+            StoreError::Unfit(format!("{error}. {RIGHTS}"))
         }
-        _ => unavailable(error),
+        _ => Damage::new(path).explain(error),
     }
 }

@@ -1,14 +1,16 @@
 //! The thread that writes.
 
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use latchkey_core::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
 use tokio::sync::{mpsc, oneshot};
 
-use super::schema::empty_log;
-use super::{unavailable, value};
+use super::damage::{Damage, Overwrites};
+use super::schema::{empty_log, keep_log};
+use super::value;
 use crate::clock::wall_time;
 use crate::store::KEPT_LONGER_US;
 use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Version, Write};
@@ -19,6 +21,12 @@ const QUEUE_JOBS_MAX: usize = 1024;
 /// How many jobs share a transaction: enough that all that came during one flush share the next, few
 /// enough that the log stays small.
 const ROUND_JOBS_MAX: usize = 128;
+
+/// How long a reader may keep the log from being emptied before the server warns.
+const READER_PATIENCE: Duration = Duration::from_secs(8);
+
+/// How often the same trouble is logged.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Who waits for a result.
 type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
@@ -42,18 +50,33 @@ pub(super) struct Writer {
     thread: Option<JoinHandle<()>>,
 }
 
+/// What the thread has.
+struct Writing {
+    connection: Connection,
+    damage: Damage,
+    overwrites: Overwrites,
+    /// When to warn if the log still cannot be emptied.
+    reader_due: Option<Instant>,
+    failure_logged: Option<Instant>,
+}
+
 // === impl Writer ===
 
 impl Writer {
-    pub(super) fn start(mut connection: Connection) -> Result<Self, StoreError> {
+    pub(super) fn start(connection: Connection, damage: Damage) -> Result<Self, StoreError> {
+        let overwrites = Overwrites::new(&connection, &damage);
+        let mut writing =
+            Writing { connection, damage, overwrites, reader_due: None, failure_logged: None };
         let (jobs, mut waiting) = mpsc::channel(QUEUE_JOBS_MAX);
         let thread = std::thread::Builder::new()
             .name("sqlite-writer".to_owned())
             .spawn(move || {
                 let mut round = Vec::new();
                 while waiting.blocking_recv_many(&mut round, ROUND_JOBS_MAX) > 0 {
-                    run(&mut connection, std::mem::take(&mut round));
+                    writing.run(std::mem::take(&mut round));
                 }
+                writing.overwrites.before_write(&writing.connection, &writing.damage);
+                let _kept = keep_log(&writing.connection, writing.damage.none().is_err());
             })
             .map_err(|error| StoreError::Unavailable(format!("no thread to write: {error}")))?;
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
@@ -84,20 +107,50 @@ impl Drop for Writer {
     }
 }
 
-/// Does `jobs` in one transaction, and then answers those who wait. If anything fails, nothing is done.
-fn run(connection: &mut Connection, mut jobs: Vec<Job>) {
-    let done = write(connection, &mut jobs).map_err(unavailable);
-    let results = match done {
-        Ok(results) => results,
-        Err(error) => {
-            tracing::warn!(%error, "transaction rolled back");
-            return jobs.into_iter().for_each(|job| job.fail(&error));
+// === impl Writing ===
+
+impl Writing {
+    /// Does `jobs` in one transaction, and then answers those who wait. If anything fails, nothing is done.
+    fn run(&mut self, mut jobs: Vec<Job>) {
+        self.overwrites.before_write(&self.connection, &self.damage);
+        let done = self.damage.none().and_then(|()| {
+            write(&mut self.connection, &mut jobs).map_err(|error| self.damage.explain(&error))
+        });
+        if done.iter().flatten().any(|result| matches!(result, Done::DropExpired(_))) {
+            self.empty_log();
         }
-    };
-    let swept = results.iter().any(|result| matches!(result, Done::DropExpired(_)));
-    if swept && let Err(error) = empty_log(connection) {
-        tracing::warn!(%error, "cannot empty the write-ahead log");
+        self.overwrites.after_write(&self.damage);
+        match done {
+            Ok(results) => answer(jobs, results),
+            Err(error) => {
+                if self.failure_logged.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+                    self.failure_logged = Some(Instant::now());
+                    tracing::warn!(%error, "transaction rolled back");
+                }
+                jobs.into_iter().for_each(|job| job.fail(&error));
+            }
+        }
     }
+
+    fn empty_log(&mut self) {
+        let now = Instant::now();
+        match empty_log(&self.connection) {
+            Ok(false) => self.reader_due = None,
+            Ok(true) => {
+                if now >= *self.reader_due.get_or_insert(now + READER_PATIENCE) {
+                    self.reader_due = Some(now + WARNING_INTERVAL);
+                    tracing::warn!(
+                        "another program keeps a transaction open in the SQLite file, so its -wal \
+                         file grows until the disk is full. Close that program: `fuser` finds it"
+                    );
+                }
+            }
+            Err(error) => tracing::warn!(%error, "cannot empty the write-ahead log"),
+        }
+    }
+}
+
+fn answer(jobs: Vec<Job>, results: Vec<Done>) {
     // A flush can take long. What the answers say is true now, too.
     let now = wall_time();
     for (job, result) in jobs.into_iter().zip(results) {

@@ -122,7 +122,7 @@ impl Statistics {
     }
 
     /// Notes what went wrong with requests in a batch that was answered at `now`.
-    pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
+    pub fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         for incident in incidents {
             let what = match incident.kind {
                 IncidentKind::UnknownResult => Statistic::UnknownResults,

@@ -67,6 +67,7 @@ impl CountedOperation {
                 Reply::Claimed(_)
                 | Reply::Refused(_)
                 | Reply::Unpaid
+                | Reply::Suspended
                 | Reply::Renewed { .. }
                 | Reply::Settled
                 | Reply::Fenced(_)

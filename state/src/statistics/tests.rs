@@ -126,6 +126,7 @@ fn claim(rule: &str, client: &str) -> Operation {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }))
 }
 

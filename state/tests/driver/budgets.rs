@@ -116,6 +116,7 @@ fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
         Reply::Claimed(_)
         | Reply::Refused(_)
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)

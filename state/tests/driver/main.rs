@@ -10,6 +10,7 @@ mod concurrency;
 mod entries;
 mod histories;
 mod listing;
+mod losses;
 mod operators;
 mod settling;
 mod support;

@@ -274,6 +274,7 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway {n}"),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }
 }
 

@@ -5,6 +5,7 @@ mod histories;
 mod races;
 mod support;
 mod swaps;
+mod whole;
 
 /// Turns the suite into tests of one store.
 macro_rules! suite {

@@ -91,6 +91,14 @@ async fn every_page_can_be_read_by_everybody_on_everything() {
     .await;
 }
 
+/// The same checks for what `seat` shows now.
+pub(super) async fn is_readable(seat: &Seat, name: &str) -> anyhow::Result<()> {
+    let mut looker = Looker { seat, folder: folder()?, axe: axe()?, wrong: Vec::new() };
+    looker.look(name).await?;
+    ensure!(looker.wrong.is_empty(), "{}", looker.wrong.join("\n"));
+    Ok(())
+}
+
 /// Begins a payment that runs until its time is over.
 async fn run(act: &Act<'_>, visit: &Visit, name: &str) -> anyhow::Result<Later> {
     visit.keep_secret(name);

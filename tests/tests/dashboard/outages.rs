@@ -92,3 +92,30 @@ async fn a_release_whose_answer_is_lost_has_an_unknown_result() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lost_data_is_on_every_page_until_an_operator_acknowledges_it() {
+    prove(&[], async |act, visit| {
+        let store = format!("redis://{}", act.stage.store_process().address());
+        redis::cmd("FLUSHALL").exec(&mut redis::Client::open(store)?)?;
+        let says = "document.body.innerText.includes('The store has lost keys from 20')";
+        let viewer = visit.sign_in(act, "viewer", "/gateways").await?;
+        viewer.until("it names the time", says).await?;
+        ensure!(viewer.count(".acknowledge").await? == 0, "a viewer can acknowledge it");
+
+        let anna = visit.sign_in(act, "operator", "/").await?;
+        anna.fill(".acknowledge input", "the team knows").await?;
+        anna.is_live().await?;
+        ensure!(anna.count(".verdict.good").await? == 0, "it says that all is clear");
+        super::looks::is_readable(&anna, "lost-data").await?;
+        anna.click(".acknowledge button").await?;
+        anna.until("the notice is gone", "!document.querySelector('.acknowledge')").await?;
+        ensure!(
+            visit.api(act, &anna.token, "/store", None).await?
+                == serde_json::json!({ "loss": null })
+        );
+        anna.follow("Audit log").await?;
+        anna.sees_named("#audit .reason", "the team knows").await
+    })
+    .await;
+}

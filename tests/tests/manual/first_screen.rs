@@ -4,10 +4,10 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use latchkey_tests::manual::{ROOT, commands};
 use latchkey_tests::processes::{Process, Watchdog};
-use latchkey_tests::tools::program;
+use latchkey_tests::tools::{output, program};
 use latchkey_tests::wait::DEADLINE;
 
 const README: &str = include_str!("../../../README.md");
@@ -18,12 +18,6 @@ fn shell(command: &str) -> Command {
     let mut shell = program(Path::new("sh"));
     shell.current_dir(ROOT).args(["-c", &format!("exec {command}")]);
     shell
-}
-
-fn printed(command: &str) -> anyhow::Result<String> {
-    let output = shell(command).output()?;
-    ensure!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(String::from_utf8(output.stdout)?)
 }
 
 #[test]
@@ -47,8 +41,8 @@ fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     assert!(screen.contains(promised) && shown.contains(promised), "{shown}");
     let (_, rest) = shown.split_once("is a replay.\n").context("no command to pay")?;
     let pay = rest.split("\n\n").next().unwrap_or_default();
-    let replayed =
-        [printed(pay)?, printed(pay)?].map(|it| it.contains("idempotent-replayed: true"));
+    let replayed = [output(&mut shell(pay))?, output(&mut shell(pay))?]
+        .map(|it| it.contains("idempotent-replayed: true"));
     assert_eq!(replayed, [false, true]);
     demo.terminate(DEADLINE).map(drop)
 }

@@ -7,14 +7,13 @@ mod compose;
 mod image;
 mod package;
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use latchkey_tests::manual;
-use latchkey_tests::tools::{Tools, program};
+use latchkey_tests::tools::{Tools, can_run, output, program};
 
 /// The version of the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -36,16 +35,6 @@ fn pack(name: &str) -> anyhow::Result<PathBuf> {
     Ok(release)
 }
 
-/// What a program prints, if it succeeds.
-fn output(command: &mut Command) -> anyhow::Result<String> {
-    let name = command.get_program().to_owned();
-    let output = command.output().with_context(|| format!("cannot start {name:?}"))?;
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{name:?}: {}\n{text}\n{errors}", output.status);
-    Ok(text)
-}
-
 /// The file of the release whose name starts and ends so.
 fn file(start: &str, end: &str) -> anyhow::Result<PathBuf> {
     let files = std::fs::read_dir(&*RELEASE)?.map(|it| Ok(it?.path()));
@@ -54,15 +43,6 @@ fn file(start: &str, end: &str) -> anyhow::Result<PathBuf> {
     let is_it =
         |it: &PathBuf| name(it).is_some_and(|it| it.starts_with(start) && it.ends_with(end));
     files.into_iter().find(is_it).with_context(|| format!("no {start}…{end}"))
-}
-
-/// Whether this machine can run a command. If not, says which test is skipped, also if it passes.
-fn can_run(command: &[&str], test: &str) -> bool {
-    let can = output(Command::new(command[0]).args(&command[1..]));
-    if let Err(error) = &can {
-        let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: {error:#}");
-    }
-    can.is_ok()
 }
 
 /// The manual names the files for amd64.

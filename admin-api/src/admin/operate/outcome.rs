@@ -19,9 +19,8 @@ pub(super) fn of(
                           changed. The server's log has more.";
             (OperationOutcome::Refused, detail)
         }
-        Some(Err(StoreError::Unavailable(_) | StoreError::Unfit(_))) | None => {
-            (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force))
-        }
+        Some(Err(StoreError::Unavailable(_) | StoreError::Unfit(_) | StoreError::Damaged(_)))
+        | None => (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force)),
     }
 }
 
@@ -43,6 +42,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         Reply::Claimed(_)
         | Reply::Refused(_)
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)

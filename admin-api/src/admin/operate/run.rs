@@ -11,8 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::Named as _;
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
-use latchkey_api::operations::{self, Operated, OperationOutcome, REASON_MAX, SeenKey};
-use latchkey_api::problem::Code;
+use latchkey_api::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Reply, Seen};
 use latchkey_core::record::Fence;
@@ -23,7 +22,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::access::Actor;
-use super::super::problem::{ApiResult, Refusal};
+use super::super::problem::ApiResult;
 use super::super::{Admin, audit};
 use super::{Command, What, outcome};
 
@@ -51,10 +50,7 @@ pub(super) async fn run(
 ) -> ApiResult<Vec<Operated>> {
     let Command { reason, what } = command;
     let ((action, force), status) = (what.action(), what.status());
-    let reason = operations::reason(&reason).ok_or_else(|| {
-        let why = format!("reason: write 1 to {REASON_MAX} characters on one line.");
-        Refusal::new(Code::Unprocessable, why)
-    })?;
+    let reason = audit::reason(&reason)?;
     let events = events(&admin, actor, &keys, what).await?;
     let common = audit::entry(&admin.driver, actor, action);
     let entry = |(identity, seen): &(Identity, SeenKey)| AuditEntry {

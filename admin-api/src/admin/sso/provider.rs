@@ -12,10 +12,10 @@ use openidconnect::core::{
     CoreTokenIntrospectionResponse, CoreTokenType,
 };
 use openidconnect::{
-    AdditionalClaims, AuthorizationCode, Client, ClientId, CsrfToken, EmptyExtraTokenFields,
-    EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest, HttpResponse, IdTokenClaims,
-    IdTokenFields, Nonce, PkceCodeChallenge, PkceCodeVerifier, RedirectUrl, Scope,
-    StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
+    AdditionalClaims, AuthorizationCode, Client, ClientId, ClientSecret, CsrfToken,
+    EmptyExtraTokenFields, EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest,
+    HttpResponse, IdTokenClaims, IdTokenFields, Nonce, PkceCodeChallenge, PkceCodeVerifier,
+    RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
@@ -187,8 +187,12 @@ impl Provider {
         metadata: &CoreProviderMetadata,
         callback: String,
     ) -> Result<OidcClient, String> {
-        let SsoSettings { client_id, client_secret, .. } = &self.settings;
-        let (id, secret) = (ClientId::new(client_id.clone()), client_secret.clone());
+        let SsoSettings { client_id, client_secret_file, .. } = &self.settings;
+        // Read for each sign-in, since administrators replace it.
+        let secret = std::fs::read_to_string(client_secret_file)
+            .map_err(|error| format!("cannot read admin_oidc_client_secret_file: {error}"))?;
+        let (id, secret) =
+            (ClientId::new(client_id.clone()), ClientSecret::new(secret.trim().to_owned()));
         let callback = RedirectUrl::new(callback).map_err(|error| error.to_string())?;
         let client = Client::from_provider_metadata(metadata.clone(), id, Some(secret));
         Ok(client.set_redirect_uri(callback))

@@ -41,6 +41,7 @@ fn body(path: &str) -> Option<Value> {
         }
         "/keys/{identity}/resolve" => json!({ "seen": seen, "reason": "a test", "status": 201 }),
         "/keys/{identity}/response" => json!({ "key": KEY }),
+        "/store/acknowledge" => json!({ "until_us": 1, "reason": "a test" }),
         "/session" => json!({ "token": "lk_none" }),
         _ => return None,
     })
@@ -289,8 +290,9 @@ async fn every_change_is_in_the_audit_log_before_and_after() {
         for entry in entries {
             assert_eq!((entry.actor.as_str(), entry.address.as_str()), ("anna", "127.0.0.1"));
             assert_eq!(entry.reason, "a test");
-            assert_eq!(entry.subject, Some(identity(KEY).to_hex()));
-            assert_eq!(entry.seen.map(|seen| seen.fence), Some(1));
+            let is_of_key = operation.path.starts_with("/keys");
+            assert_eq!(entry.subject, is_of_key.then(|| identity(KEY).to_hex()));
+            assert_eq!(entry.seen.map(|seen| seen.fence), is_of_key.then_some(1));
             assert_eq!(entry.request.len(), 16);
         }
     }

@@ -226,6 +226,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }
 }
 

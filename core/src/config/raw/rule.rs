@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Retry;
 use crate::config::{
-    AnswerWhen, KeyScope, MissingClient, NoStore, OnStateFailure, Profile, RuleMode, Source,
-    UnkeyedRetries, UpstreamKey,
+    AnswerWhen, KeyScope, MissingClient, NoStore, OnStateFailure, OnStoreLoss, Profile, RuleMode,
+    Source, UnkeyedRetries, UpstreamKey,
 };
 #[cfg(feature = "schema")]
 use crate::config::{NO_RULE, bounds::*, schema::*};
@@ -72,6 +72,9 @@ pub(in crate::config) struct Rule {
     /// What happens if the state is unavailable. `pass` only if keys are optional.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
+    /// What happens after the store has lost data, until an operator acknowledges that.
+    #[serde(default)]
+    pub(in crate::config) on_store_loss: OnStoreLoss,
     /// Statuses with a special meaning.
     #[serde(default)]
     pub(in crate::config) outcomes: Outcomes,

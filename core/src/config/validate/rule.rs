@@ -13,7 +13,7 @@ use crate::config::bounds::{
 };
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
-    ResponseRule, Rule, RuleMode, StoreRule, raw,
+    OnStoreLoss, ResponseRule, Rule, RuleMode, StoreRule, raw,
 };
 use crate::fingerprint::{BodyMode, Recipe};
 use crate::headers::ours;
@@ -56,7 +56,13 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode) -> Checked<Rule> {
         let reason = "`pass` lets requests through unguarded, but this rule requires a key. Use `reject`, or set key.required to false";
         return error(path("on_state_failure"), reason);
     }
+    let heeds_loss = raw.on_store_loss == OnStoreLoss::Reject;
+    if heeds_loss && raw.on_state_failure == OnStateFailure::Pass {
+        let reason = "`reject` has no effect, because on_state_failure `pass` lets these requests through. Remove one of them";
+        return error(path("on_store_loss"), reason);
+    }
     Ok(Rule {
+        heeds_loss,
         mode: raw.mode.unwrap_or(mode),
         matches: matches(&path, raw.matches)?,
         key,

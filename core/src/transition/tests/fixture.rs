@@ -77,6 +77,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway-{number}"),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }
 }
 
@@ -199,6 +200,7 @@ impl Store {
             | Reply::Fenced(_)
             | Reply::Gone
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Void) => panic!("an operator was answered {other:?}"),
         }
     }
@@ -251,6 +253,7 @@ pub(super) fn granted(reply: Reply) -> Claimed {
         | Reply::Fenced(_)
         | Reply::Gone
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Void
         | Reply::Operator(_)) => panic!("the claim was answered {other:?}"),
     }

@@ -32,6 +32,7 @@ pub(super) fn client_gets(own: Sealed, reply: &Reply) -> ClientGets {
         | Reply::Renewed { .. }
         | Reply::Gone
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Void
         | Reply::Operator(_) => ClientGets::Nothing,
     }

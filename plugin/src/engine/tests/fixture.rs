@@ -213,7 +213,7 @@ impl Fixture {
     }
 
     pub(super) fn reply(&mut self, call: &StateCall, results: Vec<wire::Result>) {
-        let reply = wire::BatchReply { now_us: AHEAD + self.now, results };
+        let reply = wire::BatchReply { now_us: AHEAD + self.now, results, sighting: None };
         self.end(call, answered(200, &reply.encode_to_vec()));
     }
 

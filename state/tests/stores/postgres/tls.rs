@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 
-use latchkey_state::StoreError;
+use latchkey_state::{Store as _, StoreError};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use crate::support::postgres::{Server, connect, eventually};
@@ -69,4 +69,14 @@ async fn both_sides_show_certificates() {
             other => panic!("{other:?}, not `{expected}`"),
         }
     }
+
+    // Both sides move to another authority, and connections end.
+    let store = connect(&ours).await.unwrap();
+    write(&server.folder.join("ca.crt"), &other.pem());
+    certify(&server.folder, "127.0.0.1", &other);
+    certify(&server.folder, "certified", &other);
+    server.run("SELECT pg_reload_conf()").await;
+    eventually(async || connect(&ours).await.is_ok()).await;
+    server.run("SELECT pg_terminate_backend(pid, 9000) FROM pg_stat_activity WHERE usename = 'certified'").await;
+    eventually(async || store.counts().await.is_ok()).await;
 }

@@ -17,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::support::now;
 use crate::support::redis::connect;
-use crate::support::redis::server::RedisServer;
+use crate::support::redis::server::{RedisServer, until};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -88,4 +88,14 @@ async fn private_authorities_and_client_certificates_work() {
         let refused = connect(&format!("{url}?{options}")).await;
         assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{options}: {refused:?}");
     }
+
+    // Each new connection trusts what the file has then.
+    let trusted = std::fs::read(&ours).unwrap();
+    std::fs::copy(&other, &ours).unwrap();
+    let _: u32 = server.ask(redis::cmd("CLIENT").arg(&["KILL", "TYPE", "normal"])).await;
+    let is_untrusted = |error: &StoreError| error.to_string().contains("certificate");
+    until("the old authority is gone", async || store.counts().await.err().filter(is_untrusted))
+        .await;
+    std::fs::write(&ours, trusted).unwrap();
+    until("the authority is back", async || store.counts().await.ok()).await;
 }

@@ -196,3 +196,28 @@ async fn two_servers_share_a_file() {
     let refused = swap(&two, put(1, None, &value("second"), Kept::Listed)).await;
     assert_eq!(refused, Swapped::Changed(Some(first)));
 }
+
+#[tokio::test]
+async fn a_store_without_its_files_ends_and_one_whose_folder_moves_goes_on() {
+    for (command, goes_on) in [
+        ("mv data moved", true),
+        ("rm data/db", false),
+        ("rm data/db-wal", false),
+        ("rm -r data", false),
+        ("touch new; mv new data/db", false),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let store = open(&folder.path().join("data/db")).unwrap();
+        assert!(
+            Command::new("sh")
+                .args(["-c", command])
+                .current_dir(&folder)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let write = put(1, None, &value("1"), Kept::Listed);
+        let answer = store.swap(Collection::Records, vec![write]).await.remove(0);
+        assert_eq!(answer.is_ok(), goes_on, "{command}: {answer:?}");
+    }
+}

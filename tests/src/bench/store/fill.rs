@@ -244,6 +244,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         gateway: "bench".to_owned(),
         budget: Budget::default(),
         waited: false,
+        heeds_loss: false,
     }
 }
 

@@ -60,6 +60,7 @@ impl Config {
             | Reply::Fenced(_)
             | Reply::Gone
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Void
             | Reply::Operator(_) => panic!("a claim was answered with {reply:?}"),
         }

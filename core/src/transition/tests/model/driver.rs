@@ -136,6 +136,7 @@ fn lease_left_us(reply: &mut Reply) -> Option<&mut u64> {
         Reply::Renewed { lease_left_us } => Some(lease_left_us),
         Reply::Refused(_)
         | Reply::Unpaid
+        | Reply::Suspended
         | Reply::Settled
         | Reply::Fenced(_)
         | Reply::Gone

@@ -74,6 +74,7 @@ impl Config {
             gateway: String::new(),
             budget: Budget::default(),
             waited: false,
+            heeds_loss: false,
         }
     }
 

@@ -88,6 +88,7 @@ impl Config {
                 | Reply::Fenced(_)
                 | Reply::Gone
                 | Reply::Unpaid
+                | Reply::Suspended
                 | Reply::Void
                 | Reply::Operator(_) => {}
             },
@@ -105,6 +106,7 @@ impl Config {
                 | Reply::Settled
                 | Reply::Gone
                 | Reply::Unpaid
+                | Reply::Suspended
                 | Reply::Void
                 | Reply::Operator(_) => {}
             },
@@ -152,6 +154,7 @@ impl Config {
             | Reply::Refused(_)
             | Reply::Renewed { .. }
             | Reply::Unpaid
+            | Reply::Suspended
             | Reply::Void
             | Reply::Operator(_) => return Ok(()),
         }

@@ -1,7 +1,7 @@
 //! A real Redis server, for the time of a test.
 
 use std::fmt::Debug;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -20,17 +20,30 @@ pub(crate) struct RedisServer {
     child: Child,
     pub(crate) port: u16,
     settings: Vec<String>,
-    folder: TempDir,
+    program: PathBuf,
+    pub(crate) folder: TempDir,
 }
 
 impl RedisServer {
     /// Starts one with more `settings` (`--name`, `value`).
     pub(crate) async fn start(settings: &[&str]) -> Self {
+        let program = std::env::var_os(PROGRAM).unwrap_or_else(|| "redis-server".into());
+        Self::start_program(program.as_ref(), settings).await
+    }
+
+    /// The same with another Redis or Valkey.
+    pub(crate) async fn start_program(program: &Path, settings: &[&str]) -> Self {
         let settings: Vec<_> = settings.iter().map(ToString::to_string).collect();
         loop {
             let (port, folder) = (free_port(), tempfile::tempdir().unwrap());
-            let child = spawn(folder.path(), port, &settings);
-            let mut server = Self { child, port, settings: settings.clone(), folder };
+            let child = spawn(program, folder.path(), port, &settings);
+            let mut server = Self {
+                child,
+                port,
+                settings: settings.clone(),
+                program: program.to_owned(),
+                folder,
+            };
             // Another process may have taken the port.
             if server.answers().await {
                 return server;
@@ -76,7 +89,7 @@ impl RedisServer {
 
     /// Starts it again on its port, with what it kept on disk.
     pub(crate) async fn restart(&mut self) {
-        self.child = spawn(self.folder.path(), self.port, &self.settings);
+        self.child = spawn(&self.program, self.folder.path(), self.port, &self.settings);
         assert!(self.answers().await, "Redis did not come back");
     }
 
@@ -125,12 +138,11 @@ pub(crate) async fn until<T>(what: impl Debug, mut look: impl AsyncFnMut() -> Op
     }
 }
 
-fn spawn(folder: &Path, port: u16, settings: &[String]) -> Child {
-    let program = std::env::var_os(PROGRAM).unwrap_or_else(|| "redis-server".into());
+fn spawn(program: &Path, folder: &Path, port: u16, settings: &[String]) -> Child {
     // Sentinels want a file that they can write to.
     let file = folder.join("redis.conf");
     std::fs::OpenOptions::new().create(true).append(true).open(&file).unwrap();
-    let spawned = Command::new(&program)
+    let spawned = Command::new(program)
         .arg(file)
         .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""])
         .args(["--repl-diskless-sync-delay", "0"])

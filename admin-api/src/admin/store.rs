@@ -1,0 +1,64 @@
+//! What the store has lost, and its acknowledgement.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::operations::OperationOutcome;
+use latchkey_api::store::{Acknowledge, StoreStatus};
+use latchkey_state::{Driver, StoreError};
+
+use super::access::Actor;
+use super::extract::{Change, Viewer};
+use super::json::Body;
+use super::problem::{ApiResult, Refusal};
+use super::{Admin, audit};
+use crate::loss::status;
+
+/// Show whether the store has lost data
+#[utoipa::path(
+    get, path = "/store", tag = "store",
+    responses((status = 200, body = StoreStatus), Refusal),
+)]
+pub(super) async fn show_store(
+    State(admin): State<Arc<Admin>>,
+    _viewer: Viewer,
+) -> ApiResult<Json<StoreStatus>> {
+    Ok(Json(status(&admin.driver).await?))
+}
+
+/// Acknowledge that the store has lost data
+///
+/// If the response still has a loss, the store has lost more than you saw.
+#[utoipa::path(
+    post, path = "/store/acknowledge", tag = "store", request_body = Acknowledge,
+    responses((status = 200, body = StoreStatus), Refusal),
+)]
+pub(super) async fn acknowledge_loss(
+    State(admin): State<Arc<Admin>>,
+    Change(actor): Change,
+    Body(Acknowledge { until_us, reason }, _room): Body<Acknowledge>,
+) -> ApiResult<Json<StoreStatus>> {
+    Ok(Json(acknowledge(&admin.driver, &actor, until_us, audit::reason(&reason)?).await?))
+}
+
+/// Acknowledges the loss that ends at `until_us`, between two entries of the audit log.
+pub(crate) async fn acknowledge(
+    driver: &Driver,
+    actor: &Actor,
+    until_us: u64,
+    reason: &str,
+) -> Result<StoreStatus, StoreError> {
+    let entry = || AuditEntry {
+        reason: reason.to_owned(),
+        ..audit::entry(driver, actor, Action::AcknowledgeLoss)
+    };
+    let intent = audit::append(driver, &[entry()]).await?.pop();
+    driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
+    let status = status(driver).await?;
+    let outcome = status.loss.is_some().then_some(OperationOutcome::Changed);
+    audit::append(driver, &[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }])
+        .await?;
+    Ok(status)
+}

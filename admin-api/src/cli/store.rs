@@ -1,0 +1,93 @@
+//! The arguments of `latchkey store`.
+
+use std::path::PathBuf;
+
+use clap::Subcommand;
+
+use super::token::StoreArguments;
+
+/// The commands for a whole store.
+#[derive(Debug, Subcommand)]
+pub enum StoreCommand {
+    /// Copy everything into an empty store of any kind
+    ///
+    /// Stop all servers first. No server uses the copy until it is whole. If you interrupt the command,
+    /// run it again.
+    #[command(after_long_help = AFTER)]
+    Copy {
+        /// The store to read, as for --store
+        from: String,
+        /// The store to fill
+        to: String,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+
+    /// Write a backup into a new file, while servers run
+    ///
+    /// The file is a SQLite store, whatever kind yours is. It appears when it is whole.
+    #[command(after_long_help = AFTER)]
+    Backup {
+        /// The new file
+        file: PathBuf,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+
+    /// Add what the store has lost from a backup, while servers run
+    ///
+    /// Newer keys stay. The command lists the time that is still missing, keys without an outcome, and
+    /// tokens. If you interrupt it, run it again.
+    #[command(after_long_help = AFTER)]
+    Restore {
+        /// A file from `latchkey store backup`, or a whole copy of a SQLite store
+        file: PathBuf,
+        /// Also accept a backup of another store
+        #[arg(long)]
+        merge: bool,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+
+    /// Read the whole store, and report damage and lost data
+    #[command(after_long_help = AFTER)]
+    Check(StoreArguments),
+
+    /// Show how many entries the store has, and how much space it takes
+    #[command(after_long_help = AFTER)]
+    Size(StoreArguments),
+
+    /// Confirm that you have seen a loss of data
+    ///
+    /// The alert ends, and rules that reject requests after a loss run them again.
+    #[command(after_long_help = AFTER)]
+    Acknowledge {
+        /// Reason for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+}
+
+/// The end of the help.
+pub(super) const AFTER: &str = "\
+These commands open the store directly. Use the same settings as `latchkey serve`, and with SQLite the
+same user.
+
+Exit codes:
+  0  done
+  1  not done, or the store is damaged or has a loss that is not acknowledged
+  2  wrong usage, or an invalid setting
+  3  a store is unavailable
+
+Examples:
+  latchkey store backup monday.sqlite --config /etc/latchkey/server.toml
+  latchkey store check --store sqlite:monday.sqlite
+  latchkey store copy sqlite:/var/lib/latchkey/state.sqlite redis://127.0.0.1:6379
+
+More: docs/stores.md.";

@@ -1,0 +1,74 @@
+use super::*;
+
+const fn second(n: u64) -> StoreTime {
+    StoreTime(n * 1_000_000)
+}
+
+fn served(mut stamp: Stamp, seconds: std::ops::Range<u64>) -> Stamp {
+    seconds.for_each(|n| stamp.advance(second(n)));
+    stamp
+}
+
+fn found(stamp: &Stamp, seen: &Stamp) -> Option<(Cause, StoreTime)> {
+    stamp.lacks(&seen.sighting()).map(|loss| (loss.cause, StoreTime(loss.from_us)))
+}
+
+#[test]
+fn outages_and_clocks_that_jump_are_no_loss() {
+    let (mut stamp, mut seen) = (Stamp::new(1, second(100)), Vec::new());
+    for n in (101..140).chain([900, 901, 50, 51]).chain((1..40).map(|n| n * 1_000)) {
+        seen.push(stamp.clone());
+        stamp.advance(second(n));
+        assert!(seen.iter().all(|it| found(&stamp, it).is_none()), "at {n}");
+    }
+    assert_eq!(stamp.gaps.len(), RECENT_GAPS + LONG_GAPS);
+}
+
+#[test]
+fn an_empty_an_older_and_another_store_are_told_apart() {
+    let backup = served(Stamp::new(1, second(10)), 11..21);
+    let seen = served(backup.clone(), 21..60);
+    assert_eq!(found(&Stamp::new(2, second(70)), &seen), Some((Cause::Empty, second(10))));
+    assert_eq!(found(&Stamp::new(2, second(5)), &seen), Some((Cause::Other, second(10))));
+    assert_eq!(found(&backup, &seen), Some((Cause::Older, second(20))));
+    assert_eq!(found(&served(backup, 70..5_000), &seen), Some((Cause::Older, second(20))));
+}
+
+#[test]
+fn an_acknowledgement_ends_only_the_loss_that_the_operator_saw() {
+    let mut stamp = Stamp::new(1, second(10));
+    let loss = |until| Loss::new(1, Cause::Older, second(10).0, second(until).0);
+    stamp.record(loss(20), second(30));
+    stamp.record(loss(35), second(40));
+    stamp.acknowledge(second(30).0);
+    assert_eq!(stamp.open_loss(), Some(&loss(40)));
+    stamp.acknowledge(second(40).0);
+    stamp.record(loss(25), second(50));
+    assert_eq!(stamp.open_loss(), None, "a gateway that reports the same loss late");
+    stamp.record(loss(45), second(50));
+    assert_eq!(stamp.open_loss(), Some(&loss(50)));
+}
+
+#[test]
+fn a_limited_gateway_stops_only_its_namespace_and_hides_nothing() {
+    let mut stamp = Stamp::new(1, second(10));
+    let only = Some(BTreeSet::from(["cards".to_owned()]));
+    stamp.record(Loss { only, ..Loss::new(1, Cause::Other, 0, u64::MAX) }, second(20));
+    let loss = stamp.open_loss().unwrap();
+    assert!(loss.affects("cards") && !loss.affects("payroll"));
+    assert_eq!(loss.until_us, second(20).0);
+    stamp.record(Loss::new(1, Cause::Older, 0, second(15).0), second(21));
+    assert!(stamp.open_loss().unwrap().affects("payroll"));
+}
+
+#[test]
+fn a_late_report_makes_a_loss_longer_unless_a_backup_has_that_time() {
+    let mut stamp = Stamp::new(1, second(10));
+    let since = |from| Loss::new(1, Cause::Older, second(from).0, second(20).0);
+    stamp.record(since(15), second(30));
+    stamp.record(since(12), second(31));
+    assert_eq!(stamp.open_loss().unwrap().from_us, second(12).0);
+    stamp.restored(second(18).0);
+    stamp.record(since(12), second(32));
+    assert_eq!(stamp.open_loss().unwrap().from_us, second(18).0);
+}

@@ -1,0 +1,205 @@
+//! Keeps the store's [stamps](latchkey_core::stamp), and compares them with what was seen before.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::stamp::{Cause, Loss, Sighting, Stamp};
+use latchkey_core::time::StoreTime;
+
+use super::{Driver, Moment, Text, entries};
+use crate::{Collection, Entry, Kept, Name, Store, StoreError};
+
+/// Why a store that is half filled is not used.
+pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
+                              `latchkey store` command again";
+
+/// How many sightings of gateways wait for the next look. Others come again with their next call.
+const REPORTS_MAX: usize = 256;
+
+/// A gateway's sighting, and its namespace if it has rights for some only.
+type Report = (Sighting, Option<String>);
+
+#[derive(Debug, Default)]
+pub(super) struct Stamps(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    /// By part.
+    last: BTreeMap<usize, Stamp>,
+    reports: Vec<Report>,
+}
+
+impl Stamps {
+    fn known(&self) -> MutexGuard<'_, Known> {
+        // Nothing panics while it is locked.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+// === impl Driver ===
+
+impl Driver {
+    /// Compares the store with what was seen of it, records what it has lost, and writes the time.
+    ///
+    /// # Errors
+    /// If a part of the store cannot be reached or written. The others are done.
+    pub async fn watch(&self) -> Result<(), StoreError> {
+        let parts: Vec<_> = (0..self.store.parts()).collect();
+        self.inspect(&parts, true).await.into_iter().try_for_each(|it| it.map(drop))
+    }
+
+    /// Takes in a gateway's sighting, and returns the one for it to remember. It has to keep its own
+    /// until a look at the store has checked that.
+    pub fn sighted(&self, seen: Option<Sighting>, only: Option<String>) -> Option<Sighting> {
+        let mut known = self.stamps.known();
+        let Known { last, reports } = &mut *known;
+        let stamp = last.get(&0);
+        let is_checked = |it: &Report| {
+            stamp.is_some_and(|stamp| reported(stamp, it).is_none_or(|loss| stamp.knows(&loss)))
+        };
+        let Some(report) = seen.map(|seen| (seen, only)).filter(|it| !is_checked(it)) else {
+            return stamp.map(Stamp::sighting);
+        };
+        if reports.len() < REPORTS_MAX && !reports.contains(&report) {
+            reports.push(report);
+        }
+        None
+    }
+
+    /// The open loss at the last look. Needs no store.
+    #[must_use]
+    pub fn last_loss(&self) -> Option<Loss> {
+        Loss::open_in(self.stamps.known().last.values())
+    }
+
+    /// The stamps that the store has now.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn stamps(&self) -> Result<Vec<Stamp>, StoreError> {
+        stamps_of(&*self.store).await
+    }
+
+    /// Changes the stamp of each part.
+    ///
+    /// # Errors
+    /// If a part of the store cannot be reached. The others are changed.
+    pub async fn change_stamps(
+        &self,
+        change: impl Fn(&mut Stamp, Moment),
+    ) -> Result<(), StoreError> {
+        let names: Vec<_> = (0..self.store.parts()).map(Name::first_in).collect();
+        let decide = |_, text: Option<&str>, moment| {
+            let mut stamp = text.and_then(parse).unwrap_or_else(|| new(moment));
+            change(&mut stamp, moment);
+            (Some(Text::Put(write(&stamp), Kept::Listed)), ())
+        };
+        self.update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
+    }
+
+    pub(super) fn part(&self, name: &Name) -> usize {
+        name.shard() % self.store.parts()
+    }
+
+    /// The stamps of `parts`, after what they have lost is recorded in them.
+    pub(super) async fn inspect(
+        &self,
+        parts: &[usize],
+        advances: bool,
+    ) -> Vec<Result<Stamp, StoreError>> {
+        // Only what was seen before the store is read proves something.
+        let (last, reports) = {
+            let known = self.stamps.known();
+            let last = |part| known.last.get(part).map(Stamp::sighting);
+            (parts.iter().map(last).collect::<Vec<_>>(), known.reports.clone())
+        };
+        let decide = |at: usize, text: Option<&str>, moment: Moment, outcome: Option<StoreTime>| {
+            let found = text.and_then(parse);
+            let mut stamp = found.clone().unwrap_or_else(|| new(moment));
+            if stamp.incomplete {
+                return (None, Err(StoreError::Unavailable(INCOMPLETE.to_owned())));
+            }
+            let mut losses = Vec::from_iter(last[at].and_then(|seen| stamp.lacks(&seen)));
+            losses.extend(outcome.zip(last[at]).map(|(StoreTime(written), seen)| {
+                Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
+            }));
+            if parts[at] == 0 {
+                losses.extend(reports.iter().filter_map(|it| reported(&stamp, it)));
+            }
+            for loss in losses {
+                stamp.record(loss, moment.now);
+            }
+            // At its start a server always writes, so that a backup from just before is older.
+            if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
+                stamp.advance(moment.now);
+            }
+            let changed = found.as_ref() != Some(&stamp);
+            (changed.then(|| Text::Put(write(&stamp), Kept::Listed)), Ok(stamp))
+        };
+        let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
+        let read = self
+            .update_all(Collection::Stamps, &names, |at, text, now| decide(at, text, now, None));
+        let (read, outcomes) = tokio::join!(read, self.lost_outcomes(parts, advances));
+        let mut stamps = Vec::new();
+        for (at, (read, outcome)) in read.into_iter().zip(outcomes).enumerate() {
+            let stamp = match outcome {
+                Ok(None) => read,
+                Ok(lost) => {
+                    self.update(Collection::Stamps, names[at], |text, now| {
+                        decide(at, text, now, lost)
+                    })
+                    .await
+                }
+                Err(error) => Err(error),
+            };
+            stamps.push(stamp.flatten().inspect(|stamp| self.remember(parts[at], stamp, &reports)));
+        }
+        stamps
+    }
+
+    fn remember(&self, part: usize, stamp: &Stamp, checked: &[Report]) {
+        let mut known = self.stamps.known();
+        if part == 0 {
+            known.reports.retain(|it| !checked.contains(it));
+        }
+        let last = known.last.get(&part);
+        // Answers overtake each other.
+        if last.is_some_and(|last| last.at_us > stamp.at_us) {
+            return;
+        }
+        let until = |stamp: &Stamp| stamp.loss.as_ref().map(|loss| loss.until_us);
+        self.recent.stamped(part, stamp.at_us, last.and_then(until) != until(stamp));
+        known.last.insert(part, stamp.clone());
+    }
+}
+
+/// The stamps of `store`. Writes nothing.
+pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
+    let listed = store.list(Collection::Stamps, None, store.parts()).await?;
+    Ok(listed.iter().filter_map(|(_, value)| parse(entries::read(value).ok()?)).collect())
+}
+
+/// The entry that gives `part` this stamp.
+pub(crate) fn stamp_entry(part: usize, stamp: &Stamp) -> Entry {
+    let (name, value) = (Name::first_in(part), entries::value(&write(stamp)));
+    Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
+}
+
+fn reported(stamp: &Stamp, (seen, only): &Report) -> Option<Loss> {
+    let loss = stamp.lacks(seen)?;
+    Some(Loss { only: only.clone().map(|it| BTreeSet::from([it])), ..loss })
+}
+
+fn new(moment: Moment) -> Stamp {
+    Stamp::new(fastrand::u64(..), moment.now)
+}
+
+/// A damaged stamp counts as a lost one.
+fn parse(text: &str) -> Option<Stamp> {
+    serde_json::from_str(text).ok()
+}
+
+fn write(stamp: &Stamp) -> String {
+    // Texts and numbers, which serialise.
+    serde_json::to_string(stamp).unwrap_or_default()
+}

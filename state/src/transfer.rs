@@ -1,0 +1,191 @@
+//! Moves everything from one store into another: for copies, backups and restores.
+
+use std::time::Duration;
+
+use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::stamp::{INTERVAL_US, Loss, Stamp};
+use latchkey_core::time::StoreTime;
+
+use crate::clock::wall_time;
+use crate::driver::{INCOMPLETE, stamp_entry, stamps_of};
+use crate::store::count;
+use crate::{
+    Change, Collection, Cursor, Entry, Inventory, Kept, Store, StoreError, Swapped, Value, Write,
+};
+
+/// Entries in one request: few enough that claims hardly wait behind it.
+const PAGE: usize = 256;
+
+/// A store that is not stamped for this long has no server.
+const QUIET: Duration = Duration::from_micros(3 * INTERVAL_US);
+
+/// All entries of a store, page by page.
+pub struct Pages<'a> {
+    store: &'a dyn Inventory,
+    next: Option<Cursor>,
+}
+
+/// A store that is being filled. Servers do not use it before [`Self::finish`].
+pub struct Filling<'a> {
+    store: &'a dyn Inventory,
+    mark: Stamp,
+}
+
+// === impl Pages ===
+
+impl<'a> Pages<'a> {
+    /// Those of `store`, without its stamps.
+    #[must_use]
+    pub fn of(store: &'a dyn Inventory) -> Self {
+        Self { store, next: Some(Cursor::default()) }
+    }
+
+    /// The next page, which may be empty.
+    ///
+    /// # Errors
+    /// If the store cannot be read.
+    pub async fn next(&mut self) -> Result<Option<Vec<Entry>>, StoreError> {
+        let Some(from) = self.next.take() else { return Ok(None) };
+        let (mut entries, next) = self.store.scan(from, PAGE).await?;
+        self.next = next;
+        entries.retain(|entry| entry.collection != Collection::Stamps);
+        Ok(Some(entries))
+    }
+}
+
+// === impl Filling ===
+
+impl<'a> Filling<'a> {
+    /// Marks `store` as incomplete, and empties it. Returns `None` if it has a server, keys, tokens or an
+    /// audit log, unless an interrupted copy has left them.
+    ///
+    /// # Errors
+    /// If the store cannot be read or written.
+    pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
+        let is_left_over = stamps_of(store).await?.iter().any(|stamp| stamp.incomplete);
+        let precious = [Collection::Records, Collection::Tokens, Collection::Audit];
+        if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
+            return Ok(None);
+        }
+        let mut mark = Stamp::new(fastrand::u64(..), wall_time());
+        mark.incomplete = true;
+        stamp(store, &mark).await?;
+        let mut pages = Pages::of(store);
+        while let Some(page) = pages.next().await? {
+            for entries in page.chunk_by(|a, b| a.collection == b.collection) {
+                let delete = |it: &Entry| Write {
+                    change: Change::Delete,
+                    ..Write::check(it.name, Some(it.value.version))
+                };
+                let answers =
+                    store.swap(entries[0].collection, entries.iter().map(delete).collect());
+                answers.await.into_iter().try_for_each(|answer| answer.map(drop))?;
+            }
+        }
+        Ok(Some(Self { store, mark }))
+    }
+
+    /// Gives the store its stamp, so that servers can use it.
+    ///
+    /// # Errors
+    /// If the store cannot be written, or was emptied meanwhile.
+    pub async fn finish(self, whole: &Stamp) -> Result<(), StoreError> {
+        if stamps_of(self.store).await? != vec![self.mark; self.store.parts()] {
+            return Err(StoreError::Unavailable("another program has changed it meanwhile".into()));
+        }
+        stamp(self.store, whole).await
+    }
+}
+
+/// The stamp for a copy of `store`, unless no server has stamped it.
+///
+/// # Errors
+/// If the store cannot be read, or is incomplete.
+pub async fn whole_stamp(store: &dyn Store) -> Result<Option<Stamp>, StoreError> {
+    let stamps = stamps_of(store).await?;
+    if stamps.iter().any(|stamp| stamp.incomplete) {
+        return Err(StoreError::Unfit(INCOMPLETE.to_owned()));
+    }
+    let open = Loss::open_in(&stamps);
+    Ok(stamps.into_iter().next().map(|mut first| {
+        first.loss = open.or(first.loss);
+        first
+    }))
+}
+
+/// Whether a server uses `store`. Takes a few seconds if one did until just now.
+///
+/// # Errors
+/// If the store cannot be read.
+pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
+    let before = stamps_of(store).await?;
+    let Some(last) = before.iter().map(|stamp| stamp.at_us).max() else { return Ok(false) };
+    let now = count(store, Counts::default()).await?;
+    tokio::time::sleep(QUIET.saturating_sub(Duration::from_micros(now.since(StoreTime(last)))))
+        .await;
+    Ok(stamps_of(store).await? != before)
+}
+
+async fn has_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bool, StoreError> {
+    let mut pages = Pages::of(store);
+    while let Some(page) = pages.next().await? {
+        if page.iter().any(|entry| collections.contains(&entry.collection)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Writes the `entries` that have not expired, and returns those that it wrote. If a name has another
+/// value, `replaces` decides.
+///
+/// # Errors
+/// If the store cannot be written. Some entries may be there then.
+pub async fn put(
+    store: &dyn Store,
+    mut entries: Vec<Entry>,
+    mut replaces: impl FnMut(&Entry, &Value) -> bool,
+) -> Result<Vec<Entry>, StoreError> {
+    let now = count(store, Counts::default()).await?;
+    entries.retain(|entry| !matches!(entry.kept, Kept::Until(end) if end < now));
+    let mut left: Vec<_> = entries.into_iter().map(|entry| (entry, None)).collect();
+    let mut written = Vec::new();
+    while let Some(collection) = left.first().map(|(entry, _)| entry.collection) {
+        let batch: Vec<_> =
+            left.extract_if(.., |(entry, _)| entry.collection == collection).collect();
+        let writes = batch.iter().map(|(entry, expected)| Write {
+            change: Change::Put(Value::new(entry.value.bytes.clone()), entry.kept),
+            ..Write::check(entry.name, *expected)
+        });
+        let answers = store.swap(collection, writes.collect()).await;
+        for ((entry, _), answer) in batch.into_iter().zip(answers) {
+            match answer?.result {
+                Swapped::Done => written.push(entry),
+                Swapped::Changed(Some(present)) => {
+                    if present.bytes != entry.value.bytes && replaces(&entry, &present) {
+                        left.push((entry, Some(present.version)));
+                    }
+                }
+                Swapped::Changed(None) | Swapped::Void => left.push((entry, None)),
+            }
+        }
+    }
+    Ok(written)
+}
+
+/// Raises the store's counts to those of its source.
+///
+/// # Errors
+/// If the store cannot be written.
+pub async fn raise_counts(store: &dyn Store, wanted: Counts) -> Result<(), StoreError> {
+    let (present, mut missing) = (store.counts().await?, Counts::default());
+    for counter in Counter::ALL {
+        missing.add(counter, wanted.get(counter).saturating_sub(present.get(counter)));
+    }
+    count(store, missing).await.map(drop)
+}
+
+async fn stamp(store: &dyn Store, stamp: &Stamp) -> Result<(), StoreError> {
+    let entries = (0..store.parts()).map(|part| stamp_entry(part, stamp)).collect();
+    put(store, entries, |_, _| true).await.map(drop)
+}

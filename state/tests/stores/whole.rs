@@ -1,0 +1,43 @@
+//! A cluster as a whole: each node has a part of a copy, and can lose it alone.
+
+use std::collections::BTreeMap;
+
+use latchkey_state::open::{connect, drive};
+use latchkey_state::transfer::{Pages, put};
+use latchkey_state::{Collection, Entry, Kept};
+
+use crate::support::redis::cluster::Cluster;
+use crate::support::{name, now, value};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scan_and_the_stamps_cover_every_node() {
+    let cluster = Cluster::start(0).await;
+    let url = format!("{}?timeout_ms=60000", cluster.url());
+    let store = connect(&url.parse().unwrap()).await.unwrap();
+    let driver = drive(store.clone()).await.unwrap();
+    driver.watch().await.unwrap();
+    let end = now(&*store).await.plus(3_600_000_000);
+    let kinds = [(Collection::Records, Kept::Until(end)), (Collection::Audit, Kept::Listed)];
+    let entries = |n| {
+        kinds.map(|(collection, kept)| Entry { collection, name: name(n), value: value("v"), kept })
+    };
+    put(&*store, (0..=u8::MAX).flat_map(entries).collect(), |_, _| true).await.unwrap();
+
+    let (mut pages, mut found) = (Pages::of(&*store), BTreeMap::new());
+    while let Some(page) = pages.next().await.unwrap() {
+        found.extend(page.into_iter().map(|it| ((it.collection, it.name), it.kept)));
+    }
+    assert_eq!(found.len(), 512);
+    for ((collection, _), kept) in found {
+        match kept {
+            Kept::Listed => assert_eq!(collection, Collection::Audit),
+            Kept::Until(at) => assert!(at.0.abs_diff(end.0) < 30_000_000, "{at:?}, not {end:?}"),
+        }
+    }
+
+    driver.watch().await.unwrap();
+    assert_eq!(driver.last_loss(), None);
+    let () = cluster.masters.last().unwrap().ask(&redis::cmd("FLUSHALL")).await;
+    driver.watch().await.unwrap();
+    assert!(driver.last_loss().is_some());
+}
