@@ -165,8 +165,8 @@ groups:
       description: >-
         No server of {{ $labels.job }} can reach the store. Requests with keys get 503 and do not
         run. If a rule says `on_state_failure: pass`, they run without protection. Why: the store or
-        the network to it is down. `/readyz` and the server's log say which. A store with a full
-        disk or memory still responds: in that case LatchkeyStateFailures fires. What to do: bring
+        the network to it is down, or its disk is full. `/readyz` and the server's log say which. A
+        Redis with full memory still responds: in that case LatchkeyStateFailures fires. What to do: bring
         the store back with its data. Gateways then store the outcomes of running requests. Do not
         replace it with an empty store: all retries would run again.
       runbook: docs/guarantees.md#what-happens-when-something-dies

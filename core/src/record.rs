@@ -306,6 +306,14 @@ impl Record {
         }
     }
 
+    /// Whether it is held, or the next retry would find that its gateway is lost and hold it.
+    #[must_use]
+    pub fn needs_decision(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
+        let is_lost = self.lease_until(resumed_at).is_some_and(|until| until <= now);
+        matches!(self.state, State::Held { .. })
+            || is_lost && self.terms.on_ambiguous == OnAmbiguous::Hold
+    }
+
     /// Whether the outcome is still open.
     #[must_use]
     pub fn unresolved(&self) -> bool {

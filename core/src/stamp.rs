@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::record::{ExecutionId, Record, State};
+use crate::counter::Counts;
+use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
 use crate::time::StoreTime;
 pub use crate::wire::state_v1::Sighting;
 
@@ -76,7 +77,7 @@ pub enum Cause {
     Other,
 }
 
-/// What a store knows of an execution that has ended.
+/// What a store knows of an execution that has had its claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trace {
     /// The record has it.
@@ -237,22 +238,47 @@ impl Loss {
 impl Trace {
     /// Looks for `execution` in its key's record.
     #[must_use]
-    pub fn of(execution: ExecutionId, record: Option<&Record>) -> Self {
+    pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
         match record {
-            Some(it) if it.execution == execution || it.history.has(&execution) => Self::Kept,
-            None | Some(Record { state: State::Retryable { unknown: false, .. }, .. }) => {
-                Self::Missing
+            // A history has room for the last ones only.
+            Some(it)
+                if it.history.iter().filter(|past| past.fence > fence).count() == HISTORY_MAX =>
+            {
+                Self::Kept
             }
-            Some(_) => Self::Repeated,
+            Some(it) if it.execution == execution || it.history.has(&execution) => Self::Kept,
+            Some(it) if !did_nothing(it) => Self::Repeated,
+            Some(_) | None => Self::Missing,
         }
     }
+}
+
+/// Adds a [repeated](Trace::Repeated) execution to its key's record, so that all servers and its own late
+/// outcome count it once. Returns what to count.
+pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
+    Counts {
+        suspected_duplicates: record.history.suspect(execution, fence).into(),
+        ..Counts::default()
+    }
+}
+
+/// Whether a key began again while the store lacked the backup's record, and both may have had an effect.
+#[must_use]
+pub fn ran_twice(backup: &Record, present: &Record) -> bool {
+    let is_another =
+        backup.execution != present.execution && backup.created_at != present.created_at;
+    is_another && !did_nothing(backup) && !did_nothing(present)
+}
+
+const fn did_nothing(record: &Record) -> bool {
+    matches!(record.state, State::Retryable { unknown: false, .. })
 }
 
 /// Whether a backup's record replaces the `present` one. An outcome that a client may have stays.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
     let is_later = backup.changed_at > present.changed_at;
-    let is_lost = Trace::of(backup.execution, Some(present)) == Trace::Missing;
+    let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
     // A retry that found the record in progress has changed it since.
     let is_its_outcome = backup.execution == present.execution && !backup.unresolved();
     present.unresolved() && (is_later || is_lost || is_its_outcome)

@@ -1,8 +1,10 @@
 //! Postgres. One procedure carries out a whole batch: see `postgres/schema.sql`.
 
 mod batch;
+mod connection;
 mod connections;
 mod error;
+mod primary;
 mod schema;
 mod settings;
 
@@ -82,7 +84,7 @@ impl Store for PostgresStore {
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
-        let select = format!("SELECT counter, n FROM {}.counts", self.schema);
+        let select = format!("SELECT split_part(counter, '#', 1), n FROM {}.counts", self.schema);
         let mut counts = Counts::default();
         for row in self.connections.query(select, Vec::new()).await? {
             let name: &str = row.get(0);

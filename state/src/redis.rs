@@ -13,6 +13,7 @@ mod locate;
 mod masters;
 mod policy;
 mod script;
+mod sentinels;
 mod settings;
 
 use std::collections::BTreeMap;
@@ -40,6 +41,7 @@ impl RedisStore {
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let masters = Masters::new(Settings::read(url)?);
         try_join_all(masters.groups().map(|group| masters.master(group))).await?;
+        masters.supervise();
         Ok(Self(masters))
     }
 

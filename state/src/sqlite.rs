@@ -51,6 +51,7 @@ impl SqliteStore {
             }
         };
         schema::make_private(path)?;
+        schema::warn_if_remote(path);
         let mut writing = schema::open(path, synchronous)?;
         schema::create(&mut writing, path)?;
         Self::start(writing, schema::open(path, synchronous)?, path)

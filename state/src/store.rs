@@ -230,13 +230,6 @@ pub enum StoreError {
     Damaged(String),
 }
 
-/// Adds `counts` without changing an entry, and returns the store's time.
-pub(crate) async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
-    // No stamp has this name.
-    let write = Write { counts, ..Write::check(Name([1; 32]), None) };
-    Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
-}
-
 // === impl StoreError ===
 
 impl StoreError {

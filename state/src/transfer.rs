@@ -8,9 +8,9 @@ use latchkey_core::time::StoreTime;
 
 use crate::clock::wall_time;
 use crate::driver::{INCOMPLETE, stamp_entry, stamps_of};
-use crate::store::count;
 use crate::{
-    Change, Collection, Cursor, Entry, Inventory, Kept, Store, StoreError, Swapped, Value, Write,
+    Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
+    Write,
 };
 
 /// Entries in one request: few enough that claims hardly wait behind it.
@@ -183,6 +183,13 @@ pub async fn raise_counts(store: &dyn Store, wanted: Counts) -> Result<(), Store
         missing.add(counter, wanted.get(counter).saturating_sub(present.get(counter)));
     }
     count(store, missing).await.map(drop)
+}
+
+/// Adds `counts` without changing an entry, and returns the store's time.
+async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
+    // No stamp has this name.
+    let write = Write { counts, ..Write::check(Name([1; 32]), None) };
+    Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
 }
 
 async fn stamp(store: &dyn Store, stamp: &Stamp) -> Result<(), StoreError> {

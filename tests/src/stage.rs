@@ -11,6 +11,7 @@ mod postgres;
 mod rules;
 mod service;
 mod setup;
+mod side;
 mod state;
 mod store;
 mod tls;
@@ -26,6 +27,7 @@ pub use peer::{PEER_PATH, Peer};
 pub use rules::EXECUTE_TIMEOUT_MS;
 pub use service::Service;
 pub use setup::Setup;
+pub use side::Side;
 pub use state::{StateServer, StateStage};
 pub use store::StoreKind;
 pub use tls::GATEWAY_NAME;
@@ -169,7 +171,7 @@ impl Stage {
         let listen = (metrics, admin);
         let more = tls.iter().flat_map(StateTls::flags);
         let flags: Vec<_> = options.flags.iter().map(|it| (*it).to_owned()).chain(more).collect();
-        let server = server(&tools, &folder, &watchdog, &store, listen, &flags).await?;
+        let server = server("latchkey", &tools, &folder, &watchdog, &store, listen, &flags).await?;
         let chaos = match options.chaos {
             true => Some(ChaosProxy::start(server.address()).await?),
             false => None,
@@ -396,13 +398,7 @@ impl Stage {
     /// # Errors
     /// When the server shows no such counter.
     pub async fn counted(&self, name: &str) -> anyhow::Result<u64> {
-        let response = Request::new(Method::GET, "/metrics").send(self.metrics).await?;
-        let text = String::from_utf8_lossy(&response.body).into_owned();
-        let metric = format!("latchkey_{name}_total");
-        text.lines()
-            .filter_map(|line| line.strip_prefix(&metric))
-            .find_map(|rest| rest.rsplit(' ').next()?.parse().ok())
-            .with_context(|| format!("the server shows no {metric}:\n{text}"))
+        counted(self.metrics, name).await
     }
 
     /// `error`, with the ends of all logs, for people who look for the reason.
@@ -445,6 +441,7 @@ async fn payments(
 }
 
 async fn server(
+    name: &str,
     tools: &Tools,
     folder: &Path,
     watchdog: &Watchdog,
@@ -464,5 +461,19 @@ async fn server(
         true => Ready::Accepts { at: address },
         false => Ready::Http { at: address, path: "/readyz" },
     };
-    Service::start("latchkey", address, ready, command, folder, watchdog).await
+    Service::start(name, address, ready, command, folder, watchdog).await
+}
+
+/// What the server with these `metrics` has counted under `name`.
+///
+/// # Errors
+/// When it shows no such counter.
+pub async fn counted(metrics: SocketAddr, name: &str) -> anyhow::Result<u64> {
+    let response = Request::new(Method::GET, "/metrics").send(metrics).await?;
+    let text = String::from_utf8_lossy(&response.body).into_owned();
+    let metric = format!("latchkey_{name}_total");
+    text.lines()
+        .filter_map(|line| line.strip_prefix(&metric))
+        .find_map(|rest| rest.rsplit(' ').next()?.parse().ok())
+        .with_context(|| format!("the server shows no {metric}:\n{text}"))
 }

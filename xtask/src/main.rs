@@ -5,6 +5,7 @@
 
 mod bench;
 mod build;
+mod chaos;
 mod command;
 mod dashboard;
 mod demo;
@@ -25,6 +26,10 @@ Latchkey's commands
 
   cargo xtask test [ARGUMENTS FOR cargo test]
         Runs every test, also those through real Envoy, Redis and Postgres, and closes with the sums.
+
+  cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres] [--seconds N] [--seed N]
+        Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
+        key against the service's ledger. By default a minute on each store, with a new seed.
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]
@@ -96,7 +101,8 @@ fn main() -> ExitCode {
     }
     let outcome = match command.as_str() {
         "demo" => demo::run(&rest),
-        "test" => test::run(&rest),
+        "test" => test::run(&rest, &[]),
+        "chaos" => chaos::run(&rest),
         "bench" => bench::run(&rest),
         "fuzz" => fuzz::run(&rest),
         "build" => build::run(&rest),

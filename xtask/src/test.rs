@@ -17,7 +17,7 @@ use crate::{Outcome, fail};
 const PARALLEL_TESTS_MAX: usize = 4;
 
 /// Runs them.
-pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
+pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
     // Before it is built again: the path of a replaced program leads nowhere.
     let xtask = std::env::current_exe();
     let envoy = envoy()?;
@@ -35,7 +35,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         command.env("LATCHKEY_XTASK", xtask);
     }
     command.env("LATCHKEY_KUBERNETES", &kubernetes).env("LATCHKEY_COMPOSE", &compose);
-    limit_parallelism(&mut command);
+    limit_parallelism(command.envs(variables.iter().cloned()));
     let mut tests = Led::start(&mut command)?;
     let output =
         tests.child().stdout.take().ok_or_else(|| fail!("the tests have no output to read"))?;

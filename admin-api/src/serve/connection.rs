@@ -33,15 +33,22 @@ const IDLE: Duration = Duration::from_secs(600);
 /// How long a client may read nothing of a response.
 const WRITE: Duration = Duration::from_secs(30);
 
-/// The maximum size of a request's headers.
-const HEAD_BYTES_MAX: usize = 64 << 10;
+/// How much is read at once. Without a limit, an unfinished head takes four times its size.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// What a listener serves.
+pub(super) struct Served {
+    pub(super) routes: Router,
+    /// The maximum size of a request's headers.
+    pub(super) head_bytes: usize,
+}
 
 /// Serves a connection. If `stop` is true, it ends after the current request.
 pub(super) async fn converse(
     stream: TcpStream,
     tls: Option<TlsAcceptor>,
     caller: Arc<Caller>,
-    routes: Router,
+    served: Served,
     stop: watch::Receiver<bool>,
     _permit: OwnedSemaphorePermit,
 ) {
@@ -52,7 +59,7 @@ pub(super) async fn converse(
     stream.set_write_timeout(Some(WRITE));
     let has_asked = AtomicBool::new(false);
     tokio::select! {
-        () = greet(Box::pin(stream), tls, caller, routes, stop, &has_asked) => {}
+        () = greet(Box::pin(stream), tls, caller, served, stop, &has_asked) => {}
         () = silent(&has_asked) => debug!("connection closed: no request in time"),
     }
 }
@@ -62,12 +69,12 @@ async fn greet(
     stream: Pin<Box<TimeoutStream<TcpStream>>>,
     tls: Option<TlsAcceptor>,
     caller: Arc<Caller>,
-    routes: Router,
+    served: Served,
     mut stop: watch::Receiver<bool>,
     has_asked: &AtomicBool,
 ) {
     let Some(tls) = tls else {
-        return answer(stream, caller, routes, stop, has_asked).await;
+        return answer(stream, caller, served, stop, has_asked).await;
     };
     let accepted = tokio::select! {
         accepted = tls.accept(stream) => accepted,
@@ -77,7 +84,7 @@ async fn greet(
         Ok(stream) => {
             let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
             caller.identify(certificates.first().map(names).unwrap_or_default());
-            answer(stream, caller, routes, stop, has_asked).await;
+            answer(stream, caller, served, stop, has_asked).await;
         }
         Err(error) => debug!(%error, "TLS handshake failed"),
     }
@@ -93,15 +100,16 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
 async fn answer(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     caller: Arc<Caller>,
-    routes: Router,
+    served: Served,
     mut stop: watch::Receiver<bool>,
     has_asked: &AtomicBool,
 ) {
-    let routes = TowerToHyperService::new(routes.layer(Extension(caller.clone())));
+    let routes = TowerToHyperService::new(served.routes.layer(Extension(caller.clone())));
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE)
-        .max_header_size(HEAD_BYTES_MAX)
+        .max_header_size(served.head_bytes)
+        .max_buf_size(BUFFER_BYTES)
         .serve_connection(
             TokioIo::new(stream),
             service_fn(async |request| {

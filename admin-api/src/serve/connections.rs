@@ -16,6 +16,13 @@ use tracing::warn;
 /// The maximum for gateways: 1000 gateways, with eight workers each and two calls per worker.
 const GATEWAYS_MAX: u32 = 16_384;
 
+/// The maximum without an authenticated request. An unfinished TLS greeting takes 90 kB.
+const STRANGERS_MAX: usize = 1_024;
+
+/// How long such a connection keeps its place. When a fleet connects at once, gateways must not replace
+/// each other.
+const STRANGER_GRACE: Duration = Duration::from_millis(250);
+
 /// The maximum for metrics: a few Prometheus servers.
 const SCRAPERS_MAX: u32 = 64;
 
@@ -48,7 +55,7 @@ pub(super) struct Connections {
 /// Connections without an authenticated request, the oldest first. May also contain others.
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
-    all: VecDeque<(Arc<Caller>, AbortHandle)>,
+    all: VecDeque<(Arc<Caller>, AbortHandle, Instant)>,
     /// Those that turned out to be known.
     known: VecDeque<AbortHandle>,
     warned: Option<Instant>,
@@ -82,11 +89,12 @@ impl Connections {
 
     /// Waits for room for another connection, and makes room if a stranger has it.
     pub(super) async fn enter(&self, strangers: &mut Strangers) -> Option<OwnedSemaphorePermit> {
-        if self.free.available_permits() == 0 {
-            let closed = strangers.close_oldest(self.replaces_known);
+        let is_crowded = strangers.are_too_many().await;
+        if is_crowded || self.free.available_permits() == 0 {
+            let closed = strangers.close_oldest(self.replaces_known && !is_crowded);
             if strangers.warned.is_none_or(|it| it.elapsed() > WARN) {
                 strangers.warned = Some(Instant::now());
-                warn!(connections = self.most, closed, "too many connections");
+                warn!(connections = self.count(), closed, "too many connections");
             }
         }
         self.free.clone().acquire_owned().await.ok()
@@ -104,17 +112,34 @@ impl Connections {
 impl Strangers {
     /// Adds a connection to a listener that now has `connections`.
     pub(super) fn add(&mut self, caller: Arc<Caller>, task: AbortHandle, connections: usize) {
-        self.all.push_back((caller, task));
+        self.all.push_back((caller, task, Instant::now()));
         if self.all.len() + self.known.len() > 2 * connections + 64 {
-            self.all.retain(|(_, task)| !task.is_finished());
+            self.all.retain(|(_, task, _)| !task.is_finished());
             self.known.retain(|task| !task.is_finished());
         }
+    }
+
+    /// Whether the oldest one has to go. Waits while it is young.
+    async fn are_too_many(&mut self) -> bool {
+        while self.all.len() >= STRANGERS_MAX {
+            self.all.retain(|(caller, task, _)| {
+                let is_known = caller.is_known();
+                self.known.extend(is_known.then(|| task.clone()));
+                !is_known && !task.is_finished()
+            });
+            match self.all.front().filter(|_| self.all.len() >= STRANGERS_MAX) {
+                Some((.., since)) if since.elapsed() > STRANGER_GRACE => return true,
+                Some(_) => tokio::time::sleep(STRANGER_GRACE / 50).await,
+                None => {}
+            }
+        }
+        false
     }
 
     /// Closes the oldest connection without an authenticated request. If there is none, closes the oldest
     /// one at all, if that is allowed.
     fn close_oldest(&mut self, also_known: bool) -> bool {
-        while let Some((caller, task)) = self.all.pop_front() {
+        while let Some((caller, task, _)) = self.all.pop_front() {
             if caller.is_known() {
                 self.known.push_back(task);
             } else if !task.is_finished() {

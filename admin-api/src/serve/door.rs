@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::warn;
 
 use super::ServeError;
-use super::connection::{converse, stopped};
+use super::connection::{Served, converse, stopped};
 use super::connections::{Connections, Strangers};
 use super::files::Certificate;
 use crate::admin::Peer;
@@ -42,6 +42,7 @@ pub(super) struct Door {
     listener: TcpListener,
     address: SocketAddr,
     connections: Connections,
+    head_bytes: usize,
     certificate: Option<Certificate>,
 }
 
@@ -73,8 +74,11 @@ impl Socket {
             Ok((listener, address))
         };
         let (listener, address) = listen().map_err(|why| refused(field, address, why))?;
-        let connections = Connections::none(connections, field == "admin_listen");
-        Ok(Door { listener, address, connections, certificate })
+        let is_admin = field == "admin_listen";
+        let connections = Connections::none(connections, is_admin);
+        // Only browsers bring cookies.
+        let head_bytes = if is_admin { 64 << 10 } else { 16 << 10 };
+        Ok(Door { listener, address, connections, head_bytes, certificate })
     }
 }
 
@@ -114,7 +118,7 @@ impl Door {
 
     /// Serves `routes` until `stop` is true, then finishes accepted requests.
     pub(super) async fn serve(self, routes: Router, mut stop: watch::Receiver<bool>) {
-        let Self { listener, connections, certificate, .. } = self;
+        let Self { listener, connections, head_bytes, certificate, .. } = self;
         let mut strangers = Strangers::default();
         loop {
             let accept = async {
@@ -126,10 +130,10 @@ impl Door {
                 () = stopped(&mut stop) => break,
             };
             let peer = Peer(stream.peer_addr().ok().map(|peer| peer.ip()));
-            let routes = routes.clone().layer(Extension(peer));
+            let served = Served { routes: routes.clone().layer(Extension(peer)), head_bytes };
             let tls = certificate.as_ref().map(|it| TlsAcceptor::from(it.borrow().clone()));
             let caller = Arc::new(Caller::default());
-            let serving = converse(stream, tls, caller.clone(), routes, stop.clone(), permit);
+            let serving = converse(stream, tls, caller.clone(), served, stop.clone(), permit);
             strangers.add(caller, tokio::spawn(serving).abort_handle(), connections.count());
         }
         drop(listener);

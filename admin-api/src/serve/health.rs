@@ -1,4 +1,4 @@
-//! Whether the store answers its regular pings. Readiness probes do not call the store.
+//! Whether the store answers its regular pings, and takes its stamp. Readiness probes do not call the store.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,6 +19,8 @@ pub(super) struct StoreHealth {
 struct Last {
     good: Instant,
     failure: Option<String>,
+    /// Since when writes fail although pings do not, and why.
+    unwritable: Option<(Instant, String)>,
 }
 
 /// What a ping changed.
@@ -37,7 +39,7 @@ impl StoreHealth {
     #[must_use]
     pub(super) fn up() -> Self {
         Self {
-            last: Mutex::new(Last { good: Instant::now(), failure: None }),
+            last: Mutex::new(Last { good: Instant::now(), failure: None, unwritable: None }),
             losses: Losses::default(),
         }
     }
@@ -61,6 +63,13 @@ impl StoreHealth {
         }
     }
 
+    /// Records why the stamp was not written, or that it was.
+    pub(super) fn note_write(&self, failure: Option<String>, now: Instant) {
+        let mut last = self.last();
+        let since = last.unwritable.as_ref().map_or(now, |(since, _)| *since);
+        last.unwritable = failure.filter(|_| last.failure.is_none()).map(|why| (since, why));
+    }
+
     /// Whether the store answers.
     ///
     /// # Errors
@@ -69,6 +78,11 @@ impl StoreHealth {
         let last = self.last();
         if let Some(why) = &last.failure {
             return Err(why.clone());
+        }
+        if let Some((since, why)) = &last.unwritable
+            && now.saturating_duration_since(*since) > READY
+        {
+            return Err(format!("writes fail: {why}"));
         }
         let age = now.saturating_duration_since(last.good);
         if age > READY {

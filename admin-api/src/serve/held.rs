@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_core::record::State;
 use latchkey_state::statistics::{NO_RULE, RULES_MAX};
 use latchkey_state::{Driver, StoreError};
 use tokio::sync::Mutex;
@@ -46,9 +45,10 @@ impl HeldKeys {
         let (mut held, mut read, mut after) = (ByRule::new(), 0, None);
         loop {
             let (records, next) = self.driver.open(after, OPEN_CHUNK).await?;
+            let moment = self.driver.moment();
             read += OPEN_CHUNK;
             for (_, record) in records {
-                if matches!(record.state, State::Held { .. }) {
+                if record.needs_decision(moment.now, moment.resumed_at) {
                     *held.entry(record.subject.rule).or_default() += 1;
                 }
             }

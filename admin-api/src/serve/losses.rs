@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::router::Endpoint;
@@ -25,6 +26,7 @@ pub(super) async fn watch(driver: Arc<Driver>, endpoint: Endpoint, health: Arc<S
         due.tick().await;
         let watched =
             driver.watch().await.inspect_err(|error| debug!(%error, "cannot stamp the store"));
+        health.note_write(watched.as_ref().err().map(ToString::to_string), Instant::now());
         let open = match watched {
             Err(damage @ StoreError::Damaged(_)) => Some((u64::MAX, damage.to_string())),
             Ok(()) | Err(_) => driver

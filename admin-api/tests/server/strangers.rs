@@ -4,6 +4,8 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
 use crate::output::claims;
 use crate::process::{Home, Server, connect};
 
@@ -55,10 +57,40 @@ fn strangers_on_any_listener_keep_no_gateway_out() {
 
 #[test]
 fn strangers_get_one_response_for_each_connection() {
-    let server = Home::new().serve(&[], &[]);
+    let home = Home::new();
+    let server = home.serve(&[], &[]);
     let mut stream = server.connect();
     stream.write_all(b"GET /healthz HTTP/1.1\r\nhost: latchkey\r\n\r\n").unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     assert!(response.contains("connection: close"), "{response}");
+}
+
+/// Sends `unfinished` on thousands of connections, and checks memory after a gateway was served.
+pub(crate) fn take_little_memory(server: &Server, unfinished: &[u8], gateway: impl Fn()) {
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+    let before = server.memory_kib();
+    let begin = |_| {
+        let mut stream = server.connect();
+        let _may_be_closed = stream.write_all(unfinished);
+        stream
+    };
+    let count = limit.maximum.map_or(4_000, |files| (files / 3).min(4_000));
+    let _strangers: Vec<_> = (0..count).map(begin).collect();
+    gateway();
+    let growth = server.memory_kib().saturating_sub(before) >> 10;
+    println!("{count} times {} bytes: {growth} MiB", unfinished.len());
+    // The chart allows 512.
+    assert!(growth < 160, "{growth} MiB");
+}
+
+#[test]
+fn unfinished_heads_take_a_fixed_amount_of_memory() {
+    for bytes in [16_000, 62_000] {
+        let home = Home::new();
+        let server = home.serve(&[], &[]);
+        let head = format!("POST /state/v1/batch HTTP/1.1\r\nx-long: {}", "a".repeat(bytes));
+        take_little_memory(&server, head.as_bytes(), || claims(&server));
+    }
 }

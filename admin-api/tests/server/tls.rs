@@ -153,3 +153,17 @@ fn stopped_handshakes_block_no_others_and_end_in_time() {
         assert_eq!(stream.read(&mut [0]).unwrap(), 0, "closed without an answer");
     }
 }
+
+#[test]
+fn unfinished_greetings_take_a_fixed_amount_of_memory() {
+    let (home, authority) = (Home::new(), Authority::new());
+    std::fs::write(home.path("gateways.pem"), authority.0.pem()).unwrap();
+    let mut flags = authority.flags(&home);
+    flags.push(format!("--gateway-ca-file={}", home.path("gateways.pem").display()));
+    let server = serve(&home, &flags);
+    // Four records of 15 KiB, which begin a ClientHello of 63 KiB (RFC 8446, 4 and 5.1).
+    let record = [&[22, 3, 1, 0x3c, 0, 1, 0, 0xfc, 0][..], &[0; 0x3c00 - 4]].concat();
+    crate::strangers::take_little_memory(&server, &record.repeat(4), || {
+        authority.get(server.address, "/healthz", Some(&authority.issue())).unwrap();
+    });
+}

@@ -38,6 +38,7 @@ struct Shard {
     last: Moment,
     /// When that was, by our clock; `None` before the first answer.
     heard_at: Option<StoreTime>,
+    has_jumped: bool,
 }
 
 // === impl Moment ===
@@ -63,6 +64,10 @@ impl Clocks {
         let shard = &mut shards[name.shard()];
         let jumped = shard.heard(now, ours);
         let moment = Moment { now, ..shard.last };
+        // Shards on one machine see the same jump, one after the other.
+        let has_followed =
+            |it: &&Shard| it.has_jumped && it.estimate(ours).now.0.abs_diff(now.0) <= SILENCE_US;
+        let jumped = jumped.filter(|_| shards.iter().filter(has_followed).count() == 1);
         drop(shards);
         if let Some(us) = jumped {
             self.jumps.fetch_add(1, Ordering::Relaxed);
@@ -99,6 +104,7 @@ impl Shard {
         let expected = self.estimate(ours).now;
         let off = now.0 as i64 - expected.0 as i64;
         let jumped = self.heard_at.is_some() && off.unsigned_abs() > SILENCE_US;
+        self.has_jumped |= jumped;
         let silent = now.since(self.last.now) > SILENCE_US;
         if self.heard_at.is_none() || silent || jumped {
             self.last = Moment { now, resumed_at: now };
@@ -158,6 +164,17 @@ mod tests {
             assert_eq!(clocks.estimate(&NAME).now, jumped.plus(7));
         }
         assert_eq!(clocks.jumps(), 2);
+    }
+
+    #[test]
+    fn a_jump_counts_once_for_all_shards() {
+        let clocks = Clocks::new(StoreClock::manual(START));
+        for hours in [0, 1, 2, 0] {
+            for shard in 0..Name::SHARDS {
+                clocks.heard(&Name::first_in(shard), START.plus(hours * 3_600_000_000));
+            }
+        }
+        assert_eq!(clocks.jumps(), 3);
     }
 
     #[test]

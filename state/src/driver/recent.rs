@@ -1,39 +1,40 @@
-//! The executions that last ended through this server. They show a loss that is too short for the stamp,
+//! The executions that last claimed through this server. They show a loss that is too short for the stamp,
 //! and after any loss, which requests ran again.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
-use latchkey_core::record::{ExecutionId, Record, State};
-use latchkey_core::stamp::Trace;
+use latchkey_core::operation::Reply;
+use latchkey_core::record::{ExecutionId, Fence, Record};
+use latchkey_core::stamp::{Trace, suspect};
 use latchkey_core::time::StoreTime;
+use latchkey_core::wire::encode_record;
 
-use super::{Driver, Incident, IncidentKind, records};
-use crate::store::count;
-use crate::{Collection, Name, StoreError, SwapResult, Swapped, Version, Write};
+use super::{Driver, Incident, IncidentKind, WRITE_LIVES_US, records};
+use crate::{Change, Collection, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// How many executions are remembered: 10 MB, and 20 minutes of 100 payments per second.
-const ENDED_MAX: usize = 1 << 17;
+const CLAIMS_MAX: usize = 1 << 17;
 
 /// A store that restarts or fails over takes no writes for longer than this, in µs, and loses the last
-/// ones first. So the last outcome before each pause stands for the others.
+/// ones first. So the last write before each pause stands for the others.
 const PAUSE_US: u64 = 10_000;
 
-/// How many such outcomes of a part wait for the next stamp.
+/// How many such writes of a part wait for the next stamp.
 const UNSTAMPED_MAX: usize = 128;
 
 /// How many lost executions are looked for at once, and for how long, in µs.
 const SEARCH_STEP: usize = 256;
 const SEARCH_US: u64 = 3_600_000_000;
 
-/// An execution that has had an effect, or may have.
+/// The claim or the outcome of an execution.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ended {
+pub(super) struct Written {
     name: Name,
     version: Version,
     execution: ExecutionId,
+    fence: Fence,
     /// After this, a retry may run.
     expires_at: StoreTime,
     is_final: bool,
@@ -45,25 +46,36 @@ pub(super) struct Recent(Mutex<Lists>);
 #[derive(Debug, Default)]
 struct Lists {
     /// The latest first.
-    ended: VecDeque<Ended>,
-    /// By part: outcomes that are newer than its stamp, with their times.
-    unstamped: [Vec<(StoreTime, Ended)>; Name::SHARDS],
+    claims: VecDeque<Written>,
+    /// By part: writes that are newer than its stamp, with their times.
+    unstamped: [Vec<(StoreTime, Written)>; Name::SHARDS],
     /// What may be lost, and until when it is looked for.
-    wanted: VecDeque<Ended>,
+    wanted: VecDeque<Written>,
     wanted_until: StoreTime,
 }
 
-// === impl Ended ===
+// === impl Written ===
 
-impl Ended {
-    pub(super) fn of(name: Name, version: Version, record: &Record) -> Option<Self> {
-        let is_final = match record.state {
-            State::Completed { .. } => true,
-            State::Held { lost_lease: false, .. } => false,
-            State::Held { .. } | State::InProgress { .. } | State::Retryable { .. } => return None,
-        };
-        let (execution, expires_at) = (record.execution, record.expires_at());
-        Some(Self { name, version, execution, expires_at, is_final })
+impl Written {
+    /// What `record` has, if `replies` say that it is new.
+    pub(super) fn of(
+        name: Name,
+        version: Version,
+        record: &Record,
+        replies: &[Reply],
+    ) -> Option<Self> {
+        let is_final = !record.unresolved() && replies.contains(&Reply::Settled);
+        let is_claim = replies.iter().any(|it| matches!(it, Reply::Claimed(_)));
+        let (execution, fence) = (record.execution, record.fence);
+        let expires_at = record.changed_at.plus(record.terms.ttl_us);
+        (is_final || is_claim).then_some(Self {
+            name,
+            version,
+            execution,
+            fence,
+            expires_at,
+            is_final,
+        })
     }
 
     fn check(&self) -> Write {
@@ -71,11 +83,12 @@ impl Ended {
     }
 
     /// What the answer to [`Self::check`] says, with the record if it has changed.
-    fn trace(&self, SwapResult { now, result }: SwapResult) -> (Trace, Option<Record>) {
+    fn trace(&self, SwapResult { now, result }: SwapResult) -> (Trace, Option<(Version, Record)>) {
         let Swapped::Changed(value) = result else { return (Trace::Kept, None) };
-        match value.map(|value| records::read(&self.name, &value)).transpose() {
-            Ok(record) if now <= self.expires_at => {
-                (Trace::of(self.execution, record.as_ref()), record)
+        let read = |value: Value| records::read(&self.name, &value).map(|it| (value.version, it));
+        match value.map(read).transpose() {
+            Ok(found) if now <= self.expires_at => {
+                (Trace::of(self.execution, self.fence, found.as_ref().map(|(_, it)| it)), found)
             }
             Ok(_) | Err(_) => (Trace::Kept, None),
         }
@@ -85,26 +98,27 @@ impl Ended {
 // === impl Recent ===
 
 impl Recent {
-    pub(super) fn add(&self, part: usize, ended: Ended, now: StoreTime) {
+    pub(super) fn add(&self, part: usize, written: Written, now: StoreTime) {
         let mut lists = self.lists();
-        lists.ended.truncate(ENDED_MAX - 1);
-        lists.ended.push_front(ended);
-        if ended.is_final {
-            let unstamped = &mut lists.unstamped[part];
-            let is_full = unstamped.len() >= UNSTAMPED_MAX;
-            unstamped.pop_if(|(at, _)| is_full || now.since(*at) < PAUSE_US);
-            unstamped.push((now, ended));
+        if !written.is_final {
+            lists.claims.truncate(CLAIMS_MAX - 1);
+            lists.claims.push_front(written);
         }
+        let unstamped = &mut lists.unstamped[part];
+        let is_full = unstamped.len() >= UNSTAMPED_MAX;
+        unstamped.pop_if(|(at, last)| {
+            is_full || now.since(*at) < PAUSE_US || last.execution == written.execution
+        });
+        unstamped.push((now, written));
     }
 
     /// The stamp of `part` has the time `at_us`.
     pub(super) fn stamped(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.lists();
-        let Lists { ended, unstamped, wanted, wanted_until } = &mut *lists;
+        let Lists { claims, unstamped, wanted, wanted_until } = &mut *lists;
         unstamped[part].retain(|(at, _)| at.0 >= at_us);
         if has_new_loss {
-            ended.extend(wanted.drain(..).take(ENDED_MAX - ended.len()));
-            std::mem::swap(ended, wanted);
+            wanted.clone_from(claims);
             *wanted_until = StoreTime(at_us).plus(SEARCH_US);
         }
     }
@@ -118,9 +132,9 @@ impl Recent {
 // === impl Driver ===
 
 impl Driver {
-    /// For each of `parts`, when an outcome was written that it has lost since its last stamp. Without
+    /// For each of `parts`, when a record was written that it has lost since its last stamp. Without
     /// `all`, only the latest ones are looked at, since a claim waits.
-    pub(super) async fn lost_outcomes(
+    pub(super) async fn lost_writes(
         &self,
         parts: &[usize],
         all: bool,
@@ -129,15 +143,18 @@ impl Driver {
         for (place, part) in parts.iter().enumerate() {
             let unstamped = &self.recent.lists().unstamped[*part];
             let latest = unstamped.iter().rev().take(if all { UNSTAMPED_MAX } else { 4 });
-            asked.extend(latest.map(|(at, ended)| (place, *at, *ended)));
+            asked.extend(latest.map(|(at, written)| (place, *at, *written)));
         }
-        asked.sort_by_key(|(.., ended)| ended.name);
-        asked.dedup_by_key(|(.., ended)| ended.name);
+        // The first claim of a key is the one that a later one can hide.
+        asked.sort_by_key(|(.., it)| (it.name, it.fence, !it.is_final));
+        asked.dedup_by_key(|(.., written)| written.name);
         let mut lost = vec![Ok(None); parts.len()];
-        let answers = self.check_all(asked.iter().map(|(.., ended)| ended.check()).collect()).await;
-        for ((place, at, ended), answer) in asked.into_iter().zip(answers) {
-            match answer.map(|answer| ended.trace(answer)) {
-                Ok((Trace::Kept, record)) if !record.as_ref().is_some_and(Record::unresolved) => {}
+        let answers =
+            self.swap_records(asked.iter().map(|(.., written)| written.check()).collect()).await;
+        for ((place, at, written), answer) in asked.into_iter().zip(answers) {
+            match answer.map(|answer| written.trace(answer)) {
+                Ok((Trace::Kept, None)) => {}
+                Ok((Trace::Kept, Some((_, it)))) if !(written.is_final && it.unresolved()) => {}
                 Ok(_) => lost[place] = Ok(Some(at)),
                 Err(StoreError::Unreadable(_)) => {}
                 Err(error) => lost[place] = Err(error),
@@ -157,31 +174,51 @@ impl Driver {
             let count = lists.wanted.len().min(SEARCH_STEP);
             lists.wanted.drain(..count).collect()
         };
-        step.sort_by_key(|ended| ended.name);
-        step.dedup_by_key(|ended| ended.name);
-        let (mut found, mut again) = (Vec::new(), Vec::new());
-        for (ended, answer) in
-            step.iter().zip(self.check_all(step.iter().map(Ended::check).collect()).await)
-        {
-            match answer.map(|answer| ended.trace(answer)) {
+        step.sort_by_key(|written| written.name);
+        // A swap has each name once.
+        let mut last = None;
+        let mut again: Vec<_> =
+            step.extract_if(.., |it| last.replace(it.name) == Some(it.name)).collect();
+        let (mut found, mut writes) = (Vec::new(), Vec::new());
+        let answers = self.swap_records(step.iter().map(Written::check).collect()).await;
+        for (claim, answer) in step.into_iter().zip(answers) {
+            match answer.map(|answer| claim.trace(answer)) {
                 Ok((Trace::Kept, _)) => {}
-                Ok((Trace::Repeated, Some(record))) => found.push((*ended, record)),
-                Ok(_) | Err(_) => again.push(*ended),
+                Ok((Trace::Repeated, Some((version, mut record)))) => {
+                    let counts = suspect(&mut record, claim.execution, claim.fence);
+                    let change = Change::Put(
+                        Value::new(encode_record(record.clone())),
+                        records::kept(&record),
+                    );
+                    let void_after = self.clocks.estimate(&claim.name).now.plus(WRITE_LIVES_US);
+                    writes.push(Write {
+                        name: claim.name,
+                        expected: Some(version),
+                        change,
+                        void_after,
+                        counts,
+                    });
+                    found.push((claim, record));
+                }
+                Ok(_) | Err(_) => again.push(claim),
             }
         }
-        let counts = Counts { suspected_duplicates: found.len() as u64, ..Counts::default() };
-        if !found.is_empty() && count(&*self.store, counts).await.is_err() {
-            again.extend(found.drain(..).map(|(ended, _)| ended));
+        let mut incidents = Vec::new();
+        for ((claim, record), answer) in found.into_iter().zip(self.swap_records(writes).await) {
+            match answer.map(|it| it.result) {
+                Ok(Swapped::Done) => incidents.push(repeated(claim.name, record)),
+                Ok(_) | Err(_) => again.push(claim),
+            }
         }
         self.recent.lists().wanted.extend(again);
-        found.into_iter().map(|(ended, record)| repeated(ended.name, record)).collect()
+        incidents
     }
 
-    async fn check_all(&self, checks: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
-        if checks.is_empty() {
+    async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
+        if writes.is_empty() {
             Vec::new()
         } else {
-            self.store.swap(Collection::Records, checks).await
+            self.store.swap(Collection::Records, writes).await
         }
     }
 }

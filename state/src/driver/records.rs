@@ -8,7 +8,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::{self, Env, Step};
 use latchkey_core::wire::{decode_record, encode_record};
 
-use super::recent::Ended;
+use super::recent::Written;
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
@@ -32,8 +32,8 @@ struct Turn<'o> {
     /// What was sent: the new version, and the record if it is a running execution's. `None` after a
     /// check.
     sent: Option<(Version, Option<Record>)>,
-    /// The execution that what was sent ends.
-    ends: Option<Ended>,
+    /// The claim or the outcome in what was sent.
+    written: Option<Written>,
     has_loss: bool,
     /// The store's clock in its last answer.
     clock: Option<StoreTime>,
@@ -197,7 +197,7 @@ impl<'o> Turn<'o> {
             operations,
             basis,
             sent,
-            ends: None,
+            written: None,
             has_loss: false,
             clock,
             replies,
@@ -235,11 +235,8 @@ impl<'o> Turn<'o> {
             return Some(Write::check(self.name, expected));
         }
         let version = Version::random();
-        let has_settled = self.replies.contains(&Reply::Settled);
-        self.ends = record
-            .as_ref()
-            .filter(|_| has_settled)
-            .and_then(|it| Ended::of(self.name, version, it));
+        self.written =
+            record.as_ref().and_then(|it| Written::of(self.name, version, it, &self.replies));
         let (owned, change) = match record {
             Some(record) => {
                 let kept = kept(&record);
@@ -308,8 +305,8 @@ impl<'o> Turn<'o> {
     /// The record is written. Its owner gets the lease that the record has, by the store's clock.
     fn done(&mut self, version: Version, owned: Option<Record>, now: StoreTime, driver: &Driver) {
         self.ended = Some(Ok(()));
-        if let Some(ended) = self.ends {
-            driver.recent.add(driver.part(&self.name), ended, now);
+        if let Some(written) = self.written {
+            driver.recent.add(driver.part(&self.name), written, now);
         }
         let Some(record) = owned else { return };
         let left = record.lease_left_us(now);
@@ -372,6 +369,6 @@ fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Inciden
 }
 
 /// Open records are listed and have no end of their own: the sweep drops and counts them.
-fn kept(record: &Record) -> Kept {
+pub(super) fn kept(record: &Record) -> Kept {
     if record.unresolved() { Kept::Listed } else { Kept::Until(record.expires_at()) }
 }

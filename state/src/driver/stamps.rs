@@ -42,10 +42,15 @@ impl Driver {
     /// Compares the store with what was seen of it, records what it has lost, and writes the time.
     ///
     /// # Errors
-    /// If a part of the store cannot be reached or written. The others are done.
+    /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
-        self.inspect(&parts, true).await.into_iter().try_for_each(|it| it.map(drop))
+        self.inspect(&parts, true)
+            .await
+            .into_iter()
+            .map(|it| it.map(drop))
+            .reduce(Result::or)
+            .unwrap_or(Ok(()))
     }
 
     /// Takes in a gateway's sighting, and returns the one for it to remember. It has to keep its own
@@ -113,36 +118,37 @@ impl Driver {
             let last = |part| known.last.get(part).map(Stamp::sighting);
             (parts.iter().map(last).collect::<Vec<_>>(), known.reports.clone())
         };
-        let decide = |at: usize, text: Option<&str>, moment: Moment, outcome: Option<StoreTime>| {
-            let found = text.and_then(parse);
-            let mut stamp = found.clone().unwrap_or_else(|| new(moment));
-            if stamp.incomplete {
-                return (None, Err(StoreError::Unavailable(INCOMPLETE.to_owned())));
-            }
-            let mut losses = Vec::from_iter(last[at].and_then(|seen| stamp.lacks(&seen)));
-            losses.extend(outcome.zip(last[at]).map(|(StoreTime(written), seen)| {
-                Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
-            }));
-            if parts[at] == 0 {
-                losses.extend(reports.iter().filter_map(|it| reported(&stamp, it)));
-            }
-            for loss in losses {
-                stamp.record(loss, moment.now);
-            }
-            // At its start a server always writes, so that a backup from just before is older.
-            if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
-                stamp.advance(moment.now);
-            }
-            let changed = found.as_ref() != Some(&stamp);
-            (changed.then(|| Text::Put(write(&stamp), Kept::Listed)), Ok(stamp))
-        };
+        let decide =
+            |at: usize, text: Option<&str>, moment: Moment, lost_write: Option<StoreTime>| {
+                let found = text.and_then(parse);
+                let mut stamp = found.clone().unwrap_or_else(|| new(moment));
+                if stamp.incomplete {
+                    return (None, Err(StoreError::Unavailable(INCOMPLETE.to_owned())));
+                }
+                let mut losses = Vec::from_iter(last[at].and_then(|seen| stamp.lacks(&seen)));
+                losses.extend(lost_write.zip(last[at]).map(|(StoreTime(written), seen)| {
+                    Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
+                }));
+                if parts[at] == 0 {
+                    losses.extend(reports.iter().filter_map(|it| reported(&stamp, it)));
+                }
+                for loss in losses {
+                    stamp.record(loss, moment.now);
+                }
+                // At its start a server always writes, so that a backup from just before is older.
+                if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
+                    stamp.advance(moment.now);
+                }
+                let changed = found.as_ref() != Some(&stamp);
+                (changed.then(|| Text::Put(write(&stamp), Kept::Listed)), Ok(stamp))
+            };
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
         let read = self
             .update_all(Collection::Stamps, &names, |at, text, now| decide(at, text, now, None));
-        let (read, outcomes) = tokio::join!(read, self.lost_outcomes(parts, advances));
+        let (read, lost_writes) = tokio::join!(read, self.lost_writes(parts, advances));
         let mut stamps = Vec::new();
-        for (at, (read, outcome)) in read.into_iter().zip(outcomes).enumerate() {
-            let stamp = match outcome {
+        for (at, (read, lost_write)) in read.into_iter().zip(lost_writes).enumerate() {
+            let stamp = match lost_write {
                 Ok(None) => read,
                 Ok(lost) => {
                     self.update(Collection::Stamps, names[at], |text, now| {

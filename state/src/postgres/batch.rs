@@ -8,6 +8,9 @@ use tokio_postgres::types::Type;
 use super::connections::{Parameter, parameter};
 use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Value, Version, Write};
 
+/// How many rows each counter has. A row stays locked until its commit has reached the standby.
+const COUNTER_ROWS: u8 = 64;
+
 /// Writes under way, in the order of their names.
 pub(super) struct Batch(Vec<Sent>);
 
@@ -29,6 +32,7 @@ impl Batch {
         let mut sent = Vec::with_capacity(writes.len());
         let (mut names, mut values, mut ends) = (Vec::new(), Vec::new(), Vec::new());
         let (mut counted, mut counters, mut amounts) = (Vec::new(), Vec::new(), Vec::new());
+        let row = fastrand::u8(..COUNTER_ROWS);
         for (nth, (place, write)) in (1_i32..).zip(writes) {
             let expected = write.expected.map_or(0, |version| version.0.cast_signed());
             let (new, value, end) = match write.change {
@@ -48,7 +52,7 @@ impl Batch {
             ends.push(end);
             for counter in Counter::ALL.into_iter().filter(|it| write.counts.get(*it) > 0) {
                 counted.push(nth);
-                counters.push(counter.name());
+                counters.push(format!("{}#{row}", counter.name()));
                 amounts.push(write.counts.get(counter).cast_signed());
             }
         }

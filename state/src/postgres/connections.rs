@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use tokio::task::AbortHandle;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row};
-use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::error::{locked, reason, refused, unavailable};
+use super::connection::Connection;
+use super::error::{locked, reason, stalled, unavailable};
+use super::primary::{self, Primary};
 use super::schema;
 use super::settings::Settings;
 use crate::StoreError;
@@ -41,7 +41,8 @@ pub(super) struct Connections(Arc<Inner>);
 struct Inner {
     /// Where the store was opened. Connections stay there, whichever task needs them first.
     runtime: Handle,
-    settings: Settings,
+    settings: Arc<Settings>,
+    primary: Arc<Primary>,
     free: Arc<Semaphore>,
     idle: Mutex<Idle>,
 }
@@ -52,28 +53,26 @@ struct Idle {
     failed: Option<(Instant, StoreError)>,
     locked: Option<(Instant, StoreError)>,
     damaged: Option<StoreError>,
-}
-
-struct Connection {
-    client: Client,
-    tls: MakeRustlsConnect,
-    /// Reads and writes.
-    task: AbortHandle,
+    /// Whether sessions may still work on requests whose connections are closed.
+    has_abandoned: bool,
 }
 
 // === impl Connections ===
 
 impl Connections {
     pub(super) async fn open(settings: Settings) -> Result<Self, StoreError> {
+        let settings = Arc::new(settings);
+        let primary = Primary::follow(&settings).await;
         let open = async {
-            let client = Connection::open(&settings).await?;
+            let client = primary.connect(&settings).await?;
+            primary::warn_if_unfenced(&client.client, &settings).await;
             schema::prepare(&client.client, &settings.schema).await?;
             Ok(client)
         };
         let client = within(CONNECT_TIMEOUT, open).await?;
         let free = Arc::new(Semaphore::new(settings.connections));
         let idle = Mutex::new(Idle { clients: vec![client], ..Idle::default() });
-        Ok(Self(Arc::new(Inner { runtime: Handle::current(), settings, free, idle })))
+        Ok(Self(Arc::new(Inner { runtime: Handle::current(), settings, primary, free, idle })))
     }
 
     /// How long Postgres waits for a lock. Its error has to arrive before the caller gives up.
@@ -127,7 +126,14 @@ impl Inner {
             }
         };
         let Ok(rows) = tokio::time::timeout(self.settings.timeout + GRACE, exchange).await else {
-            client.abandon(!statement.starts_with("CALL")).await;
+            // The others took the same way.
+            self.idle().clients.clear();
+            self.idle().has_abandoned = true;
+            // A session that waits for a lock does not notice that its client is gone. Swaps limit that
+            // wait themselves, and one that is cancelled would not wait for a synchronous standby.
+            if !statement.starts_with("CALL") {
+                let _may_be_gone = tokio::time::timeout(GRACE, client.cancel()).await;
+            }
             return Err(late(self.settings.timeout));
         };
         // After an error the connection is closed: it may lead to a replica now.
@@ -152,8 +158,14 @@ impl Inner {
     }
 
     async fn new_client(&self) -> Result<Connection, StoreError> {
-        let connect =
-            async { Connection::open(&self.settings).await.map_err(StoreError::while_open) };
+        let connect = async {
+            let new = self.primary.connect(&self.settings).await.map_err(StoreError::while_open)?;
+            if self.idle().has_abandoned {
+                stalled(&new.client, &self.settings).await?;
+                self.idle().has_abandoned = false;
+            }
+            Ok(new)
+        };
         within(CONNECT_TIMEOUT, connect).await.inspect_err(|error| {
             self.idle().failed = Some((Instant::now(), error.clone()));
         })
@@ -163,7 +175,7 @@ impl Inner {
         let mut idle = self.idle();
         idle.damaged.clone().map_or(Ok(()), Err)?;
         while let Some(client) = idle.clients.pop() {
-            if !client.client.is_closed() {
+            if !client.client.is_closed() && client.timeline == self.primary.timeline() {
                 return Ok(Some(client));
             }
         }
@@ -193,33 +205,4 @@ async fn within<T>(
 
 fn late(limit: Duration) -> StoreError {
     StoreError::Unavailable(format!("Postgres did not answer within {limit:?}"))
-}
-
-// === impl Connection ===
-
-impl Connection {
-    async fn open(settings: &Settings) -> Result<Self, StoreError> {
-        let (config, tls) = settings.current()?;
-        let (client, connection) =
-            config.connect(tls.clone()).await.map_err(|error| refused(&error))?;
-        let task = tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::warn!("lost a connection to Postgres: {}", reason(&error));
-            }
-        });
-        Ok(Self { client, tls, task: task.abort_handle() })
-    }
-
-    /// Ends a request without an answer. A session that waits for a lock does not notice that its client
-    /// is gone, so such sessions would use up all that Postgres allows.
-    ///
-    /// Swaps limit that wait themselves, and are never cancelled: one that waits for a synchronous
-    /// standby would become visible without it.
-    async fn abandon(self, cancel: bool) {
-        if cancel {
-            let token = self.client.cancel_token();
-            let _may_be_gone = tokio::time::timeout(GRACE, token.cancel_query(self.tls)).await;
-        }
-        self.task.abort();
-    }
 }

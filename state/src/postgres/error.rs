@@ -5,6 +5,7 @@ use std::io;
 
 use tokio_postgres::{Client, Error};
 
+use super::settings::Settings;
 use crate::StoreError;
 
 /// A request failed.
@@ -24,6 +25,22 @@ pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
     let holder = client.query_typed_one(&select, &[]).await.map(|row| row.get(0));
     let holder: String = holder.unwrap_or_else(|_| "another transaction holds it".to_owned());
     StoreError::Unavailable(format!("Postgres waits for a lock: {holder}. End that transaction"))
+}
+
+/// Fails while Postgres still works on many swaps that were given up. New ones would wait for the same,
+/// until they have used up all of its connections.
+pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), StoreError> {
+    let select = format!(
+        "SELECT coalesce(max(wait_event), 'CPU') FROM pg_stat_activity
+         WHERE state = 'active' AND query LIKE 'CALL {}.swap%' AND query_start < now() - interval '1s'
+           AND datname = current_database() AND wait_event_type IS DISTINCT FROM 'Client'
+         HAVING count(*) >= {}",
+        settings.schema, settings.connections
+    );
+    let rows = client.query_typed(&select, &[]).await.unwrap_or_default();
+    let Some(event) = rows.first().map(|row| row.get::<_, &str>(0)) else { return Ok(()) };
+    let what = if event == "SyncRep" { "a synchronous standby" } else { event };
+    Err(StoreError::Unavailable(format!("Postgres waits for {what}")))
 }
 
 /// Connecting failed.

@@ -12,8 +12,8 @@ const OPTIONS: [&str; 6] = ["host", "port", "sslmode", "schema", "connections", 
 
 /// What a URL says.
 pub(super) struct Settings {
-    url: StoreUrl,
-    /// Without the login.
+    pub(super) url: StoreUrl,
+    /// Without hosts and login.
     config: Config,
     pub(super) schema: String,
     /// How many connections there are at most.
@@ -35,11 +35,7 @@ impl Settings {
         let mut config = Config::new();
         match (url.option("host"), &url.hosts[..]) {
             (Some(folder), []) => _ = config.host_path(folder).port(number("port", 5432)?),
-            (None, [_, ..]) => {
-                for (host, port) in &url.hosts {
-                    config.host(host).port(port.unwrap_or(5432));
-                }
-            }
+            (None, [_, ..]) => {}
             _ => return Err(unfit("name hosts, or the folder of a socket with the option `host`")),
         }
         if !url.path.is_empty() {
@@ -58,7 +54,6 @@ impl Settings {
         };
         config
             .ssl_mode(if encrypted { SslMode::Require } else { SslMode::Disable })
-            .target_session_attrs(TargetSessionAttrs::ReadWrite)
             .application_name("latchkey")
             // Hosts that are gone do not say so.
             .connect_timeout(Duration::from_secs(1))
@@ -76,9 +71,18 @@ impl Settings {
         })
     }
 
-    /// How to connect. Read for each connection, since administrators replace the files.
-    pub(super) fn current(&self) -> Result<(Config, MakeRustlsConnect), StoreError> {
+    /// How to connect to the `hosts` at these places in the URL. Read for each connection, since
+    /// administrators replace the files.
+    pub(super) fn current(
+        &self,
+        hosts: &[usize],
+        kind: TargetSessionAttrs,
+    ) -> Result<(Config, MakeRustlsConnect), StoreError> {
         let (mut config, login) = (self.config.clone(), self.url.login()?);
+        config.target_session_attrs(kind);
+        for (host, port) in hosts.iter().map(|at| &self.url.hosts[*at]) {
+            config.host(host).port(port.unwrap_or(5432));
+        }
         if let Some(user) = login.user {
             config.user(user);
         }

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures_util::future::join_all;
 use redis::aio::MultiplexedConnection;
 use redis::{
     AsyncConnectionConfig, Cmd, ErrorKind, RedisConnectionInfo, RedisError, RedisResult,
@@ -11,6 +12,7 @@ use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
 use super::settings::{Address, Settings};
@@ -37,13 +39,7 @@ impl Connection {
         login: &Login,
         database: i64,
     ) -> Result<Self, StoreError> {
-        let mut info = RedisConnectionInfo::default().set_db(database).set_skip_set_lib_name();
-        if let Some(user) = &login.user {
-            info = info.set_username(user);
-        }
-        if let Some(password) = &login.password {
-            info = info.set_password(password);
-        }
+        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
         // Callers have a time limit of their own.
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let tls = settings.tls()?;
@@ -59,7 +55,27 @@ impl Connection {
                 _ = dropped => {}
             }
         });
-        Ok(Self { address: address.clone(), redis, task, failed: AtomicBool::new(false) })
+        let this = Self { address: address.clone(), redis, task, failed: AtomicBool::new(false) };
+        // The library takes any error for a wrong login, also that of a server with too many clients.
+        let auth =
+            login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
+        let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
+        for answer in join_all(auth.iter().chain(&select).map(|it| this.send(it))).await {
+            answer.map_err(|error| this.explain(&error))?;
+        }
+        Ok(this)
+    }
+
+    /// The result of `talk`. A connection that is mute until `deadline` is not used again.
+    pub(super) async fn until<T>(
+        &self,
+        deadline: Instant,
+        talk: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        timeout_at(deadline, talk).await.unwrap_or_else(|_| {
+            self.fail();
+            Err(late())
+        })
     }
 
     /// Whether it can be used for another request.
@@ -110,7 +126,10 @@ async fn stream(tls: Option<TlsConnector>, address: &Address) -> RedisResult<Box
 fn explain(address: &Address, error: &RedisError) -> StoreError {
     let server = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
     match (error.kind(), error.code()) {
-        (ErrorKind::AuthenticationFailed, _) | (_, Some("NOAUTH" | "WRONGPASS")) => {
+        (_, Some("ERR")) if error.to_string().contains("without any password") => {
+            server("has no password. Remove it from the URL")
+        }
+        (_, Some("NOAUTH" | "WRONGPASS")) => {
             server("refused the login. Check the user and the password")
         }
         (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
@@ -132,4 +151,8 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
             "Redis: {error}. Allow the commands and keys that docs/stores.md lists"
         ))
     })
+}
+
+pub(super) fn late() -> StoreError {
+    StoreError::Unavailable("Redis did not answer in time".to_owned())
 }

@@ -41,6 +41,13 @@ impl<K: Clone + Eq + Hash> Links<K> {
         self.links.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
+    /// The connections that work.
+    pub(super) fn open(&self) -> Vec<Arc<Connection>> {
+        let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = links.values().filter_map(|link| link.connected.clone().now_or_never()?.ok());
+        made.filter(|connection| connection.works()).collect()
+    }
+
     /// The connection for `key`, made by `connect` unless one works.
     pub(super) async fn get(
         &self,

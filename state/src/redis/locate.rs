@@ -4,29 +4,8 @@ use redis::Value;
 
 use super::connection::Connection;
 use super::keys;
-use super::settings::{Address, Settings};
+use super::settings::Address;
 use crate::StoreError;
-use crate::url::Login;
-
-/// The master that a Sentinel knows by `name`.
-pub(super) async fn by_sentinel(
-    settings: &Settings,
-    sentinel: &Address,
-    name: &str,
-) -> Result<Address, StoreError> {
-    // Sentinels have the login of the servers, or none.
-    let connection = match Connection::open(settings, sentinel, &settings.login()?, 0).await {
-        Err(StoreError::Unfit(_)) => {
-            Connection::open(settings, sentinel, &Login::default(), 0).await?
-        }
-        connected => connected?,
-    };
-    let mut command = redis::cmd("SENTINEL");
-    command.arg("GET-MASTER-ADDR-BY-NAME").arg(name);
-    let answer = connection.send(&command).await.map_err(|error| connection.explain(&error))?;
-    address(&answer, sentinel)
-        .ok_or_else(|| StoreError::Unfit(format!("the Sentinel at {sentinel} knows no `{name}`")))
-}
 
 /// The master of `shard`, as a node of the cluster knows it.
 pub(super) async fn in_cluster(node: &Connection, shard: usize) -> Result<Address, StoreError> {
@@ -53,11 +32,12 @@ pub(super) async fn in_cluster(node: &Connection, shard: usize) -> Result<Addres
 }
 
 /// A host and its port. Without a host, it is that of the `queried` node.
-fn address(answer: &Value, queried: &Address) -> Option<Address> {
+pub(super) fn address(answer: &Value, queried: &Address) -> Option<Address> {
     let [host, port, ..] = answer.as_sequence()? else { return None };
     let host: Option<String> = redis::from_redis_value_ref(host).ok()?;
     let port = redis::from_redis_value_ref(port).ok()?;
-    match (host.filter(|host| !host.is_empty()), queried) {
+    // `?` is a node without a host name, in a cluster that prefers them (redis.conf).
+    match (host.filter(|host| !host.is_empty() && host != "?"), queried) {
         (Some(host), _) => Some(Address::Tcp(host, port)),
         (None, Address::Tcp(host, _)) => Some(Address::Tcp(host.clone(), port)),
         (None, Address::Unix(_)) => None,

@@ -5,30 +5,73 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use redis::{RedisResult, Value};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::connection::{Connection, forbidden};
+use super::connection::{Connection, forbidden, late};
 use super::links::{Connected, Links};
 use super::script::Call;
+use super::sentinels::Sentinels;
 use super::settings::{Address, Settings, Topology};
 use super::{locate, policy};
 use crate::{Name, StoreError};
 
-/// How long connecting may take, if requests may not take longer. They do not wait for all of it.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often Sentinels are asked, and how long they may take. Twice this is when an old master is left.
+const SENTINEL_INTERVAL: Duration = Duration::from_millis(700);
+
+/// How often the eviction policy is read. Administrators can change it at any time.
+const POLICY_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub(super) struct Masters(Arc<Inner>);
 
 struct Inner {
-    settings: Settings,
+    settings: Arc<Settings>,
+    sentinels: Sentinels,
     servers: Links<Address>,
     masters: Links<usize>,
 }
 
 impl Masters {
     pub(super) fn new(settings: Settings) -> Self {
-        Self(Arc::new(Inner { settings, servers: Links::new(), masters: Links::new() }))
+        let settings = Arc::new(settings);
+        let sentinels = Sentinels::new(Arc::clone(&settings));
+        Self(Arc::new(Inner { settings, sentinels, servers: Links::new(), masters: Links::new() }))
+    }
+
+    /// Keeps checking what was true when the connections were made, until the store is closed.
+    pub(super) fn supervise(&self) {
+        self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
+            let Topology::Sentinel(name) = &this.settings.topology else { return };
+            let Ok(master) = this.sentinels.master(name, deadline).await else { return };
+            for old in this.servers.open().iter().filter(|it| *it.address() != master) {
+                tracing::warn!(old = %old.address(), new = %master, "the Sentinels name another master");
+                old.fail();
+            }
+        });
+        self.repeat(POLICY_INTERVAL, |this, deadline| async move {
+            for server in this.servers.open() {
+                let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;
+                if let Ok(Err(StoreError::Unfit(why))) = checked {
+                    tracing::error!("{why}. Until then, requests can run twice");
+                }
+            }
+        });
+    }
+
+    fn repeat<F: Future<Output = ()> + Send>(
+        &self,
+        period: Duration,
+        look: impl Fn(Arc<Inner>, Instant) -> F + Send + 'static,
+    ) {
+        let (this, mut due) = (Arc::downgrade(&self.0), Instant::now() + period);
+        tokio::spawn(async move {
+            loop {
+                sleep_until(due).await;
+                let Some(this) = this.upgrade() else { return };
+                due = Instant::now() + period;
+                look(this, due).await;
+            }
+        });
     }
 
     /// The first of the shards that one command can use together with `shard`.
@@ -48,19 +91,12 @@ impl Masters {
         talk: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<Value, StoreError> {
         let deadline = Instant::now() + self.0.settings.timeout;
-        let answer = match timeout_at(deadline, self.master(group)).await {
-            Err(_) => Err(late()),
-            Ok(Err(error)) => Err(error),
-            Ok(Ok(master)) => match timeout_at(deadline, talk(Arc::clone(&master))).await {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(error)) => Err(master.give_up(&error)),
-                Err(_) => {
-                    master.fail();
-                    Err(late())
-                }
-            },
+        let answer = async {
+            let master = timeout_at(deadline, self.master(group)).await.map_err(|_| late())??;
+            let talk = async { talk(Arc::clone(&master)).await.map_err(|it| master.give_up(&it)) };
+            master.until(deadline, talk).await
         };
-        answer.map_err(StoreError::while_open)
+        answer.await.map_err(StoreError::while_open)
     }
 
     /// A connection to the master of `group`.
@@ -71,15 +107,16 @@ impl Masters {
     /// Asks all hosts at once. The first way that ends at a master is taken, since some of them may be
     /// dead, or cut off from the others.
     async fn find(self, group: usize) -> Connected {
-        let mut hosts = self.0.settings.hosts.clone();
-        if self.0.settings.topology == Topology::Cluster {
-            hosts.extend(self.0.servers.keys());
-        }
+        let settings = &self.0.settings;
+        let hosts = match &settings.topology {
+            Topology::Server => settings.hosts.clone(),
+            Topology::Sentinel(name) => vec![self.0.sentinels.master(name, self.deadline()).await?],
+            Topology::Cluster => [settings.hosts.clone(), self.0.servers.keys()].concat(),
+        };
         let ways = hosts.into_iter().map(|host| self.find_by(host, group));
         let mut ways: FuturesUnordered<_> = ways.collect();
         let mut why = late();
-        let deadline = Instant::now() + self.connect_timeout();
-        while let Ok(Some(way)) = timeout_at(deadline, ways.next()).await {
+        while let Some(way) = ways.next().await {
             match way {
                 Ok(master) => return Ok(master),
                 // If there is something to change, say that.
@@ -91,29 +128,21 @@ impl Masters {
     }
 
     async fn find_by(&self, host: Address, group: usize) -> Connected {
-        let master = match &self.0.settings.topology {
-            Topology::Server => host,
-            Topology::Sentinel(name) => locate::by_sentinel(&self.0.settings, &host, name).await?,
-            Topology::Cluster => locate::in_cluster(&*self.server(host).await?, group).await?,
-        };
-        let master = self.server(master).await?;
+        let mut master = self.server(host).await?;
+        if self.0.settings.topology == Topology::Cluster {
+            let address = master.until(self.deadline(), locate::in_cluster(&master, group)).await?;
+            master = self.server(address).await?;
+        }
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
         // Replicas refuse this, and clusters refuse it for several shards.
-        match Call::checks(shards).run(&master).await {
-            Ok(reply) => {
-                let forbidden = |result: &Value| {
-                    let Value::ServerError(error) = result else { return None };
-                    forbidden(&error.to_string())
-                };
-                reply
-                    .as_sequence()
-                    .into_iter()
-                    .flatten()
-                    .find_map(forbidden)
-                    .map_or(Ok(master), Err)
-            }
-            Err(error) => Err(master.give_up(&error)),
-        }
+        let check =
+            async { Call::checks(shards).run(&master).await.map_err(|it| master.give_up(&it)) };
+        let reply = master.until(self.deadline(), check).await?;
+        let forbidden = |result: &Value| {
+            let Value::ServerError(error) = result else { return None };
+            forbidden(&error.to_string())
+        };
+        reply.as_sequence().into_iter().flatten().find_map(forbidden).map_or(Ok(master), Err)
     }
 
     /// A connection to the server at `address`.
@@ -123,19 +152,16 @@ impl Masters {
             let settings = &this.0.settings;
             let server =
                 Connection::open(settings, &address, &settings.login()?, settings.database).await?;
-            policy::check(&server).await?;
+            policy::check(&server, settings).await?;
             Ok(Arc::new(server))
         };
-        let connect = timeout(self.connect_timeout(), connect);
+        let connect = timeout_at(self.deadline(), connect);
         let connect = async { connect.await.unwrap_or_else(|_| Err(late())) };
         self.0.servers.get(key, connect).await
     }
 
-    fn connect_timeout(&self) -> Duration {
-        self.0.settings.timeout.max(CONNECT_TIMEOUT)
+    /// For one step of connecting.
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.0.settings.connect_timeout()
     }
-}
-
-fn late() -> StoreError {
-    StoreError::Unavailable("Redis did not answer in time".to_owned())
 }

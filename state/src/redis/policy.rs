@@ -3,12 +3,13 @@
 use std::sync::Once;
 
 use super::connection::Connection;
+use super::settings::{Settings, Topology};
 use crate::StoreError;
 
 const NEEDED: &str = "noeviction";
 
 /// Refuses a server with another eviction policy.
-pub(super) async fn check(server: &Connection) -> Result<(), StoreError> {
+pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {
     // Managed services that forbid CONFIG allow INFO.
     let answer = server.send(&redis::cmd("INFO")).await;
     if let Err(error) = &answer
@@ -18,29 +19,36 @@ pub(super) async fn check(server: &Connection) -> Result<(), StoreError> {
     }
     let info = answer.ok().and_then(|info| redis::from_redis_value::<String>(info).ok());
     let (info, address) = (info.unwrap_or_default(), server.address());
-    if field(&info, "aof_enabled") == Some("0") {
-        static WARNING: Once = Once::new();
-        WARNING.call_once(|| {
-            tracing::warn!(
-                %address,
-                "Redis has no append-only file, so requests can run again after it crashes. Run \
-                 `CONFIG SET appendonly yes` before you change its configuration file, or it starts empty"
-            );
-        });
+    let policy = field(&info, "maxmemory_policy");
+    // Redis shows this field only with `min-replicas-to-write` and `min-replicas-max-lag`.
+    let is_unfenced = matches!(settings.topology, Topology::Sentinel(_))
+        && field(&info, "min_slaves_good_slaves").is_none();
+    let risks = [
+        (
+            policy.is_none(),
+            "cannot read the maxmemory-policy of Redis. Check that it is `noeviction`",
+        ),
+        (
+            field(&info, "aof_enabled") == Some("0"),
+            "Redis has no append-only file, so requests can run again after it crashes. Run `CONFIG SET \
+             appendonly yes` before you change its configuration file, or it starts empty",
+        ),
+        (
+            is_unfenced,
+            "a master that is cut off goes on taking requests, which can then run twice. Set \
+             `min-replicas-to-write 1` and `min-replicas-max-lag 2` on all Redis servers",
+        ),
+    ];
+    static WARNED: [Once; 3] = [const { Once::new() }; 3];
+    for ((_, risk), once) in risks.iter().zip(&WARNED).filter(|((is_there, _), _)| *is_there) {
+        once.call_once(|| tracing::warn!(%address, "{risk}"));
     }
-    match field(&info, "maxmemory_policy") {
-        Some(NEEDED) => Ok(()),
+    match policy {
+        Some(NEEDED) | None => Ok(()),
         Some(policy) => Err(StoreError::Unfit(format!(
             "Redis at {address} has the maxmemory-policy `{policy}`, which deletes keys when memory \
              is full. Set it to `{NEEDED}`"
         ))),
-        None => {
-            tracing::warn!(
-                %address,
-                "cannot read the maxmemory-policy of Redis. Check that it is `{NEEDED}`"
-            );
-            Ok(())
-        }
     }
 }
 

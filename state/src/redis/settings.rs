@@ -69,6 +69,11 @@ impl Settings {
         })
     }
 
+    /// How long connecting may take. Requests do not wait for all of it.
+    pub(super) fn connect_timeout(&self) -> Duration {
+        self.timeout.max(Duration::from_secs(1))
+    }
+
     /// Read for each connection, since administrators replace the files.
     pub(super) fn login(&self) -> Result<Login, StoreError> {
         self.url.login()

@@ -64,9 +64,11 @@ impl Damage {
         if found != "ok" {
             self.note(found.lines().last().unwrap_or_default());
         }
-        // SQLite reads what the last page lacks as zeros.
+        // SQLite reads what the last page lacks as zeros. After a crash, the log can have that page.
+        let log = metadata(format!("{}-wal", connection.path().unwrap_or_default()));
+        let has_log = log.is_ok_and(|it| it.len() > 0);
         let page: u64 = connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
-        if self.size_and_time().is_some_and(|(size, _)| size % page != 0) {
+        if !has_log && self.size_and_time().is_some_and(|(size, _)| size % page != 0) {
             self.note("its end is missing");
         }
         Ok(())

@@ -174,3 +174,36 @@ fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
         _ => Damage::new(path).explain(error),
     }
 }
+
+/// A write-ahead log needs shared memory (sqlite.org/wal.html), but SQLite does not notice that servers on
+/// two machines have none. One server alone works.
+pub(super) fn warn_if_remote(path: &Path) {
+    if let Some(kind) = rustix::fs::statfs(path).ok().and_then(|it| remote(it.f_type as u32)) {
+        tracing::warn!(
+            kind,
+            "the SQLite file may be on a network. Servers on two machines would run a request twice, \
+             and damage the file. Use a local disk, Postgres or Redis"
+        );
+    }
+}
+
+/// The numbers are those of `linux/magic.h`.
+const fn remote(file_system: u32) -> Option<&'static str> {
+    match file_system {
+        0x6969 => Some("NFS"),
+        0x517b | 0xff53_4d42 | 0xfe53_4d42 => Some("SMB"),
+        0x00c3_6400 => Some("Ceph"),
+        0x0102_1997 => Some("9P"),
+        0x6573_5546 => Some("FUSE"),
+        _ => None,
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    #[test]
+    fn network_file_systems_are_told_from_local_ones() {
+        assert_eq!(super::remote(rustix::fs::NFS_SUPER_MAGIC as u32), Some("NFS"));
+        assert_eq!(super::remote(rustix::fs::statfs("/proc").unwrap().f_type as u32), None);
+    }
+}

@@ -47,3 +47,19 @@ async fn what_a_gateway_saw_at_another_server_is_a_loss_only_if_the_store_lacks_
     elsewhere.driver().sighted(seen, None);
     assert_eq!(elsewhere.claim_as(2, heeding(2)).await, Reply::Suspended);
 }
+
+#[tokio::test]
+async fn a_lost_claim_that_ran_again_is_counted_once_with_or_without_its_gateway() {
+    let world = World::start().await;
+    let driver = world.driver();
+    driver.watch().await.unwrap();
+    world.outage(10);
+    let first = world.win(1, 1).await;
+    driver.delete(Collection::Records, Name(identity(1).0)).await.unwrap();
+    world.outage(SECOND_US / 10);
+    driver.watch().await.unwrap();
+    world.win(1, 2).await;
+    assert_eq!(driver.find_repeated().await.len(), 1);
+    world.complete(1, &first, response(1)).await;
+    assert_eq!(world.counts().await.suspected_duplicates, 1);
+}

@@ -5,7 +5,7 @@ use latchkey_tests::wait::until;
 
 use crate::postgres::Server;
 use crate::redis_server::RedisServer;
-use crate::site::{CONTINUES, SQLITE, on, postgres_url, tell};
+use crate::site::{CONTINUES, SQLITE, on, postgres_url};
 
 /// `LATCHKEY_PAYMENTS=100000` takes several minutes.
 fn payments() -> usize {
@@ -93,7 +93,7 @@ async fn a_restore_lists_the_gap_open_keys_duplicates_and_tokens() {
         ensure!(report["revoked_tokens"][0]["subject"] == token["id"], "{report}");
         ensure!(site.json("latchkey token list")?["tokens"][0].is_null());
 
-        tell(&redis, "FLUSHALL").await;
+        redis.tell("FLUSHALL").await;
         site.shows("store_loss_open", 1).await?;
         site.fails("latchkey store backup worse", 1, "keep the older ones")?;
         site.fails("head -c -100 backup > short; latchkey store restore short", 1, "damaged")?;

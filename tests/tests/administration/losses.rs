@@ -7,7 +7,7 @@ use latchkey_tests::tools::fetched;
 
 use crate::postgres::Server;
 use crate::redis_server::RedisServer;
-use crate::site::{CONTINUES, REJECTS, SQLITE, Site, on, postgres_url, tell, with_postgres};
+use crate::site::{CONTINUES, REJECTS, SQLITE, Site, on, postgres_url, with_postgres};
 
 const EMPTY: &str = "The store came back empty. It has lost keys from 20";
 const OLDER: &str = "The store went back to an earlier state. It has lost keys from 20";
@@ -54,7 +54,7 @@ async fn restarts_with_appendonly(mut redis: RedisServer) {
     on(&redis.url(""), async |site| {
         site.logs("CONFIG SET appendonly yes").await?;
         is_noticed(site, EMPTY, async || {
-            tell(&redis, "SAVE").await;
+            redis.tell("SAVE").await;
             redis.kill();
             std::fs::write(redis.folder.path().join("redis.conf"), "appendonly yes")?;
             redis.restart().await;
@@ -81,7 +81,7 @@ async fn a_redis_that_crashed_just_after_its_snapshot_is_noticed() {
     let mut redis = RedisServer::start(&[]).await;
     on(&redis.url(""), async |site| {
         let saved = site.pay(REJECTS, "saved", 5).await?;
-        tell(&redis, "SAVE").await;
+        redis.tell("SAVE").await;
         is_noticed(site, OLDER, async || {
             redis.kill();
             redis.restart().await;

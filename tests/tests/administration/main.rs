@@ -3,6 +3,7 @@
 mod copies;
 mod files;
 mod losses;
+mod mute;
 mod page;
 #[expect(dead_code, reason = "these tests need a part of it")]
 #[path = "../../../state/tests/stores/support/postgres/server.rs"]
@@ -10,5 +11,6 @@ mod postgres;
 #[expect(dead_code, reason = "these tests need a part of it")]
 #[path = "../../../state/tests/stores/support/redis/server.rs"]
 mod redis_server;
+mod signs;
 mod site;
 mod upkeep;

@@ -9,7 +9,7 @@ use latchkey_tests::tools::{can_run, fetched};
 
 use crate::postgres::Server;
 use crate::redis_server::RedisServer;
-use crate::site::{Paid, REJECTS, SQLITE, Site, on, tell, with_postgres};
+use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
 const PAGE: &str = include_str!("../../../docs/stores.md");
 
@@ -89,7 +89,7 @@ async fn every_command_works_as_it_stands() {
             site.stage.server.end().await?;
             url = redis.url("?password_file=password").replace("//", "//latchkey@");
             site.start_on(&url, "").await?;
-            reader.recovers(site, &paid, async || tell(redis, "FLUSHALL").await).await?;
+            reader.recovers(site, &paid, async || redis.tell("FLUSHALL").await).await?;
         }
 
         reader.run(site, &with_postgres(&postgres), "Postgres", 0)?;

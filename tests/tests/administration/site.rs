@@ -15,7 +15,6 @@ use latchkey_tests::wait::until;
 use serde_json::Value;
 
 use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 
 /// The rule that goes on after a loss, and the one that rejects requests then. Both say `hold`.
 pub(crate) const CONTINUES: &str = "/direct";
@@ -57,11 +56,6 @@ pub(crate) fn postgres_url(server: &Server) -> String {
 /// The first line of a script whose Postgres programs use `server`.
 pub(crate) fn with_postgres(server: &Server) -> String {
     format!("export PGHOST=127.0.0.1 PGPORT={} PGUSER=postgres\n", server.port)
-}
-
-pub(crate) async fn tell(redis: &RedisServer, command: &str) {
-    let words: Vec<_> = command.split(' ').collect();
-    redis.ask::<redis::Value>(redis::Cmd::new().arg(words)).await;
 }
 
 impl Site<'_> {

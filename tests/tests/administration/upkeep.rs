@@ -4,15 +4,15 @@ use anyhow::ensure;
 
 use crate::postgres::Server;
 use crate::redis_server::RedisServer;
-use crate::site::{CONTINUES, on, postgres_url, tell};
+use crate::site::{CONTINUES, on, postgres_url};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_of_redis_and_signals_need_no_restart() {
     let (redis, file) = (RedisServer::start(&[]).await, tempfile::NamedTempFile::new().unwrap());
     let rotate = async |password| {
         std::fs::write(&file, password).unwrap();
-        tell(&redis, &format!("ACL SETUSER ours on resetpass >{password} ~* +@all")).await;
-        tell(&redis, "CLIENT KILL USER ours").await;
+        redis.tell(&format!("ACL SETUSER ours on resetpass >{password} ~* +@all")).await;
+        redis.tell("CLIENT KILL USER ours").await;
     };
     rotate("old").await;
     let url =
@@ -87,7 +87,7 @@ async fn a_store_that_answers_gets_advice_that_fits() {
         site.cannot_start_on(&renamed.url(""), "", "Allow the commands").await?;
         ensure!(!site.stage.server.log()?.contains("Carries out"), "it shows the script");
         for missing in ["-evalsha", "-time", "-get", "-zrem", "resetkeys"] {
-            tell(&redis, &format!("ACL SETUSER ours reset on >secret ~* +@all {missing}")).await;
+            redis.tell(&format!("ACL SETUSER ours reset on >secret ~* +@all {missing}")).await;
             let url = redis.url("").replace("//", "//ours:secret@");
             site.cannot_start_on(&url, "", "Allow the commands").await?;
         }

@@ -8,7 +8,7 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::operations::OperationOutcome;
 use latchkey_api::store::StoreLoss;
 use latchkey_core::record::Record;
-use latchkey_core::stamp::{Cause, Loss, Stamp, Trace, replaces};
+use latchkey_core::stamp::{Cause, Loss, Stamp, ran_twice, replaces};
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{Filling, put, whole_stamp};
@@ -140,8 +140,7 @@ async fn add(backup: &Opened, to: &Opened, removed: &[AuditEntry]) -> Result<Rep
         let decide = |entry: &Entry, present: &Value| {
             let Some(old) = record(entry) else { return false };
             let Ok(present) = decode_record(&present.bytes) else { return true };
-            let is_unknown = |a: &Record, b| Trace::of(a.execution, Some(b)) == Trace::Repeated;
-            if is_unknown(&old, &present) && is_unknown(&present, &old) {
+            if ran_twice(&old, &present) {
                 report.ran_twice.push(Key::new(entry.name, old.clone()));
             }
             replaces(&old, &present)

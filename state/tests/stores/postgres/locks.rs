@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use latchkey_core::counter::Counts;
 use latchkey_core::time::StoreTime;
 use latchkey_state::{Collection, Kept, Store, StoreError, Swapped, Value, Version, Write};
 use tokio_postgres::{Client, NoTls};
@@ -92,4 +93,18 @@ async fn an_entry_that_is_locked_for_long_does_not_stop_the_others() {
         store.swap(Collection::Records, writes).await[0].is_ok()
     })
     .await;
+}
+
+#[tokio::test]
+async fn writes_that_count_do_not_all_wait_for_one_commit() {
+    let (store, session) = store_and_session(&new_schema().replace("60000", "2000")).await;
+    let counts = Counts { holds: 1, ..Counts::default() };
+    let count = async || {
+        let write = Write { counts, ..Write::check(name(1), None) };
+        store.swap(Collection::Records, vec![write]).await[0].is_ok()
+    };
+    eventually(&count).await;
+    session.batch_execute("BEGIN; SELECT FROM counts FOR UPDATE").await.unwrap();
+    eventually(&count).await;
+    assert_eq!(store.counts().await.unwrap().holds, 2);
 }

@@ -103,3 +103,19 @@ async fn a_replica_is_used_after_its_promotion_only() {
     eventually(async || put_one(&store, name(2)).await.is_ok()).await;
     assert_eq!(get(&store, 1).await, Some(first));
 }
+
+#[tokio::test]
+async fn a_missing_standby_is_named_and_does_not_use_up_connections() {
+    let server = Server::start();
+    let store = connect(&server.url("postgres", "sslmode=disable&connections=2")).await.unwrap();
+    server.run("ALTER SYSTEM SET synchronous_standby_names = '*'").await;
+    server.run("SELECT pg_reload_conf()").await;
+    eventually(async || {
+        let answer = put_one(&store, Name(std::array::from_fn(|_| fastrand::u8(..)))).await;
+        answer.is_err_and(|error| error.to_string().contains("a synchronous standby"))
+    })
+    .await;
+    assert!(
+        server.run("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'").await.len() <= 4
+    );
+}

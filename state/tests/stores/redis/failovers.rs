@@ -100,6 +100,30 @@ async fn sentinels_fail_over() {
     fail_over(&url, &master, &replica).await;
 }
 
+#[tokio::test]
+async fn sentinels_that_name_an_old_master_do_not_count() {
+    let (old, new) = (RedisServer::start(&[]).await, RedisServer::start(&[]).await);
+    let (behind, mut latest) =
+        (RedisServer::sentinel(&old).await, RedisServer::sentinel(&new).await);
+    latest.kill();
+    let monitor = format!(
+        "sentinel monitor latchkey 127.0.0.1 {} 1\nsentinel config-epoch latchkey 1",
+        new.port
+    );
+    std::fs::write(latest.folder.path().join("redis.conf"), monitor).unwrap();
+    latest.restart().await;
+    let url = format!(
+        "redis+sentinel://127.0.0.1:{},127.0.0.1:{}/latchkey?timeout_ms=60000",
+        behind.port, latest.port
+    );
+    let store = connect(&url).await.unwrap();
+    latest.kill();
+    new.tell("CLIENT KILL TYPE normal").await;
+    recovered(&*store).await;
+    swap(&*store, put(1, None, &value("1"), Kept::Listed)).await;
+    assert!(new.info("keyspace").await.contains("db0"));
+}
+
 async fn replica_of(master: &RedisServer) -> RedisServer {
     let port = master.port.to_string();
     let replica = RedisServer::start(&["--replicaof", "127.0.0.1", &port]).await;

@@ -56,6 +56,9 @@ async fn a_url_must_fit_what_it_points_at() {
     let () = node.ask(slots.arg("ADDSLOTS").arg((0..16384).collect::<Vec<_>>())).await;
     let cluster = node.url("").replace("redis:", "redis+cluster:");
     until("the cluster is up", async || connect(&cluster).await.ok()).await;
+    // It has no host name, so it calls itself `?`.
+    node.set("cluster-preferred-endpoint-type", "hostname").await;
+    connect(&cluster).await.unwrap();
     assert!(unfit(&node.url("")).await.contains("redis+cluster://"));
 
     let server = RedisServer::start(&[]).await;
@@ -93,4 +96,18 @@ async fn a_unix_socket_works_with_a_database() {
     swap(&*store, put(1, None, &value("1"), Kept::Listed)).await;
     let keyspace = server.info("keyspace").await;
     assert!(keyspace.contains("db3:keys=2"), "an entry and a list: {keyspace}");
+}
+
+#[tokio::test]
+async fn too_many_clients_are_no_wrong_login() {
+    let server = RedisServer::start(&[]).await;
+    let mut only = redis::Client::open(server.url("")).unwrap().get_connection().unwrap();
+    for setting in [["maxclients", "1"], ["requirepass", "right"]] {
+        redis::cmd("CONFIG").arg("SET").arg(&setting).exec(&mut only).unwrap();
+    }
+    // Redis says so before or after it has got the password.
+    for _ in 0..20 {
+        let refused = connect(&server.url("").replace("//", "//:right@")).await;
+        assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+    }
 }

@@ -71,6 +71,11 @@ impl RedisServer {
         ask(self.port, command).await.unwrap()
     }
 
+    /// Runs a command whose words are separated by spaces.
+    pub(crate) async fn tell(&self, command: &str) {
+        self.ask::<redis::Value>(Cmd::new().arg(Vec::from_iter(command.split(' ')))).await;
+    }
+
     /// What it says about itself; nothing if it does not answer.
     pub(crate) async fn info(&self, section: &str) -> String {
         ask(self.port, redis::cmd("INFO").arg(section)).await.unwrap_or_default()

@@ -1,0 +1,53 @@
+//! One connection to Postgres.
+
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio_postgres::config::TargetSessionAttrs;
+use tokio_postgres::{Client, Error};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+use super::error::{reason, refused};
+use super::settings::Settings;
+use crate::StoreError;
+
+/// How long a dropped connection has to say goodbye. A mute one would wait for its answer forever.
+const GOODBYE: Duration = Duration::from_millis(100);
+
+pub(super) struct Connection {
+    pub(super) client: Client,
+    /// The latest timeline when it was made.
+    pub(super) timeline: u32,
+    tls: MakeRustlsConnect,
+    _alive: oneshot::Sender<()>,
+}
+
+impl Connection {
+    /// Connects to the first of `hosts` that is of this `kind`.
+    pub(super) async fn open(
+        settings: &Settings,
+        hosts: &[usize],
+        kind: TargetSessionAttrs,
+    ) -> Result<Self, StoreError> {
+        let (config, tls) = settings.current(hosts, kind)?;
+        let (client, connection) =
+            config.connect(tls.clone()).await.map_err(|error| refused(&error))?;
+        let (alive, dropped) = oneshot::channel();
+        let closed = async {
+            let _dropped = dropped.await;
+            tokio::time::sleep(GOODBYE).await;
+        };
+        tokio::spawn(async move {
+            tokio::select! {
+                Err(error) = connection => tracing::warn!("lost a connection to Postgres: {}", reason(&error)),
+                () = closed => {}
+            }
+        });
+        Ok(Self { client, timeline: 0, tls, _alive: alive })
+    }
+
+    /// Asks Postgres to end the running statement.
+    pub(super) async fn cancel(&self) -> Result<(), Error> {
+        self.client.cancel_token().cancel_query(self.tls.clone()).await
+    }
+}

@@ -1,0 +1,133 @@
+//! Which of several hosts is the primary.
+//!
+//! An old primary takes writes until it is stopped. A promotion begins a new timeline (Postgres' manual,
+//! "Timelines"), so the one with the highest is the latest.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{sleep, timeout};
+use tokio_postgres::Client;
+use tokio_postgres::config::TargetSessionAttrs;
+
+use super::connection::Connection;
+use super::settings::Settings;
+use crate::StoreError;
+
+/// How often each host is asked, and how long it may take with a new connection.
+const INTERVAL: Duration = Duration::from_millis(500);
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// The name of the log's current file begins with the timeline. Any user may ask for it.
+const TIMELINE: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '0'
+                        ELSE left(pg_walfile_name(pg_current_wal_lsn()), 8) END, system_identifier FROM pg_control_system()";
+
+pub(super) struct Primary(Vec<Host>);
+
+/// A host's last answer, with 0 for what is unknown.
+#[derive(Default)]
+struct Host {
+    /// Also 0 for a standby.
+    timeline: AtomicU32,
+    /// The same for a primary and its standbys.
+    system: AtomicI64,
+}
+
+impl Primary {
+    /// Asks all hosts, and goes on asking until it is dropped.
+    pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
+        let this = Arc::new(Self(settings.url.hosts.iter().map(|_| Host::default()).collect()));
+        if this.0.len() < 2 {
+            return this;
+        }
+        let first = join_all((0..this.0.len()).map(|host| this.ask(settings, host, None))).await;
+        for (host, mut link) in first.into_iter().enumerate() {
+            let (this, settings) = (Arc::downgrade(&this), Arc::clone(settings));
+            tokio::spawn(async move {
+                loop {
+                    sleep(INTERVAL).await;
+                    let Some(this) = this.upgrade() else { return };
+                    let before = this.timeline();
+                    link = this.ask(&settings, host, link).await;
+                    let timeline = this.0[host].timeline.load(Ordering::Relaxed);
+                    if timeline > before && timeline == this.timeline() {
+                        tracing::warn!(
+                            host = settings.url.hosts[host].0,
+                            timeline,
+                            "Postgres has a new primary"
+                        );
+                    }
+                }
+            });
+        }
+        this
+    }
+
+    /// The latest one, or 0 if the hosts have no common history, as with logical replication.
+    pub(super) fn timeline(&self) -> u32 {
+        let mut systems =
+            self.0.iter().map(|it| it.system.load(Ordering::Relaxed)).filter(|it| *it != 0);
+        let is_one = systems.next().is_some_and(|first| systems.all(|it| it == first));
+        self.0
+            .iter()
+            .map(|it| it.timeline.load(Ordering::Relaxed))
+            .max()
+            .filter(|_| is_one)
+            .unwrap_or(0)
+    }
+
+    /// A connection to a host with the latest timeline.
+    pub(super) async fn connect(&self, settings: &Settings) -> Result<Connection, StoreError> {
+        let timeline = self.timeline();
+        let hosts: Vec<_> = (0..self.0.len())
+            .filter(|at| self.0[*at].timeline.load(Ordering::Relaxed) >= timeline)
+            .collect();
+        let mut connection =
+            Connection::open(settings, &hosts, TargetSessionAttrs::ReadWrite).await?;
+        connection.timeline = timeline;
+        Ok(connection)
+    }
+
+    /// Returns the connection if it has answered.
+    async fn ask(
+        &self,
+        settings: &Settings,
+        host: usize,
+        link: Option<Connection>,
+    ) -> Option<Connection> {
+        let ask = async {
+            let link = match link {
+                Some(link) => link,
+                None => Connection::open(settings, &[host], TargetSessionAttrs::Any).await.ok()?,
+            };
+            match link.client.query_typed_one(TIMELINE, &[]).await {
+                Ok(row) => {
+                    let Host { timeline, system } = &self.0[host];
+                    system.store(row.get(1), Ordering::Relaxed);
+                    timeline.store(u32::from_str_radix(row.get(0), 16).ok()?, Ordering::Relaxed);
+                }
+                // Services with a storage of their own may lack these functions.
+                Err(error) => _ = error.as_db_error()?,
+            }
+            Some(link)
+        };
+        timeout(PATIENCE, ask).await.ok()?
+    }
+}
+
+/// Warns if there is a standby, and the primary does not wait for it.
+pub(super) async fn warn_if_unfenced(client: &Client, settings: &Settings) {
+    let select = "SELECT current_setting('synchronous_standby_names') = ''
+                  OR current_setting('synchronous_commit') = 'local', EXISTS (SELECT FROM pg_stat_replication)";
+    if let Ok(row) = client.query_typed_one(select, &[]).await
+        && row.get(0)
+        && (row.get(1) || settings.url.hosts.len() > 1)
+    {
+        tracing::warn!(
+            "Postgres does not wait for a standby, so requests can run twice after a failover. Set \
+             `synchronous_standby_names`, and `synchronous_commit = on`"
+        );
+    }
+}

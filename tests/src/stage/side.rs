@@ -1,0 +1,50 @@
+//! A gateway with a server of its own, as in one zone of a fleet.
+
+use std::net::SocketAddr;
+
+use super::{Gateway, Service, Setup, Stage, Store, gateway, server};
+use crate::chaos::ChaosProxy;
+use crate::ports;
+use crate::tools::Tools;
+
+/// A gateway and its server.
+pub struct Side {
+    gateway: Gateway,
+    /// Between the two.
+    pub link: ChaosProxy,
+    /// The server.
+    pub server: Service,
+    /// Where it shows its metrics.
+    pub metrics: SocketAddr,
+}
+
+impl Side {
+    /// Starts one in front of the payments of `stage`, with the store at `url`.
+    ///
+    /// # Errors
+    /// As [`Stage::start_with`].
+    pub async fn start(
+        stage: &Stage,
+        name: &str,
+        url: &str,
+        change: impl Fn(&mut Setup) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
+        let (tools, folder, watchdog) = (&Tools::find()?, &stage.folder, &stage.watchdog);
+        let (metrics, admin, flags) = (ports::free()?, ports::free()?, [format!("--store={url}")]);
+        let (own, unused) = (format!("latchkey-{name}"), Store::Sqlite(folder.clone()));
+        let server =
+            server(&own, tools, folder, watchdog, &unused, (metrics, admin), &flags).await?;
+        let link = ChaosProxy::start(server.address()).await?;
+        let (upstream, state, latchkey) =
+            (stage.payments.address(), link.address(), &tools.latchkey);
+        let parts =
+            gateway::Parts { tools, latchkey, folder, watchdog, upstream, state, state_tls: None };
+        let gateway = Gateway::start(&format!("envoy-{name}"), &parts, true, &change).await?;
+        Ok(Self { gateway, link, server, metrics })
+    }
+
+    /// The gateway's process.
+    pub fn gateway(&mut self) -> &mut Service {
+        self.gateway.service()
+    }
+}

@@ -1,0 +1,207 @@
+//! Random faults, one or two at a time.
+
+use std::time::{Duration, Instant};
+
+use latchkey_tests::chaos::ChaosProxy;
+use latchkey_tests::stage::{Service, Setup, StoreKind};
+use latchkey_tests::wait::until;
+use tokio::time::sleep;
+
+use crate::cluster::Cluster;
+use crate::fleet::{Fleet, stage};
+use crate::sentinels::{Sentinels, cut_off, named};
+use crate::server::RedisServer;
+
+/// How long a fault lasts, in ms: less than a call may take, than an outage, than a lease, and longer.
+const LENGTHS_MS: [u64; 5] = [200, 800, 1_500, 3_000, 7_000];
+const CALM: Duration = Duration::from_millis(700);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Part {
+    Gateway(usize),
+    Server(usize),
+    /// Between a gateway and its server.
+    Link(usize),
+    /// Between a server and the store.
+    StoreLink(usize),
+    Store,
+    Node(usize),
+    /// Between a node and the other nodes and Sentinels.
+    NodeLink(usize),
+    Sentinel(usize),
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    /// A process is killed, and a link breaks.
+    Dies,
+    /// A process stands still, and a link delivers afterwards.
+    Freezes,
+}
+
+/// The store's parts, apart from a process of the stage.
+#[derive(Default)]
+struct Parts {
+    links: Vec<ChaosProxy>,
+    nodes: Vec<RedisServer>,
+    sentinels: Vec<RedisServer>,
+}
+
+impl Fault {
+    async fn of_process(self, process: &mut Service, begins: bool) -> anyhow::Result<()> {
+        match (self, begins) {
+            (Self::Dies, true) => process.kill(),
+            // Postgres does not start while its old sessions end.
+            (Self::Dies, false) => {
+                until("it starts", async || process.start_again().await.map(Some)).await?
+            }
+            (Self::Freezes, true) => process.freeze()?,
+            (Self::Freezes, false) => process.thaw()?,
+        }
+        Ok(())
+    }
+
+    async fn of_redis(self, redis: &mut RedisServer, begins: bool) {
+        match (self, begins) {
+            (Self::Dies, true) => redis.kill(),
+            (Self::Dies, false) => redis.restart().await,
+            (Self::Freezes, true) => redis.freeze(),
+            (Self::Freezes, false) => redis.thaw(),
+        }
+    }
+
+    fn of_link(self, link: &ChaosProxy, begins: bool) {
+        match (self, begins) {
+            (Self::Dies, true) => link.break_off(),
+            (Self::Freezes, true) => link.hold(),
+            (_, false) => link.pass(),
+        }
+    }
+}
+
+impl Parts {
+    async fn set(
+        &mut self,
+        fleet: &mut Fleet,
+        (part, fault): (Part, Fault),
+        begins: bool,
+    ) -> anyhow::Result<()> {
+        match part {
+            Part::Gateway(n) => fault.of_process(fleet.sides[n].gateway(), begins).await?,
+            Part::Server(n) => fault.of_process(&mut fleet.sides[n].server, begins).await?,
+            Part::Link(n) => fault.of_link(&fleet.sides[n].link, begins),
+            Part::StoreLink(n) => fault.of_link(&self.links[n], begins),
+            Part::Store => fault.of_process(fleet.stage.store_process(), begins).await?,
+            Part::Node(n) => fault.of_redis(&mut self.nodes[n], begins).await,
+            Part::NodeLink(n) => cut_off(&self.nodes[n], begins).await,
+            Part::Sentinel(n) => fault.of_redis(&mut self.sentinels[n], begins).await,
+        }
+        if let (Part::Server(_), Fault::Dies) = (part, fault) {
+            fleet.server_died = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Waits until a failover has ended, and all replicas follow again.
+    async fn agree(&self) -> anyhow::Result<()> {
+        until("the replicas follow", async || {
+            let mut masters = Vec::new();
+            for node in &self.nodes {
+                let follows = node.info("replication").await.contains("master_link_status:up");
+                masters.extend((!follows).then_some(node.port));
+            }
+            let mut agree = masters.len() <= 3;
+            for sentinel in &self.sentinels {
+                agree &= masters == [named(sentinel).await];
+            }
+            Ok(agree.then_some(()))
+        })
+        .await
+    }
+}
+
+async fn start(store: &str, seed: u64, change: fn(&mut Setup)) -> anyhow::Result<(Fleet, Parts)> {
+    let kind = clap::ValueEnum::from_str(store, false).unwrap_or(StoreKind::Sqlite);
+    let (stage, mut parts) = (stage(kind).await?, Parts::default());
+    for process in [stage.store(); 2].into_iter().flatten() {
+        parts.links.push(ChaosProxy::start(process.address()).await?);
+    }
+    let url = match store {
+        "sentinel" => {
+            let redis = Sentinels::start(&[]).await;
+            let url = redis.url();
+            (parts.nodes, parts.sentinels) = (redis.nodes, redis.sentinels);
+            url
+        }
+        "cluster" => {
+            let cluster = Cluster::start(1).await;
+            let url = cluster.url();
+            parts.nodes.extend(cluster.masters.into_iter().chain(cluster.replicas));
+            url
+        }
+        "redis" => "redis://LINK".to_owned(),
+        "postgres" => "postgres://postgres@LINK/postgres?sslmode=disable".to_owned(),
+        _ => "sqlite:shared.sqlite".to_owned(),
+    };
+    for node in &parts.nodes {
+        node.set("appendonly", "yes").await;
+        node.tell("CONFIG REWRITE").await;
+    }
+    let link = |n| parts.links.get(n).map(|it: &ChaosProxy| it.address().to_string());
+    let [a, b] = [0, 1].map(|n| url.replace("LINK", &link(n).unwrap_or_default()));
+    let clients = (&["/payments", "/direct", "/orders"][..], seed);
+    Ok((Fleet::start(stage, [&a, &b], clients, change).await?, parts))
+}
+
+async fn run(store: &str, seed: u64, seconds: u64, change: fn(&mut Setup)) -> anyhow::Result<u64> {
+    println!("cargo xtask chaos --store {store} --seconds {seconds} --seed {seed}");
+    let (mut fleet, mut parts) = start(store, seed, change).await?;
+    let ours = [0, 1].map(|n| [Part::Gateway(n), Part::Server(n), Part::Link(n)]).concat();
+    let mut theirs = Vec::from_iter(fleet.stage.store().map(|_| Part::Store));
+    theirs.extend((0..parts.links.len()).map(Part::StoreLink));
+    theirs.extend((0..parts.nodes.len()).map(Part::Node));
+    theirs.extend((0..parts.sentinels.len()).flat_map(|n| [Part::Sentinel(n), Part::NodeLink(n)]));
+    let (mut random, began) = (fastrand::Rng::with_seed(seed), Instant::now());
+    while began.elapsed().as_secs() < seconds {
+        // The store comes back first, since a server needs it to start.
+        let chosen = [random.choice(&theirs).filter(|_| random.bool()), random.choice(&ours)];
+        let fault = |part: &Part| (*part, if random.bool() { Fault::Dies } else { Fault::Freezes });
+        let faults: Vec<_> = chosen.into_iter().flatten().map(fault).collect();
+        let (length_ms, since) = (LENGTHS_MS[random.usize(..LENGTHS_MS.len())], Instant::now());
+        println!("{:4} s: {faults:?} for {length_ms} ms", began.elapsed().as_secs());
+        for (begins, pause) in [(true, Duration::from_millis(length_ms)), (false, CALM)] {
+            for fault in &faults {
+                parts.set(&mut fleet, *fault, begins).await?;
+            }
+            sleep(pause).await;
+        }
+        if let (Part::Node(_) | Part::NodeLink(_), _) = faults[0] {
+            parts.agree().await?;
+            fleet.lossy.push(since..Instant::now());
+        }
+    }
+    fleet.verdict().await
+}
+
+macro_rules! on {
+    ($($store:ident: $seed:literal),*) => {$(
+        #[tokio::test(flavor = "multi_thread")]
+        async fn $store() {
+            let given = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
+            let seed = given("LATCHKEY_CHAOS_SEED").unwrap_or($seed);
+            let seconds = given("LATCHKEY_CHAOS_SECONDS").unwrap_or(12);
+            super::run(stringify!($store), seed, seconds, |_| ()).await.unwrap();
+        }
+    )*};
+}
+
+mod promises_hold_on {
+    on!(sqlite: 1, redis: 2, sentinel: 3, cluster: 4, postgres: 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_planted_mistake_is_found() {
+    let mistake = |setup: &mut Setup| setup.rule("direct")["on_ambiguous"] = "reexecute".into();
+    let found = format!("{:#}", run("sqlite", 1, 3, mistake).await.unwrap_err());
+    assert!(found.contains("paid twice under hold"), "{found}");
+}

@@ -1,0 +1,163 @@
+//! Two sides, the clients that pay through both, and the verdict.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
+use latchkey_tests::wait::until;
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::sleep;
+
+use crate::history::History;
+
+/// A new payment begins this often, also while others hang.
+const PACE: Duration = Duration::from_millis(40);
+
+/// What the service does: it pays, is slow, refuses once, or pays and then fails.
+const BEHAVIOURS: [&str; 8] = [
+    "",
+    "",
+    "",
+    "/slow?ms=300",
+    "/slow?ms=2000",
+    "/flaky?status=429",
+    "/commit-then-close",
+    "/answer?status=500",
+];
+
+/// How far replicas may lag behind, and how long servers may stay with an old primary.
+const MARGIN: Duration = Duration::from_secs(2);
+
+pub(crate) struct Fleet {
+    pub(crate) sides: [Side; 2],
+    pub(crate) stage: Stage,
+    /// When the store may have lost what it took.
+    pub(crate) lossy: Vec<Range<Instant>>,
+    /// A server that dies cannot count the lost requests that it knew.
+    pub(crate) server_died: Option<Instant>,
+    stop: Option<oneshot::Sender<()>>,
+    clients: JoinHandle<Vec<History>>,
+}
+
+/// The payments service, and a store if `kind` has a process.
+pub(crate) async fn stage(kind: StoreKind) -> anyhow::Result<Stage> {
+    let mut stage = Stage::start(Options { gateways: 0, ..Options::on(kind) }).await?;
+    stage.server.kill();
+    Ok(stage)
+}
+
+impl Fleet {
+    /// Clients pay in `books` from now on.
+    pub(crate) async fn start(
+        stage: Stage,
+        [a, b]: [&str; 2],
+        (books, seed): (&'static [&'static str], u64),
+        change: fn(&mut Setup),
+    ) -> anyhow::Result<Self> {
+        let change = |setup: &mut Setup| {
+            change(setup);
+            Ok(())
+        };
+        let sides = tokio::try_join!(
+            Side::start(&stage, "a", a, change),
+            Side::start(&stage, "b", b, change)
+        )?;
+        let mut sides = <[Side; 2]>::from(sides);
+        let gateways = sides.each_mut().map(|it| it.gateway().address());
+        let (stop, stopped) = oneshot::channel();
+        let clients = tokio::spawn(pay(gateways, books, seed, stopped));
+        until(
+            "payments run",
+            async || Ok((stage.all_executions().await?.len() > 10).then_some(())),
+        )
+        .await?;
+        Ok(Self { sides, stage, lossy: Vec::new(), server_died: None, stop: Some(stop), clients })
+    }
+
+    /// Retries every payment on both sides and checks it. Returns how many too many were made.
+    pub(crate) async fn verdict(mut self) -> anyhow::Result<u64> {
+        let verdict = self.check().await;
+        verdict.with_context(|| self.sides.each_ref().map(|it| it.server.log_end()).join("---\n"))
+    }
+
+    async fn check(&mut self) -> anyhow::Result<u64> {
+        self.stop = None;
+        let mut histories = (&mut self.clients).await?;
+        let gateways = self.sides.each_mut().map(|it| it.gateway().address());
+        let retry = async |history: &mut History| {
+            for gateway in gateways {
+                let what = format!("{} has a result", history.name);
+                until(&what, async || Ok(history.send(&[gateway]).await.then_some(()))).await?;
+            }
+            anyhow::Ok(())
+        };
+        stream::iter(&mut histories).map(Ok).try_for_each_concurrent(16, &retry).await?;
+        let mut ledger = BTreeMap::<_, Vec<_>>::new();
+        for execution in self.stage.all_executions().await? {
+            ledger.entry(execution.reference.clone()).or_default().push(execution);
+        }
+        let (mut twice, mut to_count, mut violations) = (0, 0, Vec::new());
+        for history in &histories {
+            let executions = ledger.remove(&history.name).unwrap_or_default();
+            let may_be_lost = self.lossy.iter().any(|it| {
+                history.began < it.end + MARGIN && history.settled > Some(it.start - MARGIN)
+            });
+            let violation = history.violation(&executions, may_be_lost);
+            violations.extend(violation.map(|what| format!("{what}: {history:?}")));
+            let more = executions.iter().filter(|it| it.paid).skip(1).count() as u64;
+            twice += more;
+            to_count +=
+                if may_be_lost && self.server_died > Some(history.began) { 0 } else { more };
+        }
+        ensure!(
+            violations.is_empty(),
+            "{} violations:\n{}",
+            violations.len(),
+            violations.join("\n")
+        );
+        let suspected = until("all duplicates are counted", async || {
+            let suspected = counted(self.sides[0].metrics, "suspected_duplicates").await?;
+            ensure!(suspected >= to_count, "{suspected} of {to_count}");
+            Ok(Some(suspected))
+        })
+        .await?;
+        let losses = counted(self.sides[0].metrics, "store_lost").await?;
+        ensure!(losses == 0 || !self.lossy.is_empty(), "a false alarm of lost data");
+        println!(
+            "{} keys, {twice} duplicates, {suspected} counted, {losses} losses, no violation",
+            histories.len()
+        );
+        Ok(twice)
+    }
+}
+
+async fn pay(
+    gateways: [SocketAddr; 2],
+    books: &[&str],
+    seed: u64,
+    mut stopped: oneshot::Receiver<()>,
+) -> Vec<History> {
+    let (mut random, mut clients) = (fastrand::Rng::with_seed(seed), JoinSet::new());
+    while tokio::time::timeout(PACE, &mut stopped).await.is_err() {
+        let path = [books, &BEHAVIOURS].map(|all| all[random.usize(..all.len())]).concat();
+        let (mut history, mut random) =
+            (History::new(format!("order-{}", clients.len()), path), random.fork());
+        clients.spawn(async move {
+            let first = random.usize(..2);
+            for turn in first..first + 4 {
+                let one = [gateways[turn % 2]];
+                let to = if random.u8(..4) == 0 { &gateways[..] } else { &one };
+                let patience = Duration::from_millis(if random.u8(..8) == 0 { 50 } else { 10_000 });
+                let _hangs_up = tokio::time::timeout(patience, history.send(to)).await;
+                sleep(Duration::from_millis(random.u64(..700))).await;
+            }
+            history
+        });
+    }
+    clients.join_all().await
+}

@@ -1,0 +1,83 @@
+//! What clients saw of one key, and whether that fits the ledger.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use latchkey_tests::payments::Execution;
+use latchkey_tests::scenario::{OUTCOME_UNKNOWN, pay};
+
+#[derive(Debug)]
+pub(crate) struct History {
+    pub(crate) name: String,
+    path: String,
+    pub(crate) began: Instant,
+    /// When a client first got a response that ends its retries.
+    pub(crate) settled: Option<Instant>,
+    seen: Vec<Seen>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Seen {
+    /// With the payment's number in the ledger.
+    Paid(i64),
+    PaidButUnstored(i64),
+    Stuck,
+    Unexpected(String),
+}
+
+impl History {
+    pub(crate) fn new(name: String, path: String) -> Self {
+        Self { name, path, began: Instant::now(), settled: None, seen: Vec::new() }
+    }
+
+    /// Sends the payment to all `gateways` at once. Returns whether a response ends the retries.
+    pub(crate) async fn send(&mut self, gateways: &[SocketAddr]) -> bool {
+        let request = pay(&self.path, &self.name);
+        let responses = futures_util::future::join_all(gateways.iter().map(|it| request.send(*it)));
+        let mut seen = Vec::new();
+        for response in responses.await.into_iter().flatten() {
+            let id = || response.json()["id"].as_i64().unwrap_or(-1);
+            let is_stored = response.header("idempotency-status").is_none();
+            seen.push(match (response.status, response.problem().as_deref()) {
+                (201, _) if is_stored => Seen::Paid(id()),
+                (201, _) => Seen::PaidButUnstored(id()),
+                (409, Some(OUTCOME_UNKNOWN | "idempotency-attempts-exhausted")) => Seen::Stuck,
+                (409 | 429 | 500..=504, _) => continue,
+                _ => Seen::Unexpected(response.to_string()),
+            });
+        }
+        // Requests at once have no order.
+        seen.sort_by_key(|it| matches!(it, Seen::Paid(_)));
+        let ends = seen.iter().any(|it| !matches!(it, Seen::PaidButUnstored(_)));
+        self.settled = self.settled.or(ends.then(Instant::now));
+        self.seen.extend(seen);
+        ends
+    }
+
+    /// The promise of `docs/guarantees.md` that is broken, if any.
+    pub(crate) fn violation(
+        &self,
+        ledger: &[Execution],
+        may_be_lost: bool,
+    ) -> Option<&'static str> {
+        let paid: BTreeSet<_> = ledger.iter().filter(|it| it.paid).map(|it| it.id).collect();
+        let is_wrong = |seen: &Seen| match seen {
+            Seen::Paid(id) | Seen::PaidButUnstored(id) => !paid.contains(id),
+            Seen::Stuck => false,
+            Seen::Unexpected(_) => true,
+        };
+        let mut since_paid = self.seen.iter().skip_while(|it| !matches!(it, Seen::Paid(_)));
+        let changed = since_paid.next().is_some_and(|first| since_paid.any(|it| it != first));
+        let fences: BTreeSet<_> = ledger.iter().map(|it| it.fence).collect();
+        let holds = !self.path.starts_with("/orders");
+        let promises = [
+            (self.seen.iter().any(is_wrong), "a response that is not this payment's"),
+            (ledger.iter().any(|it| it.key != ledger[0].key), "two keys for the service"),
+            (fences.len() < ledger.len(), "one claim was sent twice"),
+            (holds && paid.len() > 1 && !may_be_lost, "paid twice under hold"),
+            (changed && !may_be_lost, "a final result has changed"),
+        ];
+        promises.into_iter().find_map(|(is_broken, what)| is_broken.then_some(what))
+    }
+}

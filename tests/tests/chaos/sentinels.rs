@@ -1,0 +1,63 @@
+//! Three Redis servers behind three Sentinels.
+
+use futures_util::future::join_all;
+
+use crate::server::{RedisServer, until};
+
+pub(crate) struct Sentinels {
+    pub(crate) nodes: Vec<RedisServer>,
+    pub(crate) sentinels: Vec<RedisServer>,
+}
+
+impl Sentinels {
+    pub(crate) async fn start(settings: &[&str]) -> Self {
+        let nodes = join_all([settings; 3].map(RedisServer::start)).await;
+        for node in &nodes {
+            node.tell("ACL SETUSER inner on >secret ~* &* +@all").await;
+            node.set("masteruser", "inner").await;
+            node.set("masterauth", "secret").await;
+        }
+        for replica in &nodes[1..] {
+            replica.tell(&format!("REPLICAOF 127.0.0.1 {}", nodes[0].port)).await;
+        }
+        until("the replicas have a copy", async || {
+            (nodes[0].info("replication").await.matches("state=online").count() == 2).then_some(())
+        })
+        .await;
+        let sentinels = join_all([&nodes[0]; 3].map(RedisServer::sentinel)).await;
+        for sentinel in &sentinels {
+            let settings = "quorum 2 failover-timeout 2000 auth-user inner auth-pass secret";
+            sentinel.tell(&format!("SENTINEL SET latchkey {settings}")).await;
+        }
+        for node in &nodes {
+            // So that Sentinels log in.
+            node.tell("CLIENT KILL USER default").await;
+        }
+        for sentinel in &sentinels {
+            until("the Sentinels know all", async || {
+                sentinel.info("sentinel").await.contains("slaves=2,sentinels=3").then_some(())
+            })
+            .await;
+        }
+        Self { nodes, sentinels }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        let hosts: Vec<_> =
+            self.sentinels.iter().map(|it| format!("127.0.0.1:{}", it.port)).collect();
+        format!("redis+sentinel://{}/latchkey", hosts.join(","))
+    }
+}
+
+/// Cuts a server off from Sentinels and replicas, or ends that. All share one address, so it is their
+/// user that gets no answers.
+pub(crate) async fn cut_off(node: &RedisServer, is_cut: bool) {
+    node.tell(if is_cut { "ACL SETUSER inner -@all" } else { "ACL SETUSER inner +@all" }).await;
+    node.tell("CLIENT KILL USER inner").await;
+}
+
+/// The port of the master that `sentinel` names.
+pub(crate) async fn named(sentinel: &RedisServer) -> u16 {
+    let mut command = redis::cmd("SENTINEL");
+    sentinel.ask::<(String, u16)>(command.arg(&["GET-MASTER-ADDR-BY-NAME", "latchkey"])).await.1
+}
