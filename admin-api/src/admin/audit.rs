@@ -111,7 +111,7 @@ fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
 
 /// List the audit log, newest first
 #[utoipa::path(
-    get, path = "/audit", tag = "audit", params(AuditQuery),
+    get, path = "/audit", operation_id = "list_audit", tag = "audit", params(AuditQuery),
     responses((status = 200, body = AuditPage), Refusal),
 )]
 pub(super) async fn list(

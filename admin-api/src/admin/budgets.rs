@@ -20,7 +20,7 @@ const SHED_S: u64 = 60;
 ///
 /// Budgets that this server used in the last hour. Their numbers are those of all servers.
 #[utoipa::path(
-    get, path = "/budgets", tag = "statistics",
+    get, path = "/budgets", operation_id = "list_budgets", tag = "statistics",
     responses((status = 200, body = BudgetList), Refusal),
 )]
 pub(super) async fn list(

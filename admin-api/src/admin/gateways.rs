@@ -14,7 +14,7 @@ use super::problem::Refusal;
 
 /// List the gateways that called this server since it started
 #[utoipa::path(
-    get, path = "/gateways", tag = "gateways",
+    get, path = "/gateways", operation_id = "list_gateways", tag = "gateways",
     responses((status = 200, body = GatewayList), Refusal),
 )]
 pub(super) async fn list(State(admin): State<Arc<Admin>>, _viewer: Viewer) -> Json<GatewayList> {

@@ -44,7 +44,7 @@ impl Admin {
 
 /// Get a key by its identity
 #[utoipa::path(
-    get, path = "/keys/{identity}", tag = "keys",
+    get, path = "/keys/{identity}", operation_id = "show_key", tag = "keys",
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
     responses((status = 200, body = KeyDetail), Refusal),
 )]

@@ -28,7 +28,7 @@ const GROUPS_MAX: usize = 50;
 ///
 /// Completed keys are not listed, because there are too many. Find them by name.
 #[utoipa::path(
-    get, path = "/keys", tag = "keys", params(KeyQuery),
+    get, path = "/keys", operation_id = "list_keys", tag = "keys", params(KeyQuery),
     responses((status = 200, body = KeyPage), Refusal),
 )]
 pub(super) async fn list(

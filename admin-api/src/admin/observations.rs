@@ -25,7 +25,7 @@ pub(super) type LastDay = tokio::sync::Mutex<Option<(Instant, Observed)>>;
 ///
 /// What rules in observe mode would have done: duplicates, reused keys and rejected requests.
 #[utoipa::path(
-    get, path = "/observations", tag = "statistics",
+    get, path = "/observations", operation_id = "list_observations", tag = "statistics",
     responses((status = 200, body = ObservationList), Refusal),
 )]
 pub(super) async fn list(

@@ -30,7 +30,7 @@ type SpanKey = (u64, String, String);
 /// The response has numbers by rule, or by rule and client, with rates and latencies, and the
 /// numbers of open keys. Requests of the last second may be missing.
 #[utoipa::path(
-    get, path = "/statistics", tag = "statistics", params(StatisticsQuery),
+    get, path = "/statistics", operation_id = "show_statistics", tag = "statistics", params(StatisticsQuery),
     responses((status = 200, body = Statistics), Refusal),
 )]
 pub(super) async fn show(

@@ -344,3 +344,14 @@ fn the_published_document_is_that_of_the_handlers() {
     }
     assert_eq!(written, made, "LATCHKEY_UPDATE=1 writes docs/openapi.json anew");
 }
+
+#[test]
+fn each_operation_has_its_own_id() {
+    let document = serde_json::to_value(document()).unwrap();
+    let paths = document["paths"].as_object().unwrap().values();
+    let mut seen = std::collections::BTreeSet::new();
+    for operation in paths.flat_map(|it| it.as_object().unwrap().values()) {
+        let id = operation["operationId"].as_str().unwrap();
+        assert!(seen.insert(id), "`{id}` is used twice. Set `operation_id`");
+    }
+}
