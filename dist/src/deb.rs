@@ -31,6 +31,7 @@ pub(crate) fn package(
     time: u64,
 ) -> anyhow::Result<Vec<u8>> {
     let size = (server.len() + filter.len()).div_ceil(1024);
+    let glibc = glibc_minor(&server);
     let mut files = Tree::default();
     files.extend(manual);
     files.program("usr/bin/latchkey", server);
@@ -48,7 +49,7 @@ Version: {VERSION}
 Architecture: {}
 Maintainer: Latchkey <maintainers@latchkey.dev>
 Installed-Size: {size}
-Depends: libc6 (>= 2.34), libgcc-s1
+Depends: libc6 (>= 2.{glibc}), libgcc-s1
 Recommends: ca-certificates
 Section: net
 Priority: optional
@@ -77,4 +78,19 @@ Description: makes unsafe HTTP requests safe to retry, at the gateway
         package.append(&header, &bytes[..])?;
     }
     Ok(package.into_inner()?)
+}
+
+/// The newest glibc 2 that a program's symbols name. It depends on the system that built it.
+fn glibc_minor(program: &[u8]) -> u32 {
+    let versions = program.split(|byte| *byte == 0).filter_map(|it| it.strip_prefix(b"GLIBC_2."));
+    versions.filter_map(|it| str::from_utf8(it).ok()?.parse().ok()).max().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_package_needs_the_newest_glibc_that_the_program_names() {
+        let symbols = b"\0GLIBC_2.2.5\0GLIBC_2.39\0GLIBC_2.9\0GLIBC_PRIVATE\0";
+        assert_eq!(super::glibc_minor(symbols), 39);
+    }
 }

@@ -40,6 +40,9 @@ assert pod["imagePullSecrets"] == private["imagePullSecrets"]
 assert resources["Service"]["spec"]["ports"][-1]["port"] == 7072
 assert len(render({"settings": {"admin_listen": "off"}})["Service"]["spec"]["ports"]) == 2
 
+# A pod goes on serving until its Service has dropped it.
+assert pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"] > 0
+
 environment = pod["containers"][0]["env"]
 assert {"name": "LATCHKEY_ADMIN_STUCK_AFTER_S", "value": "1000000"} in environment
 

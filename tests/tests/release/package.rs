@@ -16,6 +16,11 @@ fn the_debian_package_has_a_service_that_systemd_understands() -> anyhow::Result
     output(Command::new("dpkg-deb").arg("--extract").arg(package).arg(folder.path()))?;
     let version = output(Command::new(folder.path().join("usr/bin/latchkey")).arg("--version"))?;
     assert_eq!(version, format!("latchkey {}\n", crate::VERSION));
+    let symbols =
+        output(Command::new("readelf").arg("-V").arg(folder.path().join("usr/bin/latchkey")))?;
+    let minors = symbols.split_whitespace().filter_map(|it| it.strip_prefix("GLIBC_2."));
+    let newest = minors.filter_map(|it| it.parse::<u32>().ok()).max().unwrap();
+    assert!(fields.contains(&format!("libc6 (>= 2.{newest})")), "{fields}");
     if can_run(&["systemd-analyze", "--version"], "the systemd unit") {
         let unit =
             std::fs::read_to_string(folder.path().join("usr/lib/systemd/system/latchkey.service"))?;

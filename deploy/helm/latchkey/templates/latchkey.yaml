@@ -78,6 +78,10 @@ spec:
           periodSeconds: 5
         livenessProbe:
           {{ include "probe" (merge (dict "path" "/healthz") .) }}
+        {{- if semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version }}
+        # Kubernetes still sends connections for a moment after it has begun to stop a pod.
+        lifecycle: { preStop: { sleep: { seconds: 5 } } }
+        {{- end }}
         resources: {{ toJson .Values.resources }}
       volumes:
       - { name: secret, secret: { secretName: {{ .Values.existingSecret | quote }}, defaultMode: 0440 } }
