@@ -82,6 +82,15 @@ spec:
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
       path: allow_on_headers_stop_iteration
       value: true
+  # Gives the patched filter its own VM. Otherwise Envoy before 1.40 goes on using a filter that it
+  # loaded without the patches.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: default/eg/http
+    operation:
+      op: add
+      jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config.vm_config"
+      path: configuration
+      value: { "@type": type.googleapis.com/google.protobuf.StringValue, value: patched }
   # Otherwise a failure of the filter lasts until Envoy restarts.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: default/eg/http
@@ -98,6 +107,17 @@ spec:
         name: latchkey # the state endpoint of `latchkey serve`
         type: STRICT_DNS
         connect_timeout: 1s
+        # With several servers, Envoy skips those that are not ready.
+        health_checks:
+        - http_health_check: { path: /readyz }
+          timeout: 1s
+          interval: 1s
+          no_traffic_interval: 1s
+          healthy_threshold: 1
+          unhealthy_threshold: 1
+        ignore_health_on_host_removal: true
+        # Only if none is ready, it tries all. So a single server is used as soon as it is back.
+        common_lb_config: { healthy_panic_threshold: { value: 1 } }
         load_assignment:
           cluster_name: latchkey
           endpoints:
@@ -141,6 +161,8 @@ spec:
                     response_mutations:
                     - append: { header: { key: x-latchkey-details, value: "%RESPONSE_CODE_DETAILS%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                    # Only present after a redirect, which starts the count of attempts again.
+                    - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
               - name: envoy.filters.http.router
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -158,8 +180,8 @@ spec:
           envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
             "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
             # The internal listener adds a few headers to each response. With Envoy's default limits,
-            # responses with many headers would be lost here.
-            common_http_protocol_options: { max_headers_count: 200, max_response_headers_kb: 160 }
+            # responses with many headers would be lost here. Idle connections delay the end of a pod.
+            common_http_protocol_options: { max_headers_count: 200, max_response_headers_kb: 160, idle_timeout: 5s }
             explicit_http_config: { http_protocol_options: {} }
         # The filter's executions_max limits these calls. A lower limit here would reject requests that
         # are already claimed.

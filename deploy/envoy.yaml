@@ -99,6 +99,7 @@ static_resources:
                 # With FAIL_OPEN, requests could pass unguarded.
                 failure_policy: FAIL_RELOAD
                 vm_config:
+                  # Before Envoy 1.39, an update with other variables needs another id too.
                   vm_id: latchkey
                   runtime: envoy.wasm.runtime.v8
                   code: { local: { filename: "latchkey_plugin.wasm" } } # CHANGE
@@ -162,6 +163,17 @@ static_resources:
   - name: latchkey # the state endpoint of `latchkey serve`
     type: STATIC
     connect_timeout: 1s
+    # With several servers, Envoy skips those that are not ready.
+    health_checks:
+    - http_health_check: { path: /readyz }
+      timeout: 1s
+      interval: 1s
+      no_traffic_interval: 1s
+      healthy_threshold: 1
+      unhealthy_threshold: 1
+    ignore_health_on_host_removal: true
+    # Only if none is ready, it tries all. So a single server is used as soon as it is back.
+    common_lb_config: { healthy_panic_threshold: { value: 1 } }
     load_assignment:
       cluster_name: latchkey
       endpoints:

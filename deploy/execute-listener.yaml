@@ -46,6 +46,8 @@ static_resources:
                 response_mutations:
                 - append: { header: { key: x-latchkey-details, value: "%RESPONSE_CODE_DETAILS%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                 - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                # Only present after a redirect, which starts the count of attempts again.
+                - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
           - name: envoy.filters.http.router
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -65,8 +67,8 @@ static_resources:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
         # The internal listener adds a few headers to each response. With Envoy's default limits,
-        # responses with many headers would be lost here.
-        common_http_protocol_options: { max_headers_count: 200, max_response_headers_kb: 160 }
+        # responses with many headers would be lost here. Idle connections delay the end of a pod.
+        common_http_protocol_options: { max_headers_count: 200, max_response_headers_kb: 160, idle_timeout: 5s }
         explicit_http_config: { http_protocol_options: {} }
     # The filter's executions_max limits these calls. A lower limit here would reject requests that
     # are already claimed.

@@ -122,6 +122,14 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "DIRECTORY")]
     pub state_tls: Option<String>,
 
+    /// With --for envoy-gateway: Envoy's name for the listener if it is not --target, such as tcp-80
+    #[arg(long, value_name = "NAME", requires = "platform")]
+    pub xds_listener: Option<String>,
+
+    /// With --for: Envoy's name for a gateway's routes if it is not the usual one, such as http-80
+    #[arg(long, value_name = "NAME", requires = "platform")]
+    pub xds_routes: Option<String>,
+
     /// Path of the filter on Envoy's machine. With --for, its image
     #[arg(long, value_name = "FILE", default_value = "latchkey_plugin.wasm")]
     #[arg(default_value_if("platform", IsPresent, IMAGE))]

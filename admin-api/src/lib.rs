@@ -41,8 +41,17 @@ pub fn main() -> ExitCode {
             let config = arguments.config.as_deref();
             print(&match arguments.platform {
                 Some(platform) => {
-                    let target = arguments.target;
-                    manifests(&Manifests { platform, target, state, state_tls, filter }, config)
+                    let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
+                    let values = Manifests {
+                        platform,
+                        target,
+                        xds_listener,
+                        xds_routes,
+                        state,
+                        state_tls,
+                        filter,
+                    };
+                    manifests(&values, config)
                 }
                 None => {
                     envoy_config(&Values { listen, upstream, state, state_tls, filter }, config)

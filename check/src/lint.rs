@@ -174,6 +174,8 @@ lints! {
     StateWithoutTls = ("state-without-tls", Warning):
         "Anyone on the network between Envoy and the server can read the token and the stored \
          responses, and answer payments that never ran.";
+    StateWithoutHealthChecks = ("state-without-health-checks", Note):
+        "Envoy goes on calling a server that is down, so some requests get 503.";
     ClusterNotInternal = ("cluster-not-internal", Error):
         "Executions through a cluster need an internal listener, which adds two headers to every \
          response. Without them, every outcome is unknown.";

@@ -7,8 +7,8 @@ use anyhow::{Context as _, bail, ensure};
 use hyper::Method;
 use latchkey_tests::client::{Request, Response, raw};
 use latchkey_tests::scenario::{
-    Act, IN_PROGRESS, check_problem, check_replay, check_status, is_in_progress, pay,
-    pay_without_key, play,
+    Act, IN_PROGRESS, OUTCOME_UNKNOWN, check_problem, check_replay, check_status, is_in_progress,
+    pay, pay_without_key, play,
 };
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
@@ -104,6 +104,25 @@ async fn an_execution_survives_a_new_configuration() {
         .await?;
         ensure!(act.stage.counted("suspected_duplicates").await? == 0, "a duplicate is suspected");
         check_no_reload(act).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_execution_that_outlasts_the_drain_of_its_vm_is_held() {
+    let change = |setup: &mut Setup| {
+        // Only the drain can end it.
+        setup.rule("direct")["execute"]["timeout_ms"] = json!(600_000);
+        dynamic(setup)
+    };
+    play(change, async |act| {
+        let request = pay("/direct/on-approval", "drained");
+        let _first = act.send_for_later(&request);
+        act.begun("drained", 1).await?;
+        let another_vm = |it: &mut Setup| it.ingress.replace("vm_id: latchkey", "vm_id: another");
+        act.stage.first_gateway().push_with(another_vm)?;
+        check_problem(&act.known(&request).await?, 409, OUTCOME_UNKNOWN)?;
+        act.executed("drained", 1).await.map(drop)
     })
     .await;
 }

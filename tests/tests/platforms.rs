@@ -21,8 +21,11 @@ mod istio_sidecar;
 mod requests;
 #[path = "platforms/resources.rs"]
 mod resources;
+#[path = "platforms/updates.rs"]
+mod updates;
 
 use resources::Resources;
+use updates::Listeners;
 
 /// The page with the supported versions.
 const VERSIONS: &str = include_str!("../../docs/versions.md");
@@ -35,6 +38,8 @@ pub(crate) struct Surroundings {
     pub(crate) listen: SocketAddr,
     /// Where the client connects. In a mesh, this is its own sidecar.
     pub(crate) client: SocketAddr,
+    /// Whether Envoy Gateway names listeners and routes after their ports.
+    pub(crate) port_names: bool,
 }
 
 /// A way to configure Envoy.
@@ -53,7 +58,7 @@ async fn envoy_guards_payments() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn envoy_gateway_guards_payments() {
+async fn envoy_gateway_guards_payments_after_late_patches_and_with_new_secrets() {
     let flags = &["--for", "envoy-gateway", "--target", "default/eg/http"];
     let translate = envoy_gateway::translate;
     on_every_envoy(Platform { name: "envoy-gateway", flags, translate }).await;
@@ -84,7 +89,12 @@ fn alone(printed: &[Value], _: &Surroundings) -> anyhow::Result<Resources> {
 }
 
 async fn on_every_envoy(platform: Platform) {
-    let options = Options { gateways: 0, ..Options::on(StoreKind::Sqlite) };
+    let tokens = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(tokens.path(), updates::tokens()).unwrap();
+    let flag = &*format!("--token-file={}", tokens.path().display()).leak();
+    // Without a control plane, a filter sends no token to a server on its own machine.
+    let flags: &[&str] = if platform.name == "envoy" { &[] } else { vec![flag].leak() };
+    let options = Options { gateways: 0, flags, ..Options::on(StoreKind::Sqlite) };
     Stage::prove(options, async |stage| {
         let versions = versions();
         ensure!(!versions.is_empty(), "docs/versions.md has no versions");
@@ -119,6 +129,12 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
     let fill = |flag: &&str| values.iter().fold((*flag).to_owned(), |it, (a, b)| it.replace(a, b));
     let mut print = program(&tools.latchkey);
     print.arg("envoy-config").args(flags.iter().map(fill)).args(["--state", &state.to_string()]);
+    let is_envoy_gateway = *name == "envoy-gateway";
+    let is_newest = versions().last() == Some(&version);
+    let port_names = is_envoy_gateway && is_newest;
+    if port_names {
+        print.args(["--xds-listener", "tcp-80", "--xds-routes", "http-80"]);
+    }
     let printed = print.output()?;
     let stderr = String::from_utf8_lossy(&printed.stderr);
     ensure!(printed.status.success() && stderr.is_empty(), "envoy-config: {stderr}");
@@ -127,10 +143,15 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
     let name = format!("{name}-{version}");
     let folder = stage.folder().join(&name);
     std::fs::create_dir(&folder)?;
-    let surroundings = Surroundings { upstream, state, listen, client };
+    let surroundings = Surroundings { upstream, state, listen, client, port_names };
     let bootstrap = translate(&printed, &surroundings)?.write(&folder, admin)?;
+    let unpatched = || Listeners::unpatched(&folder, admin, envoy_gateway::plugin(&printed)?);
+    let listeners = is_envoy_gateway.then(unpatched).transpose()?;
     let envoy = envoy(version)?;
     let envoy = stage.start_envoy(&envoy, &name, &bootstrap, client, admin).await?;
+    if let Some(listeners) = &listeners {
+        listeners.patch().await.with_context(|| envoy.log_end())?;
+    }
     let guarded = requests::is_guarded(stage, client, &name).await.with_context(|| envoy.log_end());
     guarded?;
 
@@ -143,5 +164,12 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
         "latchkey check: {findings}{}",
         String::from_utf8_lossy(&checked.stderr)
     );
+    if let Some(listeners) = &listeners {
+        let replaced = listeners.replace_token_and_secret(stage, client, &name).await;
+        replaced.with_context(|| envoy.log_end())?;
+        if is_newest {
+            listeners.close_idle_connections().await?;
+        }
+    }
     Ok(())
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use latchkey_tests::certificates::Authority;
+use latchkey_tests::ports;
 use latchkey_tests::scenario::{check_problem, check_status, pay};
-use latchkey_tests::stage::{GATEWAY_NAME, Options, Stage, StoreKind};
+use latchkey_tests::stage::{GATEWAY_NAME, Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 
 /// How often Envoy has used another certificate or authority.
@@ -109,6 +110,57 @@ async fn a_gateway_can_get_a_certificate_with_another_name_while_payments_run() 
             failed = pay_all_the_time(stage) => failed,
             renamed = rename => renamed,
         }
+    })
+    .await;
+}
+
+/// Adds two servers that are down. Envoy's default is to use all if most are down.
+fn with_dead_servers(setup: &mut Setup) -> anyhow::Result<()> {
+    const SERVERS: &str = "cluster_name: latchkey\n      endpoints:\n      - lb_endpoints:\n";
+    for _ in 0..2 {
+        let socket = format!("{{ address: 127.0.0.1, port_value: {} }}", ports::free()?.port());
+        let dead = format!("        - endpoint: {{ address: {{ socket_address: {socket} }} }}\n");
+        setup.inner.replace(SERVERS, &format!("{SERVERS}{dead}"))?;
+    }
+    Ok(())
+}
+
+async fn of_cluster(stage: &Stage, name: &str) -> anyhow::Result<u64> {
+    stage.first_gateway().statistic(&format!("cluster.latchkey.{name}")).await
+}
+
+async fn until_healthy(stage: &Stage, servers: u64) -> anyhow::Result<()> {
+    until(&format!("{servers} servers are healthy"), async || {
+        Ok((of_cluster(stage, "membership_healthy").await? == servers).then_some(()))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gateways_skip_servers_that_are_down_unless_all_are() {
+    const REFUSED: &str = "upstream_cx_connect_fail";
+    let options = Options { tls: true, ..Options::on(StoreKind::Sqlite) };
+    Stage::prove_with(options, with_dead_servers, async |stage| {
+        until_healthy(stage, 1).await?;
+        // Workers learn of it a moment later.
+        let mut round = 0;
+        until("no call goes to a server that is down", async || {
+            round += 1;
+            let before = of_cluster(stage, REFUSED).await?;
+            for number in 0..20 {
+                let payment = pay("/payments", &format!("skips-{round}-{number}"));
+                check_status(&payment.send(stage.gateway()).await?, 201)?;
+            }
+            Ok((of_cluster(stage, REFUSED).await? == before).then_some(()))
+        })
+        .await?;
+
+        stage.server.kill();
+        until_healthy(stage, 0).await?;
+        check_status(&pay("/payments", "all-down").send(stage.gateway()).await?, 503)?;
+        let untried = of_cluster(stage, "upstream_cx_none_healthy").await?;
+        ensure!(untried == 0, "a server that is back would have to wait for its health check");
+        Ok(())
     })
     .await;
 }

@@ -16,7 +16,10 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let is_complete = !gateway.may_have_more();
     let state = &case.config.state.cluster;
     match gateway.cluster(state) {
-        Some(cluster) => check_tls(case, cluster, found),
+        Some(cluster) => {
+            check_tls(case, cluster, found);
+            check_health(case, cluster, found);
+        }
         None if is_complete => missing(case, "state.cluster", state, found),
         None => {}
     }
@@ -79,6 +82,20 @@ fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
         let what = format!("the connection to the state at {address} is not encrypted");
         let instead = "a transport_socket, as `latchkey envoy-config --state-tls` adds it";
         found.add(Lint::StateWithoutTls, place, what, instead);
+    }
+}
+
+/// Checks that Envoy notices if one of several servers is down.
+fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+    let localities = cluster.items("load_assignment.endpoints");
+    let servers = localities.iter().flat_map(|it| it.items("lb_endpoints")).count();
+    let notices =
+        !cluster.items("health_checks").is_empty() || cluster.get("outlier_detection").is_some();
+    if servers > 1 && !notices {
+        let place = case.gateway.place(&cluster.path_of("health_checks"), None);
+        let what = format!("the cluster of the state has {servers} servers and no health check");
+        let instead = "the health_checks and common_lb_config that `latchkey envoy-config` prints";
+        found.add(Lint::StateWithoutHealthChecks, place, what, instead);
     }
 }
 

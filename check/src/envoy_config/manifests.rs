@@ -40,6 +40,10 @@ pub struct Manifests {
     pub platform: Platform,
     /// What to guard. By default, the names in `deploy/`.
     pub target: Option<Target>,
+    /// Envoy's name for the target's listener, if Envoy Gateway does not use the usual one.
+    pub xds_listener: Option<String>,
+    /// Envoy's name for the target's routes, if the control plane does not use the usual one.
+    pub xds_routes: Option<String>,
     /// The state endpoint of `latchkey serve`.
     pub state: Endpoint,
     /// The directory for Envoy's certificates for the state endpoint, if it uses TLS.
@@ -49,7 +53,7 @@ pub struct Manifests {
 }
 
 pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<String, InputError> {
-    let Manifests { platform, target, state, state_tls, filter } = values;
+    let Manifests { platform, target, xds_listener, xds_routes, state, state_tls, filter } = values;
     let (template, execute_template, context, routes) = match platform {
         Platform::EnvoyGateway => {
             (ENVOY_GATEWAY, ENVOY_GATEWAY_EXECUTE, "", "$namespace/$workload/$listener")
@@ -62,6 +66,11 @@ pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<Stri
         let reason = "Istio encrypts connections in the mesh itself. Omit this flag".to_owned();
         return Err(InputError::whole("--state-tls", reason));
     }
+    if is_istio && xds_listener.is_some() {
+        let reason = "Istio finds the listener by the port in --target. Omit this flag".to_owned();
+        return Err(InputError::whole("--xds-listener", reason));
+    }
+    let routes = xds_routes.as_deref().map_or_else(|| routes.to_owned(), string);
     let default = || Document { name: "default rules".to_owned(), text: default_rules(*platform) };
     let mut document = file.cloned().unwrap_or_else(default);
     document.config()?;
@@ -83,7 +92,9 @@ pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<Stri
         return Err(InputError::whole("--target", reason));
     }
     let scheme = if is_istio { "oci://" } else { "" };
+    let usual = || format!("{namespace}/{workload}/{listener}");
     let mut edits: Edits = vec![
+        ("$xds_listener", xds_listener.as_deref().map_or_else(usual, string)),
         ("$namespace", namespace),
         ("$workload", workload),
         ("$listener", listener),
@@ -96,7 +107,7 @@ pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<Stri
     surroundings(&config, &mut edits);
 
     let execute =
-        if execute.is_some() { with_execution(execute_template, routes) } else { String::new() };
+        if execute.is_some() { with_execution(execute_template, &routes) } else { String::new() };
     let text = with_tls(template, &state.host, state_tls.as_deref());
     let text = replace_line(&text, "$patches", ISTIO_FILTER);
     let text = replace_line(&text, "$execute", &execute);

@@ -197,6 +197,11 @@ const CASES: &[Case] = &[
         let state = "static_resources.clusters.1.load_assignment.endpoints.0.lb_endpoints.0";
         *it.at(&format!("{state}.endpoint.address.socket_address.address")) = json!("10.0.0.5");
     }),
+    ("state-without-health-checks", |it| {
+        remove(it.at("static_resources.clusters.1"), "health_checks");
+        let servers = it.at("static_resources.clusters.1.load_assignment.endpoints.0.lb_endpoints");
+        *servers = json!([servers[0], servers[0]]);
+    }),
     ("cluster-not-internal", |it| it.rule(|rule| rule["execute"]["cluster"] = json!("payments"))),
     ("internal-listener-missing", |it| it.listener(1)["name"] = json!("other")),
     ("internal-listeners-off", |it| *it.at("bootstrap_extensions") = json!([])),
@@ -239,6 +244,14 @@ fn may_send_twice(it: &mut Bootstrap) {
 fn the_deployed_files_have_no_findings() {
     assert_eq!(Bootstrap::new().ids(), [""; 0]);
     assert_eq!(Bootstrap::plain().ids(), [""; 0]);
+}
+
+#[test]
+fn one_server_needs_no_health_check_and_plain_routes_no_redirect_marker() {
+    let mut older = Bootstrap::new();
+    remove(older.at("static_resources.clusters.1"), "health_checks");
+    older.mutations("response_mutations").as_array_mut().unwrap().truncate(2);
+    assert_eq!(older.ids(), [""; 0]);
 }
 
 #[test]

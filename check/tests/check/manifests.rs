@@ -11,7 +11,15 @@ const PLATFORMS: [(Platform, &str); 3] = [
 
 fn values(platform: Platform) -> Manifests {
     let (state, filter) = (STATE_SERVICE.parse().unwrap(), IMAGE.to_owned());
-    Manifests { platform, target: None, state, state_tls: None, filter }
+    Manifests {
+        platform,
+        target: None,
+        xds_listener: None,
+        xds_routes: None,
+        state,
+        state_tls: None,
+        filter,
+    }
 }
 
 /// The output for this configuration of the filter.
@@ -84,6 +92,7 @@ fn manifests_fit_the_rules() {
     targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: public }
     name: shop/public/https
     name: shop/public/https
+    name: shop/public/https
     name: state # the state
     name: state # the state endpoint of `latchkey serve`
     cluster_name: state
@@ -119,7 +128,7 @@ fn envoy_gateway_mounts_certificates_for_the_state() {
     let file = &certificate["resources"][0]["tls_certificate"]["private_key"]["filename"];
     assert_eq!(file, "/run/tls/tls.key");
     let context =
-        "/spec/jsonPatches/2/operation/value/transport_socket/typed_config/common_tls_context";
+        "/spec/jsonPatches/3/operation/value/transport_socket/typed_config/common_tls_context";
     let validation = format!("{context}/combined_validation_context");
     let names = format!("{validation}/default_validation_context/match_typed_subject_alt_names");
     let name = at("EnvoyPatchPolicy", &format!("{names}/0/matcher/exact"));
@@ -144,4 +153,12 @@ fn sidecars_execute_directly() {
     let refused = with(&config, &values(Platform::IstioSidecar));
     assert_eq!(refused.code, 2);
     assert!(refused.stderr.contains(r#"rules: a sidecar has no internal listener"#));
+}
+
+#[test]
+fn an_istio_gateway_asks_for_the_cluster_of_the_state() {
+    let printed = manifests(&values(Platform::IstioGateway), None).stdout;
+    let filter: Value = serde_saphyr::from_str(&printed).unwrap();
+    let services = &filter["metadata"]["annotations"]["envoyfilter.istio.io/referenced-services"];
+    assert_eq!(services, "latchkey.latchkey.svc.cluster.local");
 }

@@ -35,7 +35,7 @@ fn text_output_starts_with_errors() {
       instead: failure_policy: FAIL_RELOAD
 
     warning[clients-anonymous]: all clients without a name count as one client
-      at: envoy.yaml:120: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
+      at: envoy.yaml:121: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
       why: All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.
       instead: `"missing": "reject"`, or `bypass` if they need no guard
 

@@ -2,7 +2,7 @@
 //!
 //! While a configuration is replaced, a VM has two root contexts, each with its own engine, mailbox
 //! and queue. The old one returns false from `on_done` while it has calls, because Envoy would
-//! cancel them. Then it calls `done` once.
+//! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
 
 mod backlog;
 mod bodies;
@@ -351,7 +351,8 @@ impl Running {
         if !withheld.is_empty() {
             self.host.warn(
                 "latchkey: Envoy does not hand request bodies to the filter, so guarded requests get \
-                 500. Set allow_on_headers_stop_iteration: true next to vm_config",
+                 500. Set allow_on_headers_stop_iteration: true next to vm_config. Before Envoy 1.40, \
+                 also change vm_config.vm_id, or restart Envoy",
             );
         }
     }

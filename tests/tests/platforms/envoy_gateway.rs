@@ -21,6 +21,7 @@ pub(crate) fn translate(
     manifests: &[Value],
     surroundings: &Surroundings,
 ) -> anyhow::Result<Resources> {
+    let (name, routes) = if surroundings.port_names { ("tcp-80", "http-80") } else { (NAME, NAME) };
     let proxy = spec(manifests, "EnvoyProxy");
     let client_traffic = spec(manifests, "ClientTrafficPolicy");
     let timeouts = &client_traffic["timeout"]["http"];
@@ -45,14 +46,14 @@ pub(crate) fn translate(
         "path_with_escaped_slashes_action": "UNESCAPE_AND_REDIRECT",
         "server_header_transformation": "PASS_THROUGH",
         "use_remote_address": true,
-        "rds": { "config_source": { "ads": {} }, "route_config_name": NAME },
+        "rds": { "config_source": { "ads": {} }, "route_config_name": routes },
         "request_timeout": timeouts["requestReceivedTimeout"],
         "stream_idle_timeout": timeouts["streamIdleTimeout"],
     }));
     let listener = json!({
-        "name": NAME,
+        "name": name,
         "address": socket(surroundings.listen),
-        "default_filter_chain": { "name": NAME, "filters": [manager] },
+        "default_filter_chain": { "name": name, "filters": [manager] },
         "per_connection_buffer_limit_bytes": client_traffic["connection"]["bufferLimit"],
     });
 
@@ -80,7 +81,7 @@ pub(crate) fn translate(
         )?,
         listeners: vec![listener],
         clusters: vec![upstream],
-        routes: vec![json!({ "name": NAME, "virtual_hosts": [host] })],
+        routes: vec![json!({ "name": routes, "virtual_hosts": [host] })],
         extensions: Vec::new(),
     };
     let patches = &spec(manifests, "EnvoyPatchPolicy")["jsonPatches"];
@@ -91,7 +92,7 @@ pub(crate) fn translate(
 }
 
 /// Envoy's configuration of the Wasm plugin.
-fn plugin(manifests: &[Value]) -> anyhow::Result<Value> {
+pub(crate) fn plugin(manifests: &[Value]) -> anyhow::Result<Value> {
     let wasm = &spec(manifests, "EnvoyExtensionPolicy")["wasm"][0];
     let mut plugin = json!({
         "name": wasm["name"],

@@ -73,15 +73,24 @@ spec:
   jsonPatches:
   # The filter holds the headers until the claim is answered. Without this setting, it never sees a body.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: $namespace/$workload/$listener
+    name: $xds_listener
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
       path: allow_on_headers_stop_iteration
       value: true
+  # Gives the patched filter its own VM. Otherwise Envoy before 1.40 goes on using a filter that it
+  # loaded without the patches.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: $xds_listener
+    operation:
+      op: add
+      jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config.vm_config"
+      path: configuration
+      value: { "@type": type.googleapis.com/google.protobuf.StringValue, value: patched }
   # Otherwise a failure of the filter lasts until Envoy restarts.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: $namespace/$workload/$listener
+    name: $xds_listener
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
@@ -95,6 +104,17 @@ spec:
         name: latchkey # the state endpoint of `latchkey serve`
         type: STRICT_DNS
         connect_timeout: 1s
+        # With several servers, Envoy skips those that are not ready.
+        health_checks:
+        - http_health_check: { path: /readyz }
+          timeout: 1s
+          interval: 1s
+          no_traffic_interval: 1s
+          healthy_threshold: 1
+          unhealthy_threshold: 1
+        ignore_health_on_host_removal: true
+        # Only if none is ready, it tries all. So a single server is used as soon as it is back.
+        common_lb_config: { healthy_panic_threshold: { value: 1 } }
         load_assignment:
           cluster_name: latchkey
           endpoints:

@@ -8,7 +8,11 @@
 
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
-metadata: { name: latchkey, namespace: $namespace }
+metadata:
+  name: latchkey
+  namespace: $namespace
+  # No route names the state, so Istio could leave its cluster out.
+  annotations: { envoyfilter.istio.io/referenced-services: $host }
 spec:
   workloadSelector: { labels: { istio: $workload } }
   configPatches:
