@@ -3,6 +3,8 @@
 //! Envoy sends responses of its own if it cannot reach the upstream, and they look much the same.
 //! So the first question is who sent it. Everything that is not understood is an unknown outcome.
 
+pub(crate) mod status;
+
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
 
@@ -12,6 +14,10 @@ pub const DETAILS_HEADER: &str = "x-latchkey-details";
 /// The header that an internal listener sets to `%UPSTREAM_REQUEST_ATTEMPT_COUNT%`: how often
 /// its router tried an upstream, 0 where the request did not come to the router.
 pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
+
+/// The header that an internal listener adds if it has followed a redirect. Envoy then counts
+/// attempts from 0 again.
+pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
 /// The header by which an upstream has the last word on its answer: `final`, `retryable` or
 /// `ambiguous`.
@@ -39,6 +45,8 @@ pub struct UpstreamResponse<'a> {
     pub details: Option<&'a [u8]>,
     /// [`ATTEMPTS_HEADER`].
     pub attempts: Option<&'a [u8]>,
+    /// Whether Envoy has followed a redirect, so that the response is that of a later hop.
+    pub redirected: bool,
     /// Whether [`SERVICE_TIME_HEADER`] is there.
     pub service_time: bool,
     /// [`OUTCOME_HEADER`].
@@ -94,6 +102,8 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         },
     };
     match origin {
+        // The hop that redirected got the request.
+        Origin::NeverSent if response.redirected => Origin::Unknown,
         // An Envoy beside the service has lost it in the middle of the request.
         Origin::Upstream(503) if is_reset(response.body) => Origin::Unknown,
         Origin::Upstream(_) | Origin::NeverSent | Origin::Unknown => origin,
@@ -159,15 +169,10 @@ fn local_text(status: u16, body: &[u8]) -> Origin {
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
 /// The upstream's own word goes before the rule's statuses, and those before the usual meaning.
-/// The statuses are those of the draft's silence filled in by RFC 9110 and the providers:
-/// failures to authenticate or to be let in (401, 403, 407, 421, 425, 429) and a request that
-/// never fully arrived (408) say nothing about the operation; 500, 502 and 504 may hide a
-/// success; 503 says "not now" (RFC 9110 §15.6.4), which only those believe who may execute
-/// twice anyway.
 #[must_use]
 pub fn meaning(
     origin: Origin,
-    outcome: Option<&[u8]>,
+    response: &UpstreamResponse<'_>,
     on_ambiguous: OnAmbiguous,
     statuses: &Statuses,
 ) -> Meaning {
@@ -176,26 +181,18 @@ pub fn meaning(
         Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
         Origin::Upstream(status) => status,
     };
-    match outcome.map(<[u8]>::trim_ascii) {
+    match response.outcome.map(<[u8]>::trim_ascii) {
         Some(b"final") => return Meaning::Final,
         Some(b"retryable") => return Meaning::Failed(FailKind::Retryable),
         Some(b"ambiguous") => return Meaning::Failed(FailKind::Ambiguous),
         Some(_) | None => {}
     }
-    if let Some(meaning) = statuses.meaning(status) {
-        return meaning;
+    let meaning = statuses.meaning(status).unwrap_or_else(|| status::usual(status, on_ambiguous));
+    // A later hop that did nothing cannot speak for the one that redirected.
+    if response.redirected && meaning != Meaning::Final {
+        return Meaning::Failed(FailKind::Ambiguous);
     }
-    match (status, on_ambiguous) {
-        (401 | 403 | 407 | 408 | 421 | 425 | 429, _) | (503, OnAmbiguous::Reexecute) => {
-            Meaning::Failed(FailKind::Retryable)
-        }
-        (500 | 502 | 503 | 504, _) => Meaning::Failed(FailKind::Ambiguous),
-        (200..=499, _) => Meaning::Final,
-        // 501, 505 and their like are the upstream's definite refusal.
-        (501..=599, _) => Meaning::Final,
-        // Not a final status: nothing that we understand.
-        _ => Meaning::Failed(FailKind::Ambiguous),
-    }
+    meaning
 }
 
 // === impl Statuses ===
@@ -237,6 +234,10 @@ mod tests {
             ..UpstreamResponse::default()
         };
         origin(Route::Direct, &response)
+    }
+
+    fn saying(outcome: Option<&[u8]>) -> UpstreamResponse<'_> {
+        UpstreamResponse { outcome, ..UpstreamResponse::default() }
     }
 
     const REFUSED: &str = "upstream_reset_before_response_started{remote_connection_failure|\
@@ -331,16 +332,21 @@ mod tests {
     #[test]
     fn statuses_mean_what_the_table_says() {
         use FailKind::{Ambiguous, Retryable};
-        let means =
-            |status, policy| meaning(Origin::Upstream(status), None, policy, &Statuses::default());
+        let means = |status, policy| {
+            meaning(Origin::Upstream(status), &saying(None), policy, &Statuses::default())
+        };
         for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {
             for status in [200, 201, 202, 204, 301, 303, 400, 402, 404, 409, 412, 415, 422, 501] {
                 assert_eq!(means(status, policy), Meaning::Final, "{status}");
             }
-            for status in [401, 403, 407, 408, 421, 425, 429] {
+            for status in [401, 403, 407, 421, 425, 429, 511] {
                 assert_eq!(means(status, policy), Meaning::Failed(Retryable), "{status}");
             }
-            for status in [500, 502, 504, 100, 101, 600] {
+            for status in [100, 101, 408, 444, 460, 499, 500, 502, 504]
+                .into_iter()
+                .chain(506..=509)
+                .chain(512..=600)
+            {
                 assert_eq!(means(status, policy), Meaning::Failed(Ambiguous), "{status}");
             }
         }
@@ -351,7 +357,7 @@ mod tests {
     #[test]
     fn the_upstream_has_the_last_word_but_only_on_its_own_answers() {
         let means = |origin, outcome: &[u8]| {
-            meaning(origin, Some(outcome), OnAmbiguous::Hold, &Statuses::default())
+            meaning(origin, &saying(Some(outcome)), OnAmbiguous::Hold, &Statuses::default())
         };
         assert_eq!(means(Origin::Upstream(500), b"final"), Meaning::Final);
         let retryable = Meaning::Failed(FailKind::Retryable);
@@ -365,14 +371,14 @@ mod tests {
         let statuses =
             Statuses { finals: vec![500], retryable: vec![404, 409], ambiguous: vec![422] };
         let means = |status, outcome: Option<&[u8]>| {
-            meaning(Origin::Upstream(status), outcome, OnAmbiguous::Hold, &statuses)
+            meaning(Origin::Upstream(status), &saying(outcome), OnAmbiguous::Hold, &statuses)
         };
         assert_eq!(means(500, None), Meaning::Final);
         assert_eq!(means(404, None), Meaning::Failed(FailKind::Retryable));
         assert_eq!(means(422, None), Meaning::Failed(FailKind::Ambiguous));
         assert_eq!(means(502, None), Meaning::Failed(FailKind::Ambiguous), "as usual");
         assert_eq!(means(404, Some(b"final")), Meaning::Final);
-        let unknown = meaning(Origin::Unknown, None, OnAmbiguous::Hold, &statuses);
+        let unknown = meaning(Origin::Unknown, &saying(None), OnAmbiguous::Hold, &statuses);
         assert_eq!(unknown, Meaning::Failed(FailKind::Ambiguous), "not the upstream's 500");
     }
 }

@@ -56,6 +56,9 @@ pub const RETRY_CONTROLS: [&str; 6] = [
 /// before the policy's, and hedged tries count as retries.
 pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
 
+/// Asks for a response that every retry can read. Without this header, any encoding is allowed.
+pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");
+
 /// Fields that belong to one connection (RFC 9110 §7.6.1).
 const HOP_BY_HOP: [&str; 9] = [
     "connection",
@@ -173,8 +176,7 @@ pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
 /// Whether a request's header `name`, in lower case, goes to the upstream with a detached
 /// call. Envoy's own fields never do: a client could have a call retried or hedged with them.
 /// `content-length` is made anew, the key is replaced by the derived one unless the rule says
-/// otherwise, and pseudo headers are set by the call. Without `accept-encoding` the answer comes
-/// in a form that every retry can read; a compressor in front makes it small again.
+/// otherwise, and pseudo headers are set by the call. [`NOT_ENCODED`] replaces `accept-encoding`.
 #[must_use]
 pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {

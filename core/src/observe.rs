@@ -66,7 +66,7 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
     }
     let origin = origin(Route::Internal, response);
     let on_ambiguous = rule.terms.on_ambiguous;
-    match meaning(origin, None, on_ambiguous, &rule.statuses) {
+    match meaning(origin, response, on_ambiguous, &rule.statuses) {
         Meaning::Failed(FailKind::NeverSent | FailKind::Retryable) => return,
         Meaning::Failed(FailKind::Ambiguous) => {
             // Only an attached execution ends if its client hangs up.

@@ -591,6 +591,7 @@ impl CallResult {
                     status: *status,
                     details: first(latchkey_core::classify::DETAILS_HEADER),
                     attempts: first(latchkey_core::classify::ATTEMPTS_HEADER),
+                    redirected: first(latchkey_core::classify::REDIRECTED_HEADER).is_some(),
                     service_time: first(latchkey_core::classify::SERVICE_TIME_HEADER).is_some(),
                     outcome: first(latchkey_core::classify::OUTCOME_HEADER),
                     body,

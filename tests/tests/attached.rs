@@ -62,7 +62,7 @@ async fn a_payment_is_executed_once_with_latchkeys_headers_and_replayed() {
         ensure!(keys.len() == 1 && keys[0].len() == 36, "the upstream got {keys:?}");
         ensure!(fences.len() == 1 && fences[0].len() > 10, "the upstream got {fences:?}");
         ensure!(lines("idempotency-attempt") == ["1"]);
-        ensure!(lines("accept-encoding").is_empty(), "a coded response could not be replayed");
+        ensure!(lines("accept-encoding") == ["identity"], "a coded response could not be replayed");
         check_nothing_in_flight(act).await
     })
     .await;

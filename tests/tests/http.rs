@@ -136,18 +136,22 @@ async fn a_client_that_expects_100_continue_gets_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_upstream_is_not_asked_for_encoded_responses() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+async fn the_upstream_sees_who_calls_and_is_not_asked_for_encoded_responses() {
+    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, mode| {
         let name = "negotiated";
         upstream.respond_with(name, &[response(201, &[], "made")]);
         let request = Request::post(&path("payments", name)).key(name);
         let request = request.header("accept", "text/plain").header("accept-language", "de");
+        let request = request.header("x-forwarded-for", "127.0.0.9");
         for coding in ["gzip, br", "identity", "*;q=0"] {
             let response = act.send(&request.clone().header("accept-encoding", coding)).await?;
             check_status(&response, 201)?;
         }
         let received = upstream.received(name, 1)?;
-        ensure!(received[0].header("accept-encoding").is_none(), "{:?}", received[0]);
+        ensure!(received[0].lines("accept-encoding").eq(["identity"]), "{:?}", received[0]);
+        ensure!(received[0].lines("x-forwarded-for").eq(["127.0.0.9"]), "{:?}", received[0]);
+        let is_internal = received[0].header("x-envoy-internal").is_some();
+        ensure!(is_internal == (mode == Mode::Direct), "{:?}", received[0]);
         ensure!(received[0].header("accept") == Some("text/plain"), "{:?}", received[0]);
         ensure!(received[0].header("accept-language") == Some("de"), "{:?}", received[0]);
         // What no rule guards is negotiated as ever.

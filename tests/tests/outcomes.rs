@@ -126,7 +126,7 @@ async fn rejections_and_successes_are_final() {
         for book in [HOLDS, REEXECUTES] {
             for status in [
                 200, 201, 202, 203, 204, 205, 301, 302, 303, 304, 307, 308, 400, 402, 404, 405,
-                406, 409, 410, 412, 413, 415, 422, 423, 428, 451, 499, 501, 505, 507,
+                406, 409, 410, 412, 413, 415, 422, 423, 428, 440, 451, 463, 494, 501, 505, 510,
             ] {
                 let trial = Trial::new(act, upstream, book, (status, &[]));
                 trial.is_final().await.with_context(|| trial.name.clone())?;
@@ -141,7 +141,7 @@ async fn rejections_and_successes_are_final() {
 async fn statuses_that_do_not_concern_the_operation_are_executed_again() {
     play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
         for book in [HOLDS, REEXECUTES] {
-            for status in [401, 403, 407, 408, 421, 425, 429] {
+            for status in [401, 403, 407, 421, 425, 429, 511] {
                 let trial = Trial::new(act, upstream, book, (status, &[]));
                 trial.is_executed_again().await.with_context(|| trial.name.clone())?;
             }
@@ -154,7 +154,9 @@ async fn statuses_that_do_not_concern_the_operation_are_executed_again() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rule_decides_about_statuses_that_may_hide_a_success() {
     play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
-        for status in [500, 502, 503, 504] {
+        for status in
+            [408, 444, 460, 499, 500, 502, 503, 504, 507, 520, 522, 524, 530, 561, 598, 599]
+        {
             let trial = Trial::new(act, upstream, HOLDS, (status, &[]));
             trial.is_held().await.with_context(|| trial.name.clone())?;
             let trial = Trial::new(act, upstream, REEXECUTES, (status, &[]));

@@ -61,6 +61,15 @@ fn check_one_execution(received: &[Message], attempt: &str) -> anyhow::Result<()
     Ok(())
 }
 
+/// The service may have paid before it redirected, whatever the next hop says of itself.
+async fn check_rejected_hop_is_held(act: &Act<'_>, upstream: &Scripted) -> anyhow::Result<()> {
+    chain(upstream, "paid", &["/orders/scripted/receipt"]);
+    upstream.respond_with("receipt", &[response(403, &[], "no access")]);
+    check_status(&act.send(&post("paid")).await?, 403)?;
+    check_problem(&act.send(&post("paid")).await?, 409, OUTCOME_UNKNOWN)?;
+    upstream.received("paid", 1).map(drop)
+}
+
 /// Nothing hangs, and nothing met itself.
 async fn check_counts(act: &Act<'_>, executions: u64) -> anyhow::Result<()> {
     let gateway = act.stage.first_gateway();
@@ -121,8 +130,9 @@ async fn the_final_response_after_a_redirect_decides_the_outcome() {
         chain(upstream, "locked", &["/orders/scripted/locked-end"]);
         let made = response(201, &[], "made");
         upstream.respond_with("locked-end", &[response(429, &[], "later"), made]);
-        check_status(&act.send(&post("locked")).await?, 429)?;
-        let second = act.send(&post("locked")).await?;
+        let order = post("locked").path(&path("orders", "locked"));
+        check_status(&act.send(&order).await?, 429)?;
+        let second = act.send(&order).await?;
         check_status(&second, 201)?;
         ensure!(!second.is_replayed(), "{:?}", second.headers);
         for (at, attempt) in ["1", "2"].into_iter().enumerate() {
@@ -130,6 +140,7 @@ async fn the_final_response_after_a_redirect_decides_the_outcome() {
             let last = upstream.received("locked-end", 2)?.remove(at);
             check_one_execution(&[first, last], attempt)?;
         }
+        check_rejected_hop_is_held(act, upstream).await?;
         chain(upstream, "broken", &["/orders/scripted/broken-end"]);
         upstream.respond_with("broken-end", &[response(500, &[], "broken")]);
         check_status(&act.send(&post("broken")).await?, 500)?;
@@ -261,7 +272,14 @@ async fn redirects_followed_by_the_internal_listener_are_part_of_the_execution()
         let mut received = upstream.received("inside", 1)?;
         received.extend(upstream.received("inside-end", 1)?);
         check_one_execution(&received, "1")?;
-        check_counts(act, 1).await
+        check_counts(act, 1).await?;
+        act.stage.let_payments_accept(false).await?;
+        upstream.respond_with("nowhere", &[redirect(302, "/payments")]);
+        for status in [502, 409] {
+            check_problem(&act.send(&post("nowhere")).await?, status, OUTCOME_UNKNOWN)?;
+        }
+        upstream.received("nowhere", 1)?;
+        check_rejected_hop_is_held(act, upstream).await
     })
     .await;
 }

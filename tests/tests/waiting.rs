@@ -92,7 +92,7 @@ async fn a_failure_goes_to_all(act: &mut Act<'_>) -> anyhow::Result<()> {
 
 /// Harmless refusals cost the key nothing, however many there are.
 async fn refusals_cost_no_attempt(act: &mut Act<'_>) -> anyhow::Result<()> {
-    for status in [401, 403, 408, 425, 429] {
+    for status in [401, 403, 425, 429] {
         let name = &format!("refused-{status}");
         let request = pay(&format!("/payments/flaky?status={status}&times=8"), name);
         for _ in 0..8 {

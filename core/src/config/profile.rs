@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::raw;
+use crate::classify::status::may_hide_success;
 
 /// What the clients of a known API expect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +133,7 @@ impl Source {
             "fingerprint": { "body": "ignore" },
             // Nothing but a success confirms an event. A forged one must not replace the real one.
             "outcomes": {
-                "retryable": (300..=499).collect::<Vec<u16>>(),
+                "retryable": (300..=499).filter(|it| !may_hide_success(*it)).collect::<Vec<u16>>(),
                 "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),
             },
             "responses": { "errors": "events" },

@@ -35,17 +35,15 @@ impl Execution {
         // The record's policy holds, which may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
-        let classified = answer.classified();
+        let mut classified = answer.classified();
+        classified.redirected |= self.redirected;
         let origin = match answer {
-            CallResult::NotDispatched => Origin::NeverSent,
-            CallResult::Ended { .. } => origin(route(rule), &classified),
+            CallResult::NotDispatched if !self.redirected => Origin::NeverSent,
+            CallResult::NotDispatched | CallResult::Ended { .. } => {
+                origin(route(rule), &classified)
+            }
         };
-        let origin = match origin {
-            // What could not be sent on may have been done where it was sent before.
-            Origin::NeverSent if self.redirected => Origin::Unknown,
-            Origin::NeverSent | Origin::Upstream(_) | Origin::Unknown => origin,
-        };
-        let meaning = meaning(origin, classified.outcome, on_ambiguous, &rule.statuses);
+        let meaning = meaning(origin, &classified, on_ambiguous, &rule.statuses);
         let (status, headers, body) = match answer {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),

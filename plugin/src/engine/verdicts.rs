@@ -2,7 +2,7 @@
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::headers::{SENT_ONCE, ours};
+use latchkey_core::headers::{NOT_ENCODED, SENT_ONCE, ours};
 use latchkey_core::operation::{Claim, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::wire::OperationResult;
@@ -250,6 +250,7 @@ impl Execution {
         ];
         let key = if derives_key(rule) { ours::KEY } else { ours::OPERATION };
         ours.push((key.to_owned(), ticket.candidate.derived_key.clone()));
+        ours.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
         // For the router behind the filter, or that of the call.
         ours.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
         let Request { cluster, send } = request;

@@ -67,3 +67,17 @@ fn ignoring_requests_needs_a_key_for_each_address() {
     let error = rule(&json!({"fingerprint": {"body": "ignore"}})).unwrap_err();
     assert!(error.starts_with("rules[0].fingerprint.body: "), "{error}");
 }
+
+#[test]
+fn no_profile_or_source_takes_a_timeout_for_a_rejection() {
+    let profiles = ["stripe", "acp", "ucp"].map(|it| json!({ "profile": it }));
+    for fields in profiles.into_iter().chain([json!({ "source": "sns" })]) {
+        let Statuses { finals, retryable, .. } = rule(&fields).unwrap().statuses;
+        for status in [408, 444, 460, 499, 504, 524] {
+            assert!(
+                !finals.contains(&status) && !retryable.contains(&status),
+                "{fields}: {status}"
+            );
+        }
+    }
+}

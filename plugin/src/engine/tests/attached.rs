@@ -23,7 +23,13 @@ fn sent_on(it: &mut Fixture) -> (u32, u64) {
     let names: Vec<_> = forward.set.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(
         names,
-        ["idempotency-attempt", "idempotency-fence", "idempotency-key", "x-envoy-max-retries"]
+        [
+            "idempotency-attempt",
+            "idempotency-fence",
+            "idempotency-key",
+            "accept-encoding",
+            "x-envoy-max-retries"
+        ]
     );
     (stream, execution)
 }

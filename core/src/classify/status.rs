@@ -1,0 +1,60 @@
+//! What services, and the proxies and CDNs in front of them, mean by a status.
+//!
+//! Only a standard status can free a key, because any service can give another number its own meaning.
+//!
+//! | statuses of | source |
+//! |---|---|
+//! | HTTP | MDN, "HTTP response status codes" |
+//! | tower-http | its `src/timeout/service.rs` |
+//! | gRPC gateways | `google/rpc/code.proto` in googleapis |
+//! | nginx | its `NGX_HTTP_*` constants |
+//! | AWS | "Troubleshoot your Application Load Balancers" |
+//! | Cloudflare | its documentation of 5xx errors |
+//! | Fastly | its VCL reference, `bereq.first_byte_timeout` |
+//! | Akamai | Property Manager, "Read Timeout" |
+//! | the others | the list at <https://gist.github.com/henriquemoody/6580488> |
+
+use super::Meaning;
+use crate::operation::FailKind;
+use crate::record::OnAmbiguous;
+
+/// The work was done, or this request was rejected for good.
+const FINAL: Meaning = Meaning::Final;
+/// The work was surely not done, and can succeed later.
+const NOT_DONE: Meaning = Meaning::Failed(FailKind::Retryable);
+/// The work may have been done.
+const UNKNOWN: Meaning = Meaning::Failed(FailKind::Ambiguous);
+
+/// What `status` means unless the rule or the upstream says otherwise.
+pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
+    match status {
+        // HTTP: the caller was not let in, came to the wrong server, too early or too often.
+        401 | 403 | 407 | 421 | 425 | 429 | 511 => NOT_DONE,
+        // HTTP: the request did not arrive. But tower-http sends it if its handler is too slow.
+        408 => UNKNOWN,
+        // A connection was closed or a call cancelled: nginx (444, 499), AWS (460), gRPC (499).
+        444 | 460 | 499 => UNKNOWN,
+        // HTTP: successes, redirects and rejections. Also the rejections of Laravel (419), Twitter
+        // (420), Shopify (430), IIS (440, 449), AWS (463), nginx (494 to 497) and Esri (498).
+        200..=498 => FINAL,
+        // HTTP: the server does not support such a request.
+        501 | 505 | 510 => FINAL,
+        // HTTP: "not now". But Fastly sends it if the service is too slow, so only rules that may
+        // run twice believe it.
+        503 if on_ambiguous == OnAmbiguous::Reexecute => NOT_DONE,
+        // HTTP: a failure in the middle of the work. AWS, Akamai and gRPC send 504 for timeouts.
+        500 | 502..=504 | 506..=508 => UNKNOWN,
+        // No valid response in time: Cloudflare (520, 522, 524), other proxies (598).
+        520 | 522 | 524 | 598 => UNKNOWN,
+        // Not done if Cloudflare (521, 523, 525, 526), AWS (561), cPanel (509), Qualys (529) or
+        // Pantheon (530) sent it. The gateway cannot know that.
+        509 | 521 | 523 | 525 | 526 | 529 | 530 | 561 => UNKNOWN,
+        // Any other failure of a server, such as 599, is like 500.
+        _ => UNKNOWN,
+    }
+}
+
+/// Whether the work may have been done although `status` reports a failure.
+pub(crate) fn may_hide_success(status: u16) -> bool {
+    usual(status, OnAmbiguous::Hold) == UNKNOWN
+}
