@@ -174,6 +174,8 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     insta::assert_snapshot!(samples.join("\n"), @r#"
     latchkey_build_info{version="VERSION"} 1
     latchkey_store_up 1
+    latchkey_store_lost_total 0
+    latchkey_store_loss_open 0
     latchkey_store_clock_jumps_total 0
     latchkey_connections 0
     latchkey_gateway_workers 0
