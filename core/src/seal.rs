@@ -96,10 +96,11 @@ impl Sealed {
         key: &str,
         candidates: &[Candidate],
     ) -> Option<Outcome> {
-        let mut fingerprints = candidates.iter().map(|candidate| &candidate.fingerprint);
-        let fingerprint =
-            fingerprints.find(|it| it.version == self.version && it.secret == self.secret)?;
-        Lock { identity, key, fingerprint }.open(secrets, self)
+        // Fingerprints that differ in headers or the query have the same version.
+        let fingerprints = candidates.iter().map(|candidate| &candidate.fingerprint);
+        let mut fitting =
+            fingerprints.filter(|it| it.version == self.version && it.secret == self.secret);
+        fitting.find_map(|fingerprint| Lock { identity, key, fingerprint }.open(secrets, self))
     }
 }
 

@@ -106,6 +106,9 @@ async fn a_fingerprint_can_be_rotated_without_false_mismatches() {
         number_responses(upstream, raw);
         number_responses(upstream, value);
         check_number(act, &request(raw, one), 1, false).await?;
+        let header_first = json!({ "headers": ["x-a"], "previous": [{}] });
+        push(act, "one more header", fingerprint(header_first)).await?;
+        check_number(act, &request(raw, one), 1, true).await?;
         let values = json!({ "body": "json", "headers": ["x-a"] });
         let values_first = json!({ "body": "json", "headers": ["x-a"], "previous": [{}] });
         push(act, "values before bytes", fingerprint(values_first)).await?;
