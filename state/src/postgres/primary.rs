@@ -44,6 +44,14 @@ impl Primary {
         }
         let first = join_all((0..this.0.len()).map(|host| this.ask(settings, host, None))).await;
         for (host, mut link) in first.into_iter().enumerate() {
+            if link.is_none() {
+                let (host, port) = &settings.url.hosts[host];
+                tracing::warn!(
+                    host,
+                    port,
+                    "a host of Postgres does not answer. If it was the last primary, the others lack its keys"
+                );
+            }
             let (this, settings) = (Arc::downgrade(&this), Arc::clone(settings));
             tokio::spawn(async move {
                 loop {

@@ -129,6 +129,9 @@ fn explain(address: &Address, error: &RedisError) -> StoreError {
         (_, Some("ERR")) if error.to_string().contains("without any password") => {
             server("has no password. Remove it from the URL")
         }
+        (_, Some("ERR")) if error.to_string().contains("DB index") => {
+            server("has no such database. Check its number in the URL")
+        }
         (_, Some("NOAUTH" | "WRONGPASS")) => {
             server("refused the login. Check the user and the password")
         }

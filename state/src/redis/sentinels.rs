@@ -41,9 +41,12 @@ impl Sentinels {
             |it: &&&(u64, Address)| (it.0, named.iter().filter(|other| other == it).count());
         let Some((epoch, master)) = named.iter().max_by_key(votes) else {
             let errors = answers.into_iter().filter_map(Result::err);
-            return Err(errors
-                .max_by_key(|it| matches!(it, StoreError::Unfit(_)))
-                .unwrap_or_else(late));
+            let error = errors.max_by_key(|it| matches!(it, StoreError::Unfit(_)));
+            let mut error = error.unwrap_or_else(late);
+            if let StoreError::Unavailable(why) | StoreError::Unfit(why) = &mut error {
+                why.insert_str(0, "no Sentinel names a master: ");
+            }
+            return Err(error);
         };
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         // Epochs begin again if all Sentinels are replaced.

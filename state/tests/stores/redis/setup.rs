@@ -82,7 +82,10 @@ async fn invalid_urls_are_refused_and_a_dead_port_is_unavailable() {
         unfit(url).await;
     }
     let mut server = RedisServer::start(&[]).await;
+    assert!(unfit(&server.url("99")).await.contains("no such database"));
     server.kill();
+    let sentinel = connect(&server.url("master").replace("redis:", "redis+sentinel:")).await;
+    assert!(sentinel.unwrap_err().to_string().contains("no Sentinel"));
     let refused = connect(&server.url("")).await;
     assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
 }
