@@ -1,7 +1,7 @@
 //! The file: how it is opened, and what is in it.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use rusqlite::config::DbConfig;
@@ -54,10 +54,7 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreEr
     connection.busy_timeout(BUSY_TIMEOUT).map_err(unavailable)?;
     // Before anything changes another program's file.
     is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
-    let mode: String = connection
-        .pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0))
-        .map_err(unavailable)?;
-    if mode != "wal" {
+    if start_log(&connection).map_err(unavailable)? != "wal" {
         return Err(StoreError::Unfit(format!(
             "{} cannot have a write-ahead log. Put it on a local file system",
             path.display()
@@ -67,6 +64,21 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreEr
     // What was deleted must not stay in the file.
     connection.pragma_update(None, "secure_delete", "on").map_err(unavailable)?;
     Ok(connection)
+}
+
+/// Returns the journal's mode. If two servers change it at once, SQLite fails one without waiting, to avoid
+/// a deadlock (`sqlite3_busy_handler` in its manual).
+fn start_log(connection: &Connection) -> rusqlite::Result<String> {
+    let began = Instant::now();
+    loop {
+        let mode =
+            connection.pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0));
+        let code = mode.as_ref().err().and_then(rusqlite::Error::sqlite_error_code);
+        if code != Some(ErrorCode::DatabaseBusy) || began.elapsed() > BUSY_TIMEOUT {
+            return mode;
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }
 
 /// A connection that only reads.

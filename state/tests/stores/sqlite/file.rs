@@ -221,3 +221,18 @@ async fn a_store_without_its_files_ends_and_one_whose_folder_moves_goes_on() {
         assert_eq!(answer.is_ok(), goes_on, "{command}: {answer:?}");
     }
 }
+
+#[test]
+fn servers_that_start_at_once_share_a_new_file() {
+    for _ in 0..50 {
+        let (directory, start) = (tempfile::tempdir().unwrap(), std::sync::Barrier::new(2));
+        let server = || {
+            start.wait();
+            open(&directory.path().join("latchkey.db"))
+        };
+        std::thread::scope(|threads| {
+            let other = threads.spawn(server);
+            (server().unwrap(), other.join().unwrap().unwrap())
+        });
+    }
+}
