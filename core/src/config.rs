@@ -14,12 +14,12 @@ mod validate;
 
 use serde::{Deserialize, Serialize};
 
-pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method};
+pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method, plain_host};
 pub use profile::{Profile, Source};
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
-    NoStore, OnConflict, OnStateFailure, OnStoreLoss, ResponseRule, RetryRule, Rule, RuleMode,
-    StoreRule, UnkeyedRetries, UpstreamKey,
+    NoStore, OnConflict, OnStateFailure, OnStoreLoss, Previous, ResponseRule, RetryRule, Rule,
+    RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
 };
 
 /// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.
@@ -113,7 +113,9 @@ impl Config {
     /// The first thing that is wrong.
     pub fn from_json(json: &[u8]) -> Result<Self, ConfigError> {
         let mut raw = read(json)?;
-        if raw.rules.iter().any(|rule| rule.profile.is_some() || rule.source.is_some()) {
+        let inherits =
+            |it: &raw::Rule| it.profile.is_some() || it.source.is_some() || !it.previous.is_empty();
+        if raw.rules.iter().any(inherits) {
             let mut value = serde_json::from_slice(json)?;
             profile::add_defaults(&raw.rules, &mut value);
             // As text again: code that reads values too would make the filter a sixth larger.

@@ -71,6 +71,18 @@ pub struct Candidate {
     pub fingerprint: Fingerprint,
     /// What every execution of the key sends to the upstream as `Idempotency-Key`.
     pub derived_key: String,
+    /// The [`Recipe::checksum`], or 0 if an older version made it.
+    pub recipe: u32,
+}
+
+impl Candidate {
+    /// Whether both are of one key, with the same secret and, as far as is known, the same recipe.
+    pub(crate) fn is_comparable(&self, other: &Self) -> bool {
+        // The derived key shows a secret with the same id and another value.
+        (&self.fingerprint.secret, &self.derived_key)
+            == (&other.fingerprint.secret, &other.derived_key)
+            && (self.recipe == other.recipe || self.recipe == 0 || other.recipe == 0)
+    }
 }
 
 /// How bodies are compared.
@@ -143,9 +155,54 @@ pub struct RequestDigest {
     digest: [u8; 32],
 }
 
+/// What is hashed of a request, apart from its host.
+#[derive(Clone, Debug)]
+pub struct Framed {
+    version: u32,
+    bytes: Vec<u8>,
+    host_at: Option<usize>,
+}
+
+// === impl Framed ===
+
+impl Framed {
+    /// The digest of the request with this `:authority`.
+    #[must_use]
+    pub fn digest(&self, authority: &[u8]) -> RequestDigest {
+        let mut hash = Sha256::new();
+        if let Some((before, after)) = self.host_at.and_then(|at| self.bytes.split_at_checked(at)) {
+            for part in [before, &(authority.len() as u64).to_be_bytes(), authority, after] {
+                hash.update(part);
+            }
+        }
+        RequestDigest { version: self.version, digest: hash.finalize().into() }
+    }
+
+    /// Its memory, in bytes.
+    #[must_use]
+    pub const fn size(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
 // === impl Recipe ===
 
 impl Recipe {
+    /// Tells recipes apart (FNV-1a). It is stored with keys, and never 0.
+    #[must_use]
+    pub fn checksum(&self) -> u32 {
+        let names = self
+            .headers
+            .iter()
+            .map(|it| (it, 0))
+            .chain(self.query_exclude.iter().map(|it| (it, 1)));
+        let bytes =
+            names.flat_map(|(name, end)| name.bytes().chain([end])).chain([self.body as u8]);
+        bytes
+            .fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+            .max(1)
+    }
+
     /// Hashes what counts of a request.
     ///
     /// Under [`BodyMode::Json`] a body is hashed raw if it is no plain JSON, has a content coding,
@@ -153,48 +210,54 @@ impl Recipe {
     /// it only equals the same bytes, and never a body that was read as JSON.
     #[must_use]
     pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
+        self.frame(request).digest(request.authority)
+    }
+
+    /// What [`Self::digest`] hashes.
+    #[must_use]
+    pub fn frame(&self, request: &Parts<'_>) -> Framed {
         match self.body {
             BodyMode::Raw => self.raw(request),
             BodyMode::Json => match json::canonical(request, json::Numbers::AsWritten) {
-                Some(value) => self.hash(request, VERSION_JSON, &value),
+                Some(value) => self.join(request, VERSION_JSON, &value),
                 None => self.raw(request),
             },
             BodyMode::JsonValues => match json::canonical(request, json::Numbers::ByValue) {
                 Some(value) => {
                     let content_type = json::media_type(request.content_type);
                     let request = Parts { content_type: &content_type, ..*request };
-                    self.hash(&request, VERSION_VALUES, &value)
+                    self.join(&request, VERSION_VALUES, &value)
                 }
                 None => self.raw(request),
             },
             BodyMode::Ignore => {
-                RequestDigest { version: VERSION_IGNORE, digest: Sha256::digest(b"").into() }
+                Framed { version: VERSION_IGNORE, bytes: Vec::new(), host_at: None }
             }
         }
     }
 
-    fn raw(&self, request: &Parts<'_>) -> RequestDigest {
+    fn raw(&self, request: &Parts<'_>) -> Framed {
         if request.body.len() < LARGE_BYTES {
-            self.hash(request, VERSION_RAW, request.body)
+            self.join(request, VERSION_RAW, request.body)
         } else {
-            self.hash(request, VERSION_LARGE, blake3::hash(request.body).as_bytes())
+            self.join(request, VERSION_LARGE, blake3::hash(request.body).as_bytes())
         }
     }
 
-    fn hash(&self, request: &Parts<'_>, version: u32, body: &[u8]) -> RequestDigest {
+    fn join(&self, request: &Parts<'_>, version: u32, body: &[u8]) -> Framed {
         let chosen: Vec<_> = self
             .headers
             .iter()
             .flat_map(|wanted| request.headers.iter().filter(move |(name, _)| name == wanted))
             .collect();
-        let mut hash = Sha256::new();
-        hash.update([version as u8]);
+        let mut bytes = Vec::with_capacity(body.len() + 256);
+        bytes.push(version as u8);
         let mut framed = |part: &[u8]| {
-            hash.update((part.len() as u64).to_be_bytes());
-            hash.update(part);
+            bytes.extend_from_slice(&(part.len() as u64).to_be_bytes());
+            bytes.extend_from_slice(part);
+            bytes.len()
         };
-        framed(request.method);
-        framed(request.authority);
+        let host_at = Some(framed(request.method));
         framed(request.path);
         framed(&query::without(request.query, &self.query_exclude));
         framed(request.content_type);
@@ -205,7 +268,7 @@ impl Recipe {
             framed(value.as_bytes());
         }
         framed(body);
-        RequestDigest { version, digest: hash.finalize().into() }
+        Framed { version, bytes, host_at }
     }
 }
 
@@ -236,7 +299,7 @@ impl Secret {
             secret: self.id.clone(),
             digest: self.fingerprint(digest),
         };
-        Candidate { fingerprint, derived_key: self.derived_key(identity) }
+        Candidate { fingerprint, derived_key: self.derived_key(identity), recipe: 0 }
     }
 
     /// The keyed digest of a request.

@@ -162,15 +162,18 @@ pub fn is_forged(name: &str) -> bool {
 #[must_use]
 pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
     let Cow::Owned(name) = hyphenated(name) else { return false };
-    let is_client = matches!(&rule.client.name, ClientName::Header(header) if *header == name);
-    is_client || is_key(&name, &rule.key) || is_ours(&name)
+    is_client(&name, rule) || is_key(&name, &rule.key) || is_ours(&name)
 }
 
 /// Whether upstreams could read the header `name`, in lower case, as one that names a client.
 #[must_use]
 pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
     let Cow::Owned(name) = hyphenated(name) else { return false };
-    rules.iter().any(|rule| matches!(&rule.client.name, ClientName::Header(it) if *it == name))
+    rules.iter().any(|rule| is_client(&name, rule))
+}
+
+fn is_client(name: &str, rule: &Rule) -> bool {
+    rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
 }
 
 /// Whether a request's header `name`, in lower case, goes to the upstream with a detached

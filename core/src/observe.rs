@@ -6,11 +6,13 @@
 use serde::{Deserialize, Serialize};
 
 use crate::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
+use crate::config::bounds::TTL_MAX_S;
 use crate::config::{Execute, Rule};
 use crate::hex;
 use crate::identity::{Identity, framed_digest};
+use crate::mark::{Mark, MarkKind, Stored};
 use crate::operation::FailKind;
-use crate::record::OnAmbiguous;
+use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
@@ -74,7 +76,7 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
             let goes_on = hung_up && rule.execute != Execute::Attached;
             observation.may_rerun = on_ambiguous == OnAmbiguous::Reexecute && !goes_on;
         }
-        Meaning::Final => {}
+        Meaning::Final => observation.status = response.status.map_or(0, u32::from),
     }
     observation.failed = matches!(origin, Origin::Upstream(400..));
     // After an error, only a key can keep a retry from running.
@@ -120,9 +122,59 @@ pub fn kept_us(observation: &Observation) -> u64 {
     if observation.fingerprint.is_empty() { ALIKE_US } else { observation.ttl_us }
 }
 
+/// What to write under the key's name, which holds `found`, so that rules that enforce know of the run.
+#[must_use]
+pub fn mark(
+    found: Option<&Stored>,
+    namespace: &str,
+    run: &Observation,
+    now: StoreTime,
+) -> Option<Mark> {
+    let status = u16::try_from(run.status).ok().filter(|it| (200..600).contains(it));
+    let is_success = |status: Option<u16>| status.is_some_and(|it| it < 400);
+    // A gateway of one namespace must not replace what another has stored.
+    let is_free = match found {
+        None => true,
+        Some(Stored::Record(it)) => {
+            let may_run = matches!(it.state, State::Retryable { .. }) || now > it.expires_at();
+            may_run && it.subject.namespace == namespace
+        }
+        Some(Stored::Mark(it)) if now > it.until => true,
+        Some(Stored::Mark(it)) => {
+            let failed =
+                matches!(it.kind, MarkKind::Observed { status, .. } if !is_success(status));
+            failed && is_success(status) && it.counts(namespace, now)
+        }
+    };
+    let (namespace, fingerprint) = (namespace.to_owned(), run.fingerprint.clone());
+    let until = now.plus(run.ttl_us.min(TTL_MAX_S * 1_000_000));
+    is_free.then_some(Mark { until, kind: MarkKind::Observed { namespace, fingerprint, status } })
+}
+
 // === impl PastRun ===
 
 impl PastRun {
+    /// The run that a rule has guarded, unless it did nothing or has expired.
+    #[must_use]
+    pub fn guarded(record: Record, later: &Self) -> Option<Self> {
+        let (failed, may_rerun) = match &record.state {
+            _ if later.at_us > record.expires_at().0 => return None,
+            State::Completed { outcome, .. } => (outcome.status >= 400, false),
+            State::InProgress { .. } | State::Held { .. } => (false, false),
+            State::Retryable { unknown: true, released: false, .. } => (false, true),
+            State::Retryable { .. } => return None,
+        };
+        let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
+        // The record has a retention of its own, so its age does not matter.
+        Some(Self {
+            at_us: later.at_us,
+            request_id: record.subject.request_id,
+            fingerprint,
+            failed,
+            may_rerun,
+        })
+    }
+
     /// `observation` was reported at `now`, and its request ran.
     #[must_use]
     pub fn new(observation: &Observation, now: StoreTime) -> Self {

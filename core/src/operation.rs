@@ -68,6 +68,8 @@ pub struct Claim {
     pub terms: Terms,
     /// What operators call the key.
     pub subject: Subject,
+    /// Other names that the key can have, since its rule has changed.
+    pub previous: Vec<Subject>,
     /// Which gateway asks.
     pub gateway: String,
     /// What a re-execution would have to be paid from. Without any it is free, or was paid.
@@ -202,6 +204,8 @@ pub enum Reply {
     Unpaid,
     /// To a claim: it would run, but the store has lost data, so it may have run before.
     Suspended,
+    /// To a claim: nothing was decided. Claim again like this.
+    ClaimAgain(Detour),
     /// To a renewal: go on for this many µs, counted from when it was sent.
     Renewed {
         /// In µs.
@@ -217,6 +221,15 @@ pub enum Reply {
     Void,
     /// To an operator.
     Operator(OperatorReply),
+}
+
+/// What a claim has to change to meet its record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Detour {
+    /// The record has the name with this index in [`Claim::previous`].
+    Name(usize),
+    /// The record has this [`Subject::host`].
+    Host(String),
 }
 
 /// Leave to execute.
@@ -269,6 +282,13 @@ pub enum Verdict<O = Sealed> {
     },
     /// The key belongs to another request.
     Mismatch,
+    /// The key was stored with a name, a secret or a fingerprint that the gateway does not know.
+    RuleChanged,
+    /// It ran while its rule only observed, so its response is not stored.
+    Observed {
+        /// The response's status.
+        status: u16,
+    },
     /// This execution has already claimed, and has ended.
     Spent,
     /// It may be executed again, but too many were within the window. The key is as it was.
@@ -295,6 +315,8 @@ impl<O> Verdict<O> {
             Self::Exhausted { last_status } => Verdict::Exhausted { last_status },
             Self::Held { last_status } => Verdict::Held { last_status },
             Self::Mismatch => Verdict::Mismatch,
+            Self::RuleChanged => Verdict::RuleChanged,
+            Self::Observed { status } => Verdict::Observed { status },
             Self::Spent => Verdict::Spent,
             Self::OverBudget { scope, denied, window_s } => {
                 Verdict::OverBudget { scope, denied, window_s }

@@ -76,6 +76,8 @@ pub enum Kind {
     RuleUnknown,
     /// No rule matches the request, and such requests are refused.
     RuleMissing,
+    /// The key was stored under a configuration that this gateway does not know.
+    RuleChanged,
     /// Envoy does not hand request bodies to the filter.
     BodyUnavailable,
 }
@@ -119,7 +121,7 @@ struct Error<'a> {
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::KeyMissing,
         Self::KeyInvalid,
         Self::KeyReused,
@@ -138,6 +140,7 @@ impl Kind {
         Self::NotGuardable,
         Self::RuleUnknown,
         Self::RuleMissing,
+        Self::RuleChanged,
         Self::BodyUnavailable,
     ];
 
@@ -163,6 +166,7 @@ impl Kind {
             Self::NotGuardable => "idempotency-not-guardable",
             Self::RuleUnknown => "idempotency-rule-unknown",
             Self::RuleMissing => "idempotency-rule-missing",
+            Self::RuleChanged => "idempotency-rule-changed",
             Self::BodyUnavailable => "idempotency-body-unavailable",
         }
     }
@@ -189,6 +193,7 @@ impl Kind {
             Self::NotGuardable => "not_guardable",
             Self::RuleUnknown => "rule_unknown",
             Self::RuleMissing => "rule_missing",
+            Self::RuleChanged => "rule_changed",
             Self::BodyUnavailable => "body_unavailable",
         }
     }
@@ -232,6 +237,7 @@ impl Kind {
             Self::NotGuardable => "Idempotency-Key is not supported for this request",
             Self::RuleUnknown => "The gateway is misconfigured",
             Self::RuleMissing => "The gateway does not know this operation",
+            Self::RuleChanged => "The gateway's configuration has changed",
             Self::BodyUnavailable => "The gateway cannot read request bodies",
         }
     }
@@ -244,6 +250,7 @@ impl Kind {
             | Self::RetryLater
             | Self::OverBudget
             | Self::StateUnavailable
+            | Self::RuleChanged
             | Self::UpstreamUnavailable
             | Self::GatewayOverloaded => true,
             Self::KeyMissing

@@ -59,9 +59,11 @@ pub struct Terms {
     pub ttl_us: u64,
     /// The same for a record that is held, or lost under hold, in µs.
     pub held_ttl_us: u64,
+    /// Whether the upstream gets the derived key. The record keeps the first claim's. Older ones have none.
+    pub derives_key: Option<bool>,
 }
 
-/// What operators know a key by. Never compared, never part of a decision.
+/// What operators know a key by.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
     /// The deployment's namespace.
@@ -74,6 +76,8 @@ pub struct Subject {
     pub key: String,
     /// SHA-256 of what the key belongs to besides its client, if the rule says so.
     pub scope: Option<[u8; 32]>,
+    /// How the request spelled its host. Empty if in lower case and without a port.
+    pub host: String,
     /// Method and path of the request, without the query. Empty if the rule does not store it.
     pub request: String,
     /// The latest execution's id in logs and traces. Empty if it has none.

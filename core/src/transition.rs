@@ -22,6 +22,7 @@
 //! The store checks `void_after`. Budgets are in [`crate::budget`].
 
 mod claim;
+pub mod names;
 mod operator;
 mod settle;
 #[cfg(test)]
@@ -30,6 +31,8 @@ mod tests;
 pub use operator::REST_US;
 
 use crate::counter::{Counter, Counts};
+use crate::identity::Identity;
+use crate::mark::Mark;
 use crate::operation::{Event, FilterEvent, Reply, Verdict};
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
@@ -43,6 +46,8 @@ pub struct Env {
     pub resumed_at: StoreTime,
     /// Whether the store has a loss that is not acknowledged.
     pub has_loss: bool,
+    /// A mark that leads to this name does not count, since that one leads back.
+    pub void_mark: Option<Identity>,
     /// The safeguard that the model removes.
     #[cfg(test)]
     pub(crate) without: Option<Safeguard>,
@@ -98,6 +103,17 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     step
 }
 
+/// Applies `event` to a name that holds `mark`. The mark stays unless the step has a record.
+#[must_use]
+pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
+    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
+        && mark.counts(&claim.subject.namespace, env.now)
+    {
+        return claim::marked(&mark.kind, claim, env);
+    }
+    apply(None, event, env)
+}
+
 /// What an operation by anyone but the owner would be told, without changing anything.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
@@ -142,6 +158,7 @@ impl Env {
             now,
             resumed_at,
             has_loss: false,
+            void_mark: None,
             #[cfg(test)]
             without: None,
         }

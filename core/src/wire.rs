@@ -21,7 +21,7 @@ pub mod state_v1;
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
 pub(crate) use convert::{decode_outcome, encode_outcome};
 pub use prost::Message;
-pub use stored::{decode_record, encode_record};
+pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
 
 use crate::operation::Reply;
 
@@ -31,6 +31,9 @@ pub const TEXT_BYTES_MAX: usize = crate::key::KEY_LENGTH_MAX_BYTES;
 
 /// The most candidates that a claim may carry: two fingerprint versions under four secrets.
 pub const CANDIDATES_MAX: usize = 8;
+
+/// The most other names that a claim may carry.
+pub const PREVIOUS_MAX: usize = 7;
 
 /// The longest reply, in bytes: the server's limit, and one large outcome.
 const REPLY_BYTES_MAX: usize = 8 << 20;

@@ -36,7 +36,9 @@ fn leaves(root: &Value, schema: &Value, path: &str, out: &mut Vec<Leaf>) {
         leaves(root, field, &format!("{path}{dot}{name}"), out);
     }
     let items = &target["items"];
-    if items.is_object() && resolved(root, items)["type"] == "object" {
+    // `previous` repeats fields of its rule.
+    if path != "rules[].previous" && items.is_object() && resolved(root, items)["type"] == "object"
+    {
         leaves(root, items, &format!("{path}[]"), out);
     }
     if out.len() == before {

@@ -1,23 +1,25 @@
 //! Decides whether a request passes, is rejected or is guarded.
 
 mod client;
+mod digests;
 mod evidence;
+mod names;
 mod observe;
 
+pub use digests::Digests;
 pub use observe::refused;
 
 use latchkey_core::config::{
-    Config, Execute, KeyRule, KeyScope, NO_RULE, OnUnmatched, Rule, RuleMode, Target,
-    UnkeyedRetries, UpstreamKey, overrides_method,
+    Config, Execute, KeyRule, NO_RULE, OnUnmatched, Rule, RuleMode, Target, UnkeyedRetries,
+    UpstreamKey, overrides_method,
 };
-use latchkey_core::fingerprint::{Parts, Recipe, RequestDigest, Secret};
+use latchkey_core::fingerprint::{Parts, Secret};
 use latchkey_core::headers::{connection_names, forwarded, is_lookalike, kept_attached};
 use latchkey_core::identity::Identity;
 use latchkey_core::key::{self, Key};
 use latchkey_core::operation::Claim;
 use latchkey_core::problem::{Kind, Problem};
-use latchkey_core::record::{ExecutionId, Subject};
-use sha2::{Digest as _, Sha256};
+use latchkey_core::record::ExecutionId;
 
 /// A request's headers, names in lower case as Envoy gives them.
 #[derive(Clone, Debug, Default)]
@@ -72,8 +74,9 @@ pub struct Plan {
     rule: usize,
     /// None if the body has it.
     key: Option<Key>,
-    /// An error if it is unknown, and only a request with a key needs one.
-    client: Result<String, Problem>,
+    /// An error if it is unknown, and only a request with a key needs one. `None` if only `previous` knows it.
+    client: Result<Option<String>, Problem>,
+    previous_clients: Vec<Option<String>>,
     headers: Vec<(String, String)>,
 }
 
@@ -86,6 +89,10 @@ pub struct Guarded {
     pub identity: Identity,
     /// What to ask of the store.
     pub claim: Claim,
+    /// What its fingerprints are made of.
+    pub digests: Digests,
+    /// The headers with the client's key.
+    pub client_key: Vec<(String, String)>,
     /// How it is sent to the upstream once the claim is granted.
     pub send: Send,
     /// Whether a script of another origin asks, and has to be let read our fields.
@@ -193,7 +200,7 @@ fn decide(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let is_in_body = rule.key.body.is_some();
+    let is_in_body = rule.keys().any(|it| it.body.is_some());
     if key.is_none() && !is_in_body && !rule.key.required {
         return Ok(Decision::Unkeyed);
     }
@@ -208,9 +215,14 @@ fn decide(
 }
 
 fn key_in_headers(rule: &Rule, headers: &Headers) -> Result<Option<Key>, Problem> {
-    let lines: Vec<_> = rule.key.headers.iter().flat_map(|name| headers.all(name)).collect();
-    key::parse(&lines, rule.key.syntax, rule.key.length_max)
-        .map_err(|error| key_invalid(rule, &error))
+    let mut keys = rule.keys().map(|rule| {
+        let lines: Vec<_> = rule.headers.iter().flat_map(|name| headers.all(name)).collect();
+        key::parse(&lines, rule.syntax, rule.length_max)
+    });
+    let own = keys.next().unwrap_or(Ok(None));
+    let is_key = |key: &Result<_, _>| matches!(key, Ok(Some(_)));
+    let key = if is_key(&own) { own } else { keys.find(is_key).unwrap_or(own) };
+    key.map_err(|error| key_invalid(rule, &error))
 }
 
 /// A request that is guarded unless its client is unknown.
@@ -221,9 +233,11 @@ fn plan(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
+    let previous = rule.previous.iter().map(|it| client::name(&it.client, &headers, attributes));
+    let previous_clients: Vec<_> = previous.map(|name| name.ok().flatten()).collect();
     let client = match client::name(&rule.client, &headers, attributes) {
-        Ok(Some(client)) => Ok(client),
-        Ok(None) => return Ok(Decision::Bypass),
+        Ok(None) if previous_clients.iter().all(Option::is_none) => return Ok(Decision::Bypass),
+        Ok(client) => Ok(client),
         // Only a request with a key needs a client.
         Err(problem) if key.is_none() => Err(problem),
         Err(problem) => return Err(problem),
@@ -233,7 +247,7 @@ fn plan(
     for (_, method) in headers.iter_mut().filter(|(name, _)| name == ":method") {
         method.make_ascii_uppercase();
     }
-    Ok(Decision::Guard(Box::new(Plan { rule: index, key, client, headers })))
+    Ok(Decision::Guard(Box::new(Plan { rule: index, key, client, previous_clients, headers })))
 }
 
 /// Whether the response can be replayed.
@@ -319,14 +333,17 @@ fn unmatched() -> Problem {
 
 fn key_missing(rule: &Rule) -> Problem {
     let detail = format!(
-        "Send {} with a new, unique key for each operation, and the same key with each retry.",
+        "Send {}. If this is a retry, send the key of the first attempt. Otherwise send a unique key.",
         name(&rule.key)
     );
     Problem::new(Kind::KeyMissing, 400, detail)
 }
 
 fn key_invalid(rule: &Rule, error: &key::KeyError) -> Problem {
-    let detail = format!("Invalid {}: {error}.", name(&rule.key));
+    let detail = format!(
+        "Invalid {}: {error}. If this is a retry, check whether the operation completed before you change the key.",
+        name(&rule.key)
+    );
     Problem::new(Kind::KeyInvalid, 400, detail)
 }
 
@@ -351,10 +368,12 @@ impl Guarded {
     /// What it holds of memory, in bytes: body and headers.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        match &self.send {
-            Send::Detached { headers, body } => size_of(headers).saturating_add(body.len()) as u64,
+        let sent = match &self.send {
+            Send::Detached { headers, body } => size_of(headers).saturating_add(body.len()),
             Send::Attached { .. } => 0,
-        }
+        };
+        // The digests hold a copy of small requests, which is not counted twice.
+        sent.max(self.digests.size()) as u64
     }
 }
 
@@ -376,7 +395,7 @@ impl Plan {
     /// The client's name. Empty if it is unknown.
     #[must_use]
     pub fn client(&self) -> &str {
-        self.client.as_deref().unwrap_or_default()
+        self.client.iter().chain(&self.previous_clients).flatten().next().map_or("", String::as_str)
     }
 
     /// The request, now that its `body` is here. `None` if it has no key and needs none.
@@ -392,15 +411,16 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let Some(subject) = self.subject(config, rule, &body)? else { return Ok(None) };
+        let (subjects, recipes): (Vec<_>, Vec<_>) =
+            self.names(config, rule, &body)?.into_iter().unzip();
+        let mut subjects = subjects.into_iter();
+        let Some(subject) = subjects.next() else { return Ok(None) };
         let identity = Identity::of(&subject);
-        let digests = self.digests(&rule.fingerprints, &body);
-        let candidates = digests
-            .iter()
-            .flat_map(|digest| secrets.iter().map(|secret| secret.candidate(&identity, digest)));
+        let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes));
         let claim = Claim {
             execution,
-            candidates: candidates.collect(),
+            candidates: digests.candidates(&identity, secrets),
+            previous: subjects.collect(),
             terms: rule.terms,
             subject,
             gateway: gateway.to_owned(),
@@ -409,40 +429,19 @@ impl Plan {
             heeds_loss: rule.heeds_loss,
         };
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");
+        let is_key =
+            |(name, _): &&(String, String)| rule.keys().any(|it| it.headers.contains(name));
+        let client_key = self.headers.iter().filter(is_key).cloned().collect();
         let send = send(rule, self.headers, body);
-        Ok(Some(Guarded { rule: self.rule, identity, claim, send, cross_origin }))
-    }
-
-    /// What the request's key belongs to. `None` if it has no key and needs none.
-    fn subject(
-        &mut self,
-        config: &Config,
-        rule: &Rule,
-        body: &[u8],
-    ) -> Result<Option<Subject>, Problem> {
-        let key = match (self.key.take(), &rule.key.body) {
-            (None, Some(path)) => self.key_in(body, path, rule)?,
-            (key, _) => key,
-        };
-        let Some(key) = key else {
-            return if rule.key.required { Err(key_missing(rule)) } else { Ok(None) };
-        };
-        let client = std::mem::replace(&mut self.client, Ok(String::new()))?;
-        Ok(Some(Subject {
-            namespace: config.namespace.clone(),
-            rule: rule.name.clone(),
-            key: key.as_str().to_owned(),
-            scope: self.scope(rule.key.scope).map(|scope| Sha256::digest(scope).into()),
-            request: evidence::request(rule, &self.headers),
-            request_id: evidence::request_id(rule, &self.headers),
-            client,
+        Ok(Some(Guarded {
+            rule: self.rule,
+            identity,
+            claim,
+            digests,
+            client_key,
+            send,
+            cross_origin,
         }))
-    }
-
-    fn key_in(&self, body: &[u8], path: &[String], rule: &Rule) -> Result<Option<Key>, Problem> {
-        let content_type = self.first("content-type");
-        key::parse_body(content_type, body, path, rule.key.length_max)
-            .map_err(|error| key_invalid(rule, &error))
     }
 
     fn first(&self, wanted: &str) -> &[u8] {
@@ -457,23 +456,7 @@ impl Plan {
         methods.map(|(_, value)| value.as_str()).collect()
     }
 
-    /// What a key belongs to besides its client.
-    fn scope(&self, scope: KeyScope) -> Option<String> {
-        if scope == KeyScope::Client {
-            return None;
-        }
-        let methods = self.methods().into_iter().map(str::as_bytes).collect();
-        let path = self.first(":path");
-        let target = Target::new(methods, self.first(":authority"), path);
-        let endpoint = target.endpoint();
-        if scope == KeyScope::Endpoint {
-            return Some(endpoint);
-        }
-        let query = path.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
-        Some(format!("{endpoint} {} {}", target.host(), String::from_utf8_lossy(query)))
-    }
-
-    fn digests(&self, recipes: &[Recipe], body: &[u8]) -> Vec<RequestDigest> {
+    fn with_parts<T>(&self, body: &[u8], then: impl FnOnce(&Parts<'_>) -> T) -> T {
         // An override is another operation. No method has a space.
         let method = self.methods().join(" ");
         let target = self.first(":path");
@@ -488,7 +471,7 @@ impl Plan {
             headers: &self.headers,
             body,
         };
-        recipes.iter().map(|recipe| recipe.digest(&parts)).collect()
+        then(&parts)
     }
 }
 

@@ -148,6 +148,10 @@ impl HttpResponse {
             Verdict::Completed(Outcome::Tombstone { status, location }) => {
                 return (Self::tombstone(status, location, &rule.responses), Metric::Replays);
             }
+            Verdict::Observed { status } => {
+                return (Self::tombstone(status, None, &rule.responses), Metric::Replays);
+            }
+            Verdict::RuleChanged => (rule_changed(rule.retry.backoff), Metric::RuleChanged),
             Verdict::InProgress { .. } => (in_progress(rule), Metric::Conflicts),
             Verdict::RetryLater { after_us } => (retry_later(after_us, rule), Metric::RetryLater),
             Verdict::OverBudget { scope, denied, window_s } => {
@@ -385,9 +389,19 @@ fn mismatch(status: u16) -> Problem {
     Problem::new(
         Kind::KeyReused,
         status,
-        "This key was used for a different request. Use a new key, or send the first request with the \
-         same method, host, path, query, content type and body.",
+        "This key was used for a different request. A retry needs the same method, host, path, query, \
+         content type and body. Check whether the operation completed before you retry with a new key.",
     )
+}
+
+fn rule_changed(backoff: Backoff) -> Problem {
+    Problem::new(
+        Kind::RuleChanged,
+        503,
+        "This attempt was not sent: the gateway cannot compare it with an earlier one, which may have been \
+         processed. Retry with the same key. If the error stays, tell the operator of the gateway.",
+    )
+    .retry_after(backoff.after(1))
 }
 
 fn connection(headers: &[(String, Vec<u8>)]) -> Vec<String> {

@@ -15,6 +15,7 @@ mod accounts;
 mod clocks;
 mod entries;
 mod log;
+mod marks;
 mod owned;
 mod recent;
 mod records;

@@ -8,7 +8,10 @@ mod list;
 use std::collections::BTreeMap;
 
 use axum::body::Bytes;
-use latchkey_core::observe::{Comparison, PastRun, compare, kept_us};
+use latchkey_core::identity::Identity;
+use latchkey_core::mark::Stored;
+use latchkey_core::observe::{Comparison, PastRun, compare, kept_us, mark};
+use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::Message;
 use latchkey_core::wire::TEXT_BYTES_MAX;
@@ -105,7 +108,7 @@ impl Observations {
             runs.first().map(|it| (*name, text(&PastRun::new(it, now)), kept(it, now)))
         });
         let taken = driver.add_all(Collection::Observed, firsts.collect()).await;
-        let mut result = Ok(());
+        let (mut guarded, mut result) = mark_all(driver, &namespace, &requests).await;
         for ((name, runs), taken) in requests.into_iter().zip(taken) {
             let known = match taken {
                 Ok(text) => text.and_then(|text| serde_json::from_str(&text).ok()),
@@ -115,13 +118,43 @@ impl Observations {
                     continue;
                 }
             };
-            if let Some((run, kept)) = compare_all(known, &runs, now, found) {
+            let guarded = guarded.remove(&name).zip(runs.first());
+            let guarded =
+                guarded.and_then(|(record, it)| PastRun::guarded(record, &PastRun::new(it, now)));
+            if let Some((run, kept)) = compare_all(known.or(guarded), &runs, now, found) {
                 let put = |_: Option<&str>, _| (Some(Text::Put(text(&run), kept)), ());
                 driver.update(Collection::Observed, name, put).await?;
             }
         }
         result
     }
+}
+
+/// Tells rules that enforce of the runs with keys. Returns the records that such rules have of them.
+async fn mark_all(
+    driver: &Driver,
+    namespace: &str,
+    requests: &BTreeMap<Name, Vec<Observation>>,
+) -> (BTreeMap<Name, Record>, Result<(), StoreError>) {
+    let mut keys = BTreeMap::new();
+    for runs in requests.values() {
+        let keyed = runs.iter().filter(|it| !it.fingerprint.is_empty());
+        let success = keyed.min_by_key(|it| (it.failed, it.status == 0));
+        keys.extend(success.and_then(|it| Some((Identity(it.name[..].try_into().ok()?), it))));
+    }
+    let (mut records, mut result) = (BTreeMap::new(), Ok(()));
+    for (key, marked) in
+        driver.mark(&keys, |run, found, now| mark(found, namespace, run, now)).await
+    {
+        match marked.map(|it| it.before.and_then(Stored::record)) {
+            Ok(Some(it)) if it.subject.namespace == namespace => {
+                drop(records.insert(name(namespace, &key.0), it))
+            }
+            Ok(_) => {}
+            Err(error) => result = Err(error),
+        }
+    }
+    (records, result)
 }
 
 /// Compares runs of one name, first with the one that is `known`. Returns the one to keep instead.

@@ -108,13 +108,14 @@ fn claim(key: &str) -> Claim {
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId([1; 16]),
-        candidates: vec![Candidate { fingerprint, derived_key }],
+        candidates: vec![Candidate { fingerprint, derived_key, recipe: 0 }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 3,
             lease_us: HOUR_US,
             ttl_us: HOUR_US,
             held_ttl_us: HOUR_US,
+            derives_key: None,
         },
         subject: Subject {
             namespace: "prod".to_owned(),
@@ -124,10 +125,12 @@ fn claim(key: &str) -> Claim {
             request: "POST /payments".to_owned(),
             request_id: format!("request-of-{key}"),
             scope: None,
+            host: String::new(),
         },
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }
 }

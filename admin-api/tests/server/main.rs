@@ -33,6 +33,7 @@ fn claim(execution: u8) -> Vec<u8> {
         execution: ExecutionId([execution; 16]),
         candidates: vec![Candidate {
             fingerprint: Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] },
+            recipe: 0,
             derived_key: "derived".into(),
         }],
         terms: Terms {
@@ -41,12 +42,14 @@ fn claim(execution: u8) -> Vec<u8> {
             lease_us: 3_600_000_000,
             ttl_us: 3_600_000_000,
             held_ttl_us: 3_600_000_000,
+            derives_key: None,
         },
         subject: subject(),
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     };
     batch(FilterEvent::Claim(claim))
 }

@@ -8,7 +8,7 @@ mod target;
 
 use regex_lite::Regex;
 
-pub use target::{Target, overrides_method};
+pub use target::{Target, overrides_method, plain_host};
 
 /// Which requests a rule guards: those that every part agrees to.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -47,6 +47,9 @@ const DAY_S: u32 = 24 * 60 * 60;
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
     let written = config.get_mut("rules").and_then(Value::as_array_mut);
     for (rule, written) in rules.iter().zip(written.into_iter().flatten()) {
+        for (at, previous) in rule.previous.iter().enumerate() {
+            complete_previous(rule, written, at, previous);
+        }
         let profile = rule.profile.map(Profile::defaults);
         let source = rule.source.map(Source::defaults);
         for mut defaults in [profile, source].into_iter().flatten() {
@@ -54,6 +57,29 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
             merge(written, defaults);
         }
     }
+}
+
+/// Gives an entry of `previous` the fields that have not changed, and its own defaults.
+fn complete_previous(
+    rule: &raw::Rule,
+    written: &mut Value,
+    at: usize,
+    previous: &raw::Previous,
+) -> Option<()> {
+    let unchanged = ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
+    let entry = written.get_mut("previous")?.get_mut(at)?.as_object_mut()?;
+    let profile = if entry.contains_key("profile") { previous.profile } else { rule.profile };
+    let source = if entry.contains_key("source") { previous.source } else { rule.source };
+    let defaults = [profile.map(Profile::defaults), source.map(Source::defaults)];
+    for (name, unchanged) in unchanged {
+        let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
+        let mut field = field.unwrap_or_else(|| json!({}));
+        for default in defaults.iter().flatten().filter_map(|it| it.get(name)) {
+            merge(&mut field, default.clone());
+        }
+        entry.insert(name.to_owned(), field);
+    }
+    Some(())
 }
 
 /// Adds the lists of statuses in `defaults` to those of the rule. A status that the rule lists itself

@@ -15,8 +15,8 @@ use crate::wire::CANDIDATES_MAX;
 
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{
-    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Recipe, Responses, Rule,
-    Store,
+    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe,
+    Responses, Rule, Store,
 };
 
 /// The configuration of Latchkey's filter.
@@ -32,6 +32,9 @@ pub(super) struct Config {
     /// Part of every key's identity. Deployments with different namespaces can share a store.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) namespace: String,
+    /// What `namespace` was before a change. Its keys are still found.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(super) previous_namespace: Option<String>,
     /// 1 to 8 secrets. New keys use the first. The others only recognise older keys.
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = CANDIDATES_MAX)))]
     pub(super) secrets: Vec<Secret>,

@@ -27,6 +27,8 @@ pub struct Rule {
     /// What makes a request the one it is: the preferred recipe, then others that are still
     /// recognised.
     pub fingerprints: Vec<Recipe>,
+    /// How older keys are named.
+    pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
     /// What the record holds to.
@@ -51,6 +53,19 @@ pub struct Rule {
     pub retry: RetryRule,
     /// What happens to Envoy's own retries of requests that are not guarded.
     pub unkeyed_retries: UnkeyedRetries,
+}
+
+/// How a rule named and compared keys before a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Previous {
+    /// The namespace.
+    pub namespace: String,
+    /// How the key was read.
+    pub key: KeyRule,
+    /// How the client was named.
+    pub client: ClientRule,
+    /// As in [`Rule`].
+    pub fingerprints: Vec<Recipe>,
 }
 
 /// Whether rules guard requests.
@@ -284,6 +299,30 @@ pub enum NoStore {
 // === impl Rule ===
 
 impl Rule {
+    /// How it reads keys, and then how it did.
+    pub fn keys(&self) -> impl Iterator<Item = &KeyRule> {
+        [&self.key].into_iter().chain(self.previous.iter().map(|it| &it.key))
+    }
+
+    /// How it names clients, and then how it did.
+    pub fn clients(&self) -> impl Iterator<Item = &ClientRule> {
+        [&self.client].into_iter().chain(self.previous.iter().map(|it| &it.client))
+    }
+
+    /// Its recipes and those of `previous`, each once.
+    #[must_use]
+    pub fn recipes(&self) -> Vec<&Recipe> {
+        let mut recipes = Vec::new();
+        for recipe in
+            self.fingerprints.iter().chain(self.previous.iter().flat_map(|it| &it.fingerprints))
+        {
+            if !recipes.contains(&recipe) {
+                recipes.push(recipe);
+            }
+        }
+        recipes
+    }
+
     /// Whether a request without a known outcome may be passed on unguarded.
     #[must_use]
     pub fn passes_without_state(&self) -> bool {

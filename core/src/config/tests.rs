@@ -143,7 +143,7 @@ fn fields(value: &Value, path: &str, out: &mut std::collections::BTreeSet<String
                 fields(value, &format!("{path}{dot}{name}"), out);
             }
         }
-        Value::Array(items) if items.iter().any(Value::is_object) => {
+        Value::Array(items) if items.iter().any(Value::is_object) && path != "rules[].previous" => {
             for item in items {
                 fields(item, &format!("{path}[]"), out);
             }

@@ -6,9 +6,9 @@ mod rule;
 use super::bounds::{
     BYTES_MAX, EXECUTIONS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS, STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
 };
-use super::{Config, ConfigError, Limits, Rule, SecretRef, StateEndpoint, raw};
-use crate::wire::CANDIDATES_MAX;
-use checks::{count, name, range, unique};
+use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
+use crate::wire::{CANDIDATES_MAX, PREVIOUS_MAX};
+use checks::{at_most, count, name, range, unique};
 
 /// A lease is renewed after a third of it; what is left then must outlast two calls that are
 /// lost and a third that is answered.
@@ -24,9 +24,14 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
     unique("secrets", "id", secrets.iter().map(|it| it.id.as_str()))?;
     let state = state(raw.state)?;
     let limits = limits(&raw.limits)?;
-    let rules = raw.rules.into_iter().enumerate().map(|(at, it)| rule::rule(at, it, raw.mode));
-    let rules = rules.collect::<Checked<Vec<_>>>()?;
-    for (at, rule) in rules.iter().enumerate() {
+    let rule = |(at, it)| rule::rule(at, it, raw.mode, &raw.namespace);
+    let mut rules = raw.rules.into_iter().enumerate().map(rule).collect::<Checked<Vec<_>>>()?;
+    for (at, rule) in rules.iter_mut().enumerate() {
+        if let Some(old) = &raw.previous_namespace {
+            name("previous_namespace", old)?;
+            add_namespace(rule, old);
+        }
+        at_most(&format!("rules[{at}].previous"), rule.previous.len(), PREVIOUS_MAX)?;
         outlasts(at, rule, &state)?;
         recognises(at, rule, secrets.len())?;
     }
@@ -39,6 +44,14 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
         on_unmatched: raw.on_unmatched,
         rules,
     })
+}
+
+/// Each name of a rule's keys can also be in the `old` namespace.
+fn add_namespace(rule: &mut Rule, old: &str) {
+    let Rule { key, client, fingerprints, previous, .. } = rule.clone();
+    rule.previous.push(Previous { namespace: old.to_owned(), key, client, fingerprints });
+    let others = previous.into_iter().filter(|it| it.namespace != old);
+    rule.previous.extend(others.map(|it| Previous { namespace: old.to_owned(), ..it }));
 }
 
 fn secret((at, raw): (usize, raw::Secret)) -> Checked<SecretRef> {
@@ -80,7 +93,7 @@ fn outlasts(at: usize, rule: &Rule, state: &StateEndpoint) -> Checked<()> {
 
 /// A claim carries one fingerprint for each recipe and secret.
 fn recognises(at: usize, rule: &Rule, secrets: usize) -> Checked<()> {
-    let recipes = rule.fingerprints.len();
+    let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets <= CANDIDATES_MAX {
         return Ok(());
     }

@@ -30,8 +30,11 @@ fn open(sealed: &Sealed, key: &str, fingerprint: &Fingerprint) -> Option<Outcome
 fn the_clients_key_and_the_same_request_open_an_outcome() {
     let sealed = sealed();
     assert_eq!(open(&sealed, KEY, &fingerprint("old")), Some(outcome()));
-    let candidates = ["new", "old"]
-        .map(|secret| Candidate { fingerprint: fingerprint(secret), derived_key: String::new() });
+    let candidates = ["new", "old"].map(|secret| Candidate {
+        fingerprint: fingerprint(secret),
+        derived_key: String::new(),
+        recipe: 0,
+    });
     assert_eq!(sealed.open(&secrets(), &IDENTITY, KEY, &candidates), Some(outcome()));
 }
 

@@ -3,20 +3,61 @@
 use super::{Env, Safeguard, Step, lease_left_us, verdict};
 use crate::budget::Budget;
 use crate::counter::{Counter, Counts};
-use crate::operation::{Claim, Claimed, Reply, Verdict};
-use crate::record::{Fence, History, Record, State, Terms};
+use crate::identity::Identity;
+use crate::mark::MarkKind;
+use crate::operation::{Claim, Claimed, Detour, Reply, Verdict};
+use crate::record::{ExecutionId, Fence, History, Record, State, Terms};
 use crate::time::StoreTime;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return first(claim, env) };
     let equal = claim.candidates.iter().any(|it| it.fingerprint == record.candidate.fingerprint);
     if !equal && env.holds(Safeguard::MismatchFirst) {
-        return Step::unchanged(Some(record), Reply::Refused(Verdict::Mismatch));
+        let reply = unequal(&record, claim);
+        return Step::unchanged(Some(record), reply);
     }
     let tightened = tighten(&mut record, &claim.terms, env);
     let mut step = decide(record, claim, env);
     step.changed |= tightened;
     step
+}
+
+/// Different fingerprints prove a different request only if they were made in the same way.
+fn unequal(record: &Record, claim: &Claim) -> Reply {
+    match claim.candidates.iter().find(|it| it.is_comparable(&record.candidate)) {
+        None => Reply::Refused(Verdict::RuleChanged),
+        // Older filters send no recipe, and cannot claim again.
+        Some(it) if it.recipe != 0 && record.subject.host != claim.subject.host => {
+            Reply::ClaimAgain(Detour::Host(record.subject.host.clone()))
+        }
+        Some(_) => Reply::Refused(Verdict::Mismatch),
+    }
+}
+
+pub(super) fn marked(mark: &MarkKind, claim: &Claim, env: &Env) -> Step {
+    let is_it = |digest: &[u8]| claim.candidates.iter().any(|it| it.fingerprint.digest == digest);
+    let verdict = match mark {
+        MarkKind::Moved(to) if env.void_mark == Some(*to) => return first(claim, env),
+        MarkKind::Moved(to) => match claim.previous.iter().position(|it| Identity::of(it) == *to) {
+            // Another gateway has put it there since this claim looked.
+            Some(at) => return Step::unchanged(None, Reply::ClaimAgain(Detour::Name(at))),
+            None => Verdict::RuleChanged,
+        },
+        MarkKind::Observed { fingerprint, .. } if !is_it(fingerprint) => Verdict::Mismatch,
+        MarkKind::Observed { status: Some(status), .. } => Verdict::Observed { status: *status },
+        MarkKind::Observed { status: None, .. } => return after_unknown(claim, env),
+    };
+    Step::unchanged(None, Reply::Refused(verdict))
+}
+
+/// An observed request with an unknown result was the key's first attempt.
+fn after_unknown(claim: &Claim, env: &Env) -> Step {
+    let mut step = first(claim, env);
+    let Some(mut record) = step.record.take() else { return step };
+    record.execution = ExecutionId([0; 16]);
+    record.state =
+        State::Retryable { last_status: None, not_before: env.now, unknown: true, released: false };
+    Step { changed: true, ..decide(record, claim, env) }
 }
 
 fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
@@ -106,6 +147,7 @@ fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
         Reply::Refused(_)
         | Reply::Unpaid
         | Reply::Suspended
+        | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)

@@ -2,7 +2,7 @@
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::state_v1 as wire;
-use super::{CANDIDATES_MAX, OperationResult, TEXT_BYTES_MAX, WireError};
+use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, TEXT_BYTES_MAX, WireError};
 use crate::config::bounds::{
     ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, RETRY_AFTER_MAX_S, TTL_MAX_S,
 };
@@ -10,7 +10,7 @@ use crate::fingerprint::{Candidate, Fingerprint};
 use crate::headers::is_valid;
 use crate::identity::Identity;
 use crate::operation::{
-    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+    Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
 use crate::record::{ExecutionId, Fence, OnAmbiguous, Outcome, Response, Subject, Terms};
 use crate::seal::Sealed;
@@ -25,7 +25,10 @@ pub(super) type Decoded<T> = Result<T, WireError>;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
     let kind = match event {
-        FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
+        FilterEvent::Claim(claim) if claim.previous.is_empty() => {
+            wire::operation::Kind::Claim(encode_claim(claim))
+        }
+        FilterEvent::Claim(claim) => wire::operation::Kind::RenamedClaim(encode_claim(claim)),
         FilterEvent::Renew(ticket) => {
             wire::operation::Kind::Renew(wire::Renew { ticket: Some(encode_ticket(ticket)) })
         }
@@ -46,7 +49,9 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 /// Where it is not one.
 pub fn decode_operation(message: wire::Operation) -> Decoded<Operation> {
     let event = match message.kind.ok_or(WireError::Missing("kind"))? {
-        wire::operation::Kind::Claim(claim) => FilterEvent::Claim(decode_claim(claim)?),
+        wire::operation::Kind::Claim(claim) | wire::operation::Kind::RenamedClaim(claim) => {
+            FilterEvent::Claim(decode_claim(claim)?)
+        }
         wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
         wire::operation::Kind::Complete(complete) => FilterEvent::Complete {
             ticket: decode_ticket(complete.ticket)?,
@@ -65,6 +70,7 @@ fn encode_claim(claim: Claim) -> wire::Claim {
         candidates: claim.candidates.into_iter().map(encode_candidate).collect(),
         terms: Some(encode_terms(claim.terms)),
         subject: Some(encode_subject(claim.subject)),
+        previous: claim.previous.into_iter().map(encode_subject).collect(),
         gateway: claim.gateway,
         budget: encode_budget(claim.budget),
         waited: claim.waited,
@@ -76,12 +82,21 @@ fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
     if claim.candidates.is_empty() || claim.candidates.len() > CANDIDATES_MAX {
         return Err(WireError::OutOfRange("candidates"));
     }
+    if claim.previous.len() > PREVIOUS_MAX {
+        return Err(WireError::OutOfRange("previous"));
+    }
     let candidates = claim.candidates.into_iter().map(|it| decode_candidate(Some(it)));
     Ok(Claim {
         execution: execution(&claim.execution)?,
         candidates: candidates.collect::<Decoded<_>>()?,
         terms: decode_rule(claim.terms)?,
         subject: decode_subject(claim.subject)?,
+        previous: claim
+            .previous
+            .into_iter()
+            .map(Some)
+            .map(decode_subject)
+            .collect::<Decoded<_>>()?,
         gateway: text(claim.gateway, "gateway")?,
         budget: decode_budget(claim.budget)?,
         waited: claim.waited,
@@ -175,6 +190,7 @@ pub(super) fn encode_candidate(candidate: Candidate) -> wire::Candidate {
     wire::Candidate {
         fingerprint: Some(encode_fingerprint(candidate.fingerprint)),
         derived_key: candidate.derived_key,
+        recipe: candidate.recipe,
     }
 }
 
@@ -184,6 +200,7 @@ pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Ca
     Ok(Candidate {
         fingerprint: decode_fingerprint(fingerprint)?,
         derived_key: text(candidate.derived_key, "derived_key")?,
+        recipe: candidate.recipe,
     })
 }
 
@@ -198,6 +215,7 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         lease_us: terms.lease_us,
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
+        derives_key: terms.derives_key,
     }
 }
 
@@ -232,6 +250,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
         lease_us: terms.lease_us,
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
+        derives_key: terms.derives_key,
     })
 }
 
@@ -241,6 +260,7 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         rule: subject.rule,
         client: subject.client,
         key: subject.key,
+        host: subject.host,
         request: subject.request,
         request_id: subject.request_id,
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
@@ -254,6 +274,7 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         rule: text(subject.rule, "rule")?,
         client: text(subject.client, "client")?,
         key: text(subject.key, "key")?,
+        host: text(subject.host, "host")?,
         request: text(subject.request, "request")?,
         request_id: text(subject.request_id, "request_id")?,
         scope: match subject.scope.as_slice() {
@@ -337,6 +358,14 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             candidate: Some(encode_candidate(claimed.candidate)),
             terms: Some(encode_terms(claimed.terms)),
         }),
+        Reply::Refused(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
+            wire::result::Kind::Unreadable(wire::Unreadable {
+                why: "a gateway with another configuration has stored the key".to_owned(),
+                verdict: Some(encode_verdict(verdict)),
+            })
+        }
+        Reply::ClaimAgain(Detour::Name(at)) => wire::result::Kind::OtherName(at as u32),
+        Reply::ClaimAgain(Detour::Host(host)) => wire::result::Kind::OtherHost(host),
         Reply::Refused(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
         Reply::Renewed { lease_left_us } => {
             wire::result::Kind::Renewed(wire::Renewed { lease_left_us })
@@ -375,6 +404,8 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             candidate: decode_candidate(claimed.candidate)?,
             terms: decode_terms(claimed.terms)?,
         }),
+        wire::result::Kind::OtherName(at) => Reply::ClaimAgain(Detour::Name(at as usize)),
+        wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),
         wire::result::Kind::Refused(verdict) => Reply::Refused(decode_verdict(verdict)?),
         wire::result::Kind::Renewed(renewed) => {
             Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
@@ -383,7 +414,10 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::Fenced(verdict) => Reply::Fenced(decode_verdict(verdict)?),
         wire::result::Kind::Gone(_) => Reply::Gone,
         wire::result::Kind::Void(_) => Reply::Void,
-        wire::result::Kind::Unreadable(it) => return Ok(OperationResult::Unreadable(it.why)),
+        wire::result::Kind::Unreadable(it) => match it.verdict.map(decode_verdict) {
+            Some(Ok(verdict)) => Reply::Refused(verdict),
+            Some(Err(_)) | None => return Ok(OperationResult::Unreadable(it.why)),
+        },
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
         wire::result::Kind::Failed(it) => return Ok(OperationResult::Failed(it.why)),
     };
@@ -407,6 +441,8 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
             wire::verdict::Kind::Held(wire::Held { last_status: status(last_status) })
         }
         Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
+        Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
+        Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
         Verdict::Spent => wire::verdict::Kind::Spent(wire::Spent {}),
         Verdict::OverBudget { scope, denied, window_s } => {
             wire::verdict::Kind::OverBudget(encode_over_budget(scope, denied, window_s))
@@ -429,6 +465,8 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
             Verdict::Held { last_status: optional_status(it.last_status)? }
         }
         wire::verdict::Kind::Mismatch(_) => Verdict::Mismatch,
+        wire::verdict::Kind::RuleChanged(_) => Verdict::RuleChanged,
+        wire::verdict::Kind::Observed(it) => Verdict::Observed { status: status(it)? },
         wire::verdict::Kind::Spent(_) => Verdict::Spent,
         wire::verdict::Kind::OverBudget(it) => decode_over_budget(it)?,
     })

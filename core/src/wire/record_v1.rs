@@ -88,3 +88,18 @@ pub struct Held {
     #[prost(bool, tag = "2")]
     pub lost_lease: bool,
 }
+/// What a key's name holds instead of a record.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Mark {
+    #[prost(uint64, tag = "1")]
+    pub until_us: u64,
+    /// The key's other name. Empty if its request was only observed.
+    #[prost(bytes = "vec", tag = "2")]
+    pub moved_to: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "4")]
+    pub fingerprint: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint32, tag = "5")]
+    pub status: u32,
+}

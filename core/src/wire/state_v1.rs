@@ -98,13 +98,16 @@ pub struct Observation {
     /// Whether the upstream returned an error.
     #[prost(bool, tag = "12")]
     pub failed: bool,
+    /// The status, if it is final.
+    #[prost(uint32, tag = "13")]
+    pub status: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
     /// What arrives after this does nothing and is answered `void`.
     #[prost(uint64, tag = "1")]
     pub void_after_us: u64,
-    #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
+    #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6, 7")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
 /// Nested message and enum types in `Operation`.
@@ -119,6 +122,9 @@ pub mod operation {
         Complete(super::Complete),
         #[prost(message, tag = "6")]
         Fail(super::Fail),
+        /// A claim with `previous`. Older servers reject it, instead of ignoring these names.
+        #[prost(message, tag = "7")]
+        RenamedClaim(super::Claim),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -143,6 +149,9 @@ pub struct Claim {
     /// It must not run while the store has a loss that is not acknowledged.
     #[prost(bool, tag = "8")]
     pub heeds_loss: bool,
+    /// Other names that the key can have.
+    #[prost(message, repeated, tag = "9")]
+    pub previous: ::prost::alloc::vec::Vec<Subject>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
@@ -211,6 +220,9 @@ pub struct Candidate {
     pub fingerprint: ::core::option::Option<Fingerprint>,
     #[prost(string, tag = "2")]
     pub derived_key: ::prost::alloc::string::String,
+    /// A checksum of the fields that the fingerprint covers. 0 if it is unknown.
+    #[prost(fixed32, tag = "3")]
+    pub recipe: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Terms {
@@ -224,6 +236,9 @@ pub struct Terms {
     pub ttl_us: u64,
     #[prost(uint64, tag = "5")]
     pub held_ttl_us: u64,
+    /// Whether the upstream gets the derived key. Absent if it is unknown.
+    #[prost(bool, optional, tag = "6")]
+    pub derives_key: ::core::option::Option<bool>,
 }
 /// What operators call a key by.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -245,6 +260,9 @@ pub struct Subject {
     /// SHA-256 of what the key belongs to besides its client. Empty for most.
     #[prost(bytes = "vec", tag = "7")]
     pub scope: ::prost::alloc::vec::Vec<u8>,
+    /// How the request spelled its host. Empty if in lower case and without a port.
+    #[prost(string, tag = "8")]
+    pub host: ::prost::alloc::string::String,
 }
 /// What an execution holds; enough to restore its record after the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -323,7 +341,7 @@ pub struct Tombstone {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
-    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub kind: ::core::option::Option<result::Kind>,
 }
 /// Nested message and enum types in `Result`.
@@ -350,6 +368,12 @@ pub mod result {
         Alone(super::Alone),
         #[prost(message, tag = "10")]
         Failed(super::Failed),
+        /// Claim again, with this one of `previous` as the subject.
+        #[prost(uint32, tag = "11")]
+        OtherName(u32),
+        /// Claim again, with the host spelled like this.
+        #[prost(string, tag = "12")]
+        OtherHost(::prost::alloc::string::String),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -389,6 +413,9 @@ pub struct Void {
 pub struct Unreadable {
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
+    /// A verdict that older filters do not know. They reject the request too, whatever their rule says.
+    #[prost(message, optional, tag = "2")]
+    pub verdict: ::core::option::Option<Verdict>,
 }
 /// The result is too large for this reply: ask for it in a batch of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -402,7 +429,7 @@ pub struct Failed {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Verdict {
-    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8, 10, 11")]
     pub kind: ::core::option::Option<verdict::Kind>,
 }
 /// Nested message and enum types in `Verdict`.
@@ -425,6 +452,11 @@ pub mod verdict {
         Spent(super::Spent),
         #[prost(message, tag = "8")]
         OverBudget(super::OverBudget),
+        #[prost(bool, tag = "10")]
+        RuleChanged(bool),
+        /// The status of a request that was only observed.
+        #[prost(uint32, tag = "11")]
+        Observed(u32),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -5,14 +5,48 @@ use prost::Message;
 use super::WireError;
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
-    encode_subject, encode_terms, execution, optional_status,
+    encode_subject, encode_terms, execution, fixed, optional_status,
 };
 use super::record_v1 as wire;
+use crate::identity::Identity;
+use crate::mark::{Mark, MarkKind, Stored};
 use crate::record::{CompletedBy, Fence, History, Past, Record, State};
 use crate::time::StoreTime;
 
 /// The first byte of a stored record. A server that meets another one changes nothing.
 const FORMAT: u8 = 1;
+
+/// The first byte of a mark. So older servers run nothing under its name either.
+const MARK: u8 = b'm';
+
+/// The mark as bytes.
+#[must_use]
+pub fn encode_mark(mark: Mark) -> Vec<u8> {
+    let until = wire::Mark { until_us: mark.until.0, ..wire::Mark::default() };
+    let message = match mark.kind {
+        MarkKind::Moved(to) => wire::Mark { moved_to: to.0.to_vec(), ..until },
+        MarkKind::Observed { namespace, fingerprint, status } => {
+            wire::Mark { namespace, fingerprint, status: status.map_or(0, u32::from), ..until }
+        }
+    };
+    [vec![MARK], message.encode_to_vec()].concat()
+}
+
+/// Reads a record or a mark.
+///
+/// # Errors
+/// If it is corrupt or incomplete.
+pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
+    let [MARK, message @ ..] = bytes else { return decode_record(bytes).map(Stored::Record) };
+    let wire::Mark { until_us, moved_to, namespace, fingerprint, status } =
+        wire::Mark::decode(message).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let kind = if fingerprint.is_empty() {
+        MarkKind::Moved(Identity(fixed(&moved_to, "moved_to")?))
+    } else {
+        MarkKind::Observed { namespace, fingerprint, status: optional_status(status)? }
+    };
+    Ok(Stored::Mark(Mark { until: StoreTime(until_us), kind }))
+}
 
 /// The record as bytes.
 #[must_use]

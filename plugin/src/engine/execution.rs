@@ -9,7 +9,7 @@ use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::seal::Lock;
 
 use super::{Command, Metric, STATE_TRIES};
-use crate::request::{Guarded, Send, size_of, strips_retries};
+use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
 use crate::responses::{self, HttpResponse};
 
 /// The longest pause before an operation is tried again, in µs: a quarter of the shortest
@@ -43,6 +43,8 @@ pub(super) struct Execution {
     pub(super) redirected: bool,
     /// What it asks of the state.
     pub(super) claim: Claim,
+    /// The client in its first claim, if the claim has changed since.
+    pub(super) first_client: Option<String>,
     ticket: Option<Ticket>,
     /// Until when the lease surely holds, on our clock.
     lease_until_us: u64,
@@ -91,6 +93,8 @@ pub(super) struct Request {
     /// For a call of the gateway's own.
     pub(super) cluster: String,
     pub(super) send: Send,
+    pub(super) digests: Digests,
+    pub(super) client_key: Vec<(String, String)>,
 }
 
 /// What the state has to be told of the end.
@@ -155,8 +159,8 @@ impl Execution {
         cluster: String,
         give_up_us: u64,
     ) -> Self {
-        let Guarded { rule, identity, claim, send, cross_origin } = guarded;
-        let request = Request { cluster, send };
+        let Guarded { rule, identity, claim, digests, client_key, send, cross_origin } = guarded;
+        let request = Request { cluster, send, digests, client_key };
         Self {
             stream: Some(stream),
             rule,
@@ -170,15 +174,16 @@ impl Execution {
             adopt_by_us: None,
             redirected: false,
             claim,
+            first_client: None,
             ticket: None,
             lease_until_us: 0,
             renew_at_us: u64::MAX,
         }
     }
 
-    /// Its client's name.
+    /// The client that its memory counts for.
     pub(super) fn client(&self) -> &str {
-        &self.claim.subject.client
+        self.first_client.as_ref().unwrap_or(&self.claim.subject.client)
     }
 
     /// What it holds of memory, in bytes.

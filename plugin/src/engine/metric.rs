@@ -13,6 +13,8 @@ pub enum Metric {
     Conflicts,
     /// A key was used for another request.
     Mismatches,
+    /// A key was stored under a configuration that this gateway does not know.
+    RuleChanged,
     /// A duplicate of a request whose outcome is unknown was refused.
     Held,
     /// A retry came too early, or a duplicate waited for a request that failed.
@@ -56,12 +58,13 @@ pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
 impl Metric {
     /// All of them.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::FirstExecutions,
         Self::Reexecutions,
         Self::Replays,
         Self::Conflicts,
         Self::Mismatches,
+        Self::RuleChanged,
         Self::Held,
         Self::RetryLater,
         Self::Exhausted,
@@ -91,6 +94,7 @@ impl Metric {
             Self::Replays => "latchkey_replays",
             Self::Conflicts => "latchkey_conflicts",
             Self::Mismatches => "latchkey_mismatches",
+            Self::RuleChanged => "latchkey_rule_changed",
             Self::Held => "latchkey_held",
             Self::RetryLater => "latchkey_retry_later",
             Self::Exhausted => "latchkey_exhausted",

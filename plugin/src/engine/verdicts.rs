@@ -1,9 +1,9 @@
 //! What the state's reply does to an execution.
 
 use latchkey_core::config::{Execute, Rule};
-use latchkey_core::fingerprint::Secret;
+use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::headers::{NOT_ENCODED, SENT_ONCE, ours};
-use latchkey_core::operation::{Claim, Reply, Verdict};
+use latchkey_core::operation::{Claim, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::wire::OperationResult;
 
@@ -48,6 +48,7 @@ impl Engine {
                 | Reply::Refused(_)
                 | Reply::Unpaid
                 | Reply::Suspended
+                | Reply::ClaimAgain(_)
                 | Reply::Renewed { .. }
                 | Reply::Operator(_) => execution.stage = Stage::Gone,
             },
@@ -67,7 +68,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         match reply {
-            Reply::Claimed(claimed) if execution.claim.candidates.contains(&claimed.candidate) => {
+            Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 execution.granted(claimed, sent_us);
                 execution.tries = 0;
                 match execution.stage {
@@ -108,6 +109,7 @@ impl Engine {
                     execution.tell_verdict(verdict, rule, out);
                 }
             }
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, sent_us, now_us, out),
             Reply::Void => self.voided(id, sent_us, now_us),
             // No answer to this claim: what became of it is as unknown as without one.
             Reply::Claimed(_)
@@ -120,6 +122,32 @@ impl Engine {
                 execution.claim_may_have_landed = true;
                 self.failed(id, sent_us, now_us);
             }
+        }
+    }
+
+    /// The next call has the changed claim. The client's patience limits how often.
+    fn claim_again(
+        &mut self,
+        id: u64,
+        detour: Detour,
+        sent_us: u64,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        match &mut execution.stage {
+            Stage::Claiming { request, .. } => {
+                execution
+                    .first_client
+                    .get_or_insert_with(|| execution.claim.subject.client.clone());
+                match request.digests.follow(detour, &mut execution.claim, &self.secrets) {
+                    Some(identity) => execution.identity = identity,
+                    None => self.failed(id, sent_us, now_us),
+                }
+            }
+            // The record that they wait for is no longer there.
+            Stage::Waiting { .. } => self.tell_all(id, Verdict::RetryLater { after_us: 0 }, out),
+            Stage::Executing | Stage::Settling { .. } | Stage::Abandoning | Stage::Gone => {}
         }
     }
 
@@ -145,6 +173,7 @@ impl Engine {
             | Reply::Gone
             | Reply::Unpaid
             | Reply::Suspended
+            | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
                 self.failed(id, sent_us, now_us);
             }
@@ -182,6 +211,7 @@ impl Engine {
             | Reply::Renewed { .. }
             | Reply::Unpaid
             | Reply::Suspended
+            | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
                 self.voided(id, sent_us, now_us);
             }
@@ -248,12 +278,23 @@ impl Execution {
             (ours::ATTEMPT.to_owned(), ticket.attempt.to_string()),
             (ours::FENCE.to_owned(), ticket.fence.0.to_string()),
         ];
-        let key = if derives_key(rule) { ours::KEY } else { ours::OPERATION };
+        let Request { cluster, mut send, client_key, .. } = request;
+        // All attempts of a key show the upstream the same one, also if the rule has changed.
+        let derives = ticket.terms.derives_key.unwrap_or(derives_key(rule));
+        if derives != derives_key(rule) || !derives && !rule.previous.is_empty() {
+            match &mut send {
+                Send::Detached { headers, .. } => headers.retain(|it| !client_key.contains(it)),
+                Send::Attached { remove } => {
+                    remove.extend(client_key.iter().map(|(name, _)| name.clone()))
+                }
+            }
+            ours.extend(client_key.into_iter().filter(|_| !derives));
+        }
+        let key = if derives { ours::KEY } else { ours::OPERATION };
         ours.push((key.to_owned(), ticket.candidate.derived_key.clone()));
         ours.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
         // For the router behind the filter, or that of the call.
         ours.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
-        let Request { cluster, send } = request;
         match (send, &rule.execute) {
             (Send::Detached { mut headers, body }, Execute::Detached { timeout_ms, .. }) => {
                 headers.extend(ours);
@@ -269,6 +310,14 @@ impl Execution {
             (Send::Detached { .. }, Execute::Attached)
             | (Send::Attached { .. }, Execute::Detached { .. }) => None,
         }
+    }
+
+    /// The recipe does not count, since older servers do not keep it.
+    fn has_candidate(&self, other: &Candidate) -> bool {
+        let is_it = |it: &Candidate| {
+            it.fingerprint == other.fingerprint && it.derived_key == other.derived_key
+        };
+        self.claim.candidates.iter().any(is_it)
     }
 
     /// The verdict with its outcome opened, if it is the outcome of this request.

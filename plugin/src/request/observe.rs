@@ -21,16 +21,17 @@ pub(super) fn decide(
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let decision = if key.is_none() && rule.key.body.is_none() && is_guardable(&headers) {
-        // The content shows what looks like a retry.
-        match plan(index, rule, None, headers, attributes) {
-            Ok(decision @ Decision::Guard(_)) => decision,
-            Ok(_) | Err(_) if rule.key.required => return Err(key_missing(rule)),
-            Ok(_) | Err(_) => Decision::Unkeyed,
-        }
-    } else {
-        super::decide(index, rule, key, headers, attributes)?
-    };
+    let decision =
+        if key.is_none() && rule.keys().all(|it| it.body.is_none()) && is_guardable(&headers) {
+            // The content shows what looks like a retry.
+            match plan(index, rule, None, headers, attributes) {
+                Ok(decision @ Decision::Guard(_)) => decision,
+                Ok(_) | Err(_) if rule.key.required => return Err(key_missing(rule)),
+                Ok(_) | Err(_) => Decision::Unkeyed,
+            }
+        } else {
+            super::decide(index, rule, key, headers, attributes)?
+        };
     let Decision::Guard(plan) = decision else { return Ok(Decision::Pass) };
     Ok(Decision::Observe(plan))
 }
@@ -73,25 +74,21 @@ impl Plan {
         let mut observation = about(rule, &self.headers);
         self.client().clone_into(&mut observation.client);
         let is_known = self.client.is_ok();
-        let subject = self.subject(config, rule, body);
+        let subject = self.names(config, rule, body).map(|names| names.into_iter().next());
+        let digest =
+            |recipe: &Recipe| secret.fingerprint(&self.with_parts(body, |it| recipe.digest(it)));
         if let Err(problem) = &subject {
             problem.kind.outcome().clone_into(&mut observation.rejected);
         }
         match subject {
-            Ok(Some(subject)) => {
-                let recipe = rule.fingerprints.get(..1).unwrap_or_default();
-                if let Some(digest) = self.digests(recipe, body).first() {
-                    observation.name = Identity::of(&subject).0.to_vec();
-                    observation.fingerprint = secret.fingerprint(digest).to_vec();
-                }
+            Ok(Some((subject, recipes))) => {
+                observation.name = Identity::of(&subject).0.to_vec();
+                observation.fingerprint = recipes.into_iter().take(1).flat_map(digest).collect();
             }
             Ok(None) | Err(Problem { kind: Kind::KeyMissing, .. }) if is_known => {
                 // Byte for byte: two orders that differ in anything are two orders.
-                if let Some(digest) = self.digests(&[Recipe::default()], body).first() {
-                    let client = identity(config, &observation.client);
-                    let content = secret.fingerprint(digest);
-                    observation.name = name_by_content(&client, &content).to_vec();
-                }
+                let client = identity(config, &observation.client);
+                observation.name = name_by_content(&client, &digest(&Recipe::default())).to_vec();
             }
             Ok(None) | Err(_) => {}
         }

@@ -85,12 +85,13 @@ impl Written {
     /// What the answer to [`Self::check`] says, with the record if it has changed.
     fn trace(&self, SwapResult { now, result }: SwapResult) -> (Trace, Option<(Version, Record)>) {
         let Swapped::Changed(value) = result else { return (Trace::Kept, None) };
-        let read = |value: Value| records::read(&self.name, &value).map(|it| (value.version, it));
-        match value.map(read).transpose() {
+        let read =
+            |value: Value| Some((value.version, records::read(&self.name, &value).ok()?.record()?));
+        match value.map(|value| read(value).ok_or(())).transpose() {
             Ok(found) if now <= self.expires_at => {
                 (Trace::of(self.execution, self.fence, found.as_ref().map(|(_, it)| it)), found)
             }
-            Ok(_) | Err(_) => (Trace::Kept, None),
+            Ok(_) | Err(()) => (Trace::Kept, None),
         }
     }
 }

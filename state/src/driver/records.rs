@@ -2,11 +2,13 @@
 
 use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Reply};
+use latchkey_core::mark::{Mark, Stored};
+use latchkey_core::operation::{Detour, Event, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::names::Home;
 use latchkey_core::transition::{self, Env, Step};
-use latchkey_core::wire::{decode_record, encode_record};
+use latchkey_core::wire::{decode_stored, encode_record};
 
 use super::recent::Written;
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
@@ -35,6 +37,9 @@ struct Turn<'o> {
     /// The claim or the outcome in what was sent.
     written: Option<Written>,
     has_loss: bool,
+    /// What the store returned instead of a record.
+    mark: Option<(Version, Mark)>,
+    void_mark: Option<Identity>,
     /// The store's clock in its last answer.
     clock: Option<StoreTime>,
     replies: Vec<Reply>,
@@ -56,13 +61,45 @@ impl Driver {
             let now = self.ping().await?;
             return Ok(Applied { now, results: Vec::new(), incidents: Vec::new() });
         }
+        let (homes, located_at) = self.locate(&operations).await;
+        let mut results = vec![Err(busy()); operations.len()];
         let mut operations: Vec<_> = operations.into_iter().enumerate().collect();
+        operations.retain(|(at, _)| {
+            results[*at] = match homes.get(at) {
+                None | Some(Ok(Home::Here(_))) => return true,
+                Some(Ok(Home::Previous(name))) => Ok(Reply::ClaimAgain(Detour::Name(*name))),
+                Some(Err(error)) => Err(error.clone()),
+            };
+            false
+        });
         // Stable: operations on one record stay in their order.
         operations.sort_by_key(|(_, operation)| operation.identity);
         let same = |a: &(usize, Operation), b: &(usize, Operation)| a.1.identity == b.1.identity;
-        let mut turns: Vec<_> =
-            operations.chunk_by(same).map(|operations| self.turn(operations)).collect();
+        let void_mark =
+            |(at, _): &(usize, _)| if let Ok(Home::Here(it)) = homes.get(at)? { *it } else { None };
+        let turn = |ops| Turn { void_mark: <[_]>::iter(ops).find_map(void_mark), ..self.turn(ops) };
+        let mut turns: Vec<_> = operations.chunk_by(same).map(turn).collect();
         self.heed_losses(&mut turns).await;
+        self.take_turns(&mut turns).await;
+        let now = turns.iter().filter_map(|turn| turn.clock).min().or(located_at);
+        let mut incidents = Vec::new();
+        for turn in turns {
+            let ended = turn.ended.unwrap_or_else(|| Err(busy()));
+            if ended.is_ok() {
+                incidents.extend(turn.incidents);
+            }
+            let mut replies = turn.replies.into_iter();
+            for (at, _) in turn.operations {
+                results[*at] = ended.clone().and_then(|()| replies.next().ok_or_else(busy));
+            }
+        }
+        match now {
+            Some(now) => Ok(Applied { now, results, incidents }),
+            None => Err(results.into_iter().find_map(Result::err).unwrap_or_else(busy)),
+        }
+    }
+
+    async fn take_turns(&self, turns: &mut [Turn<'_>]) {
         for _ in 0..ROUNDS_MAX {
             let mut open: Vec<_> = turns.iter_mut().filter(|turn| turn.ended.is_none()).collect();
             let mut writes = Vec::with_capacity(open.len());
@@ -80,25 +117,6 @@ impl Driver {
                 turn.answered(answer, self);
             }
         }
-        let now = turns.iter().filter_map(|turn| turn.clock).min();
-        let mut results = vec![Err(busy()); operations.len()];
-        let (mut failure, mut incidents) = (None, Vec::new());
-        for turn in turns {
-            let ended = turn.ended.unwrap_or_else(|| Err(busy()));
-            failure = failure.or_else(|| ended.as_ref().err().cloned());
-            if ended.is_ok() {
-                incidents.extend(turn.incidents);
-            }
-            let mut replies = turn.replies.into_iter();
-            for (at, _) in turn.operations {
-                results[*at] = match &ended {
-                    Ok(()) => replies.next().ok_or_else(busy),
-                    Err(error) => Err(error.clone()),
-                };
-            }
-        }
-        let now = now.ok_or_else(|| failure.unwrap_or_else(busy))?;
-        Ok(Applied { now, results, incidents })
     }
 
     /// Looks at the store for the claims that must not run after a loss. A store can be emptied at any
@@ -151,8 +169,8 @@ impl Driver {
         let name = Name(identity.0);
         let (moment, result) = self.ask(Collection::Records, Write::check(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
-        let record = read(&name, &value)?;
-        Ok(Some(record).filter(|record| transition::expired(record, moment.now).is_none()))
+        let record = read(&name, &value)?.record();
+        Ok(record.filter(|record| transition::expired(record, moment.now).is_none()))
     }
 
     /// The records without a final outcome: up to `limit` after `after`, by identity, and where the
@@ -171,7 +189,7 @@ impl Driver {
         let next = next.map(|(Name(last), _)| Identity(*last));
         let now = self.moment().now;
         let record = |(name, value): (Name, Value)| {
-            let record = read(&name, &value).ok()?;
+            let record = read(&name, &value).ok()?.record()?;
             let is_open = record.unresolved() && transition::expired(&record, now).is_none();
             is_open.then_some((Identity(name.0), record))
         };
@@ -179,9 +197,9 @@ impl Driver {
     }
 }
 
-/// Reads a record, and says in the log if it cannot be read.
-pub(super) fn read(name: &Name, value: &Value) -> Result<Record, StoreError> {
-    decode_record(&value.bytes).map_err(|error| {
+/// Reads a record or a mark, and says in the log if it cannot be read.
+pub(super) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
+    decode_stored(&value.bytes).map_err(|error| {
         tracing::error!(identity = ?name, %error, "unreadable record");
         StoreError::Unreadable(error.to_string())
     })
@@ -199,6 +217,8 @@ impl<'o> Turn<'o> {
             sent,
             written: None,
             has_loss: false,
+            mark: None,
+            void_mark: None,
             clock,
             replies,
             incidents,
@@ -224,6 +244,7 @@ impl<'o> Turn<'o> {
             Basis::Confirmed(known, moment) => (known, moment, true),
         };
         let (expected, record) = known.unzip();
+        let expected = expected.or(self.mark.as_ref().map(|(version, _)| *version));
         let (record, changed, counts) = self.decide(record, moment);
         if !changed && confirmed {
             self.ended = Some(Ok(()));
@@ -259,7 +280,7 @@ impl<'o> Turn<'o> {
         moment: Moment,
     ) -> (Option<Record>, bool, Counts) {
         let (mut changed, mut counts) = (false, Counts::default());
-        let env = Env { has_loss: self.has_loss, ..moment.into() };
+        let env = Env { has_loss: self.has_loss, void_mark: self.void_mark, ..moment.into() };
         self.replies.clear();
         self.incidents.clear();
         for (_, operation) in self.operations {
@@ -267,7 +288,12 @@ impl<'o> Turn<'o> {
                 self.replies.push(Reply::Void);
                 continue;
             }
-            let step = transition::apply(record, &operation.event, &env);
+            let step = match &self.mark {
+                Some((_, mark)) if !changed => {
+                    transition::apply_marked(mark, &operation.event, &env)
+                }
+                Some(_) | None => transition::apply(record, &operation.event, &env),
+            };
             self.incidents.extend(incidents(operation, &step));
             record = step.record;
             changed |= step.changed;
@@ -285,6 +311,7 @@ impl<'o> Turn<'o> {
         let moment = driver.clocks.heard(&self.name, now);
         self.clock = Some(now);
         let sent = self.sent.take();
+        self.mark = None;
         match result {
             Swapped::Done => match (sent, std::mem::replace(&mut self.basis, Basis::Unknown)) {
                 (Some((version, record)), _) => self.done(version, record, now, driver),
@@ -295,7 +322,13 @@ impl<'o> Turn<'o> {
             },
             Swapped::Changed(None) => self.basis = Basis::Confirmed(None, moment),
             Swapped::Changed(Some(value)) => match read(&self.name, &value) {
-                Ok(record) => self.basis = Basis::Confirmed(Some((value.version, record)), moment),
+                Ok(Stored::Mark(mark)) => {
+                    self.mark = Some((value.version, mark));
+                    self.basis = Basis::Confirmed(None, moment);
+                }
+                Ok(Stored::Record(record)) => {
+                    self.basis = Basis::Confirmed(Some((value.version, record)), moment)
+                }
                 Err(error) => self.ended = Some(Err(error)),
             },
             Swapped::Void => self.basis = Basis::Unknown,
@@ -317,6 +350,7 @@ impl<'o> Turn<'o> {
                 Reply::Refused(_)
                 | Reply::Unpaid
                 | Reply::Suspended
+                | Reply::ClaimAgain(_)
                 | Reply::Settled
                 | Reply::Fenced(_)
                 | Reply::Gone

@@ -1,7 +1,7 @@
 //! From a request's bytes to operations, and from results to a reply's bytes.
 
 use axum::body::Bytes;
-use latchkey_core::operation::{Event, Operation, Reply};
+use latchkey_core::operation::{Event, FilterEvent, Operation, Reply};
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, Gateway, Sighting, Unreadable, result,
@@ -57,7 +57,7 @@ impl Batch {
         if !access.is_limited() {
             return Ok(());
         }
-        let mut namespaces = self.operations.iter().flatten().filter_map(subject);
+        let mut namespaces = self.operations.iter().flatten().filter_map(subjects).flatten();
         let Some(other) = namespaces.find(|it| !access.allows(&it.namespace)) else {
             return Ok(());
         };
@@ -84,9 +84,10 @@ impl Batch {
     }
 }
 
-fn subject(operation: &Operation) -> Option<&Subject> {
+fn subjects(operation: &Operation) -> Option<impl Iterator<Item = &Subject>> {
     let Event::Filter { event, .. } = &operation.event else { return None };
-    Some(event.subject())
+    let previous = if let FilterEvent::Claim(claim) = event { &claim.previous[..] } else { &[] };
+    Some(previous.iter().chain([event.subject()]))
 }
 
 fn decode_one(bytes: Bytes) -> Result<Operation, WireError> {
@@ -145,9 +146,10 @@ impl Pending {
 fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, ResultMessage) {
     match result {
         Some(Ok(reply)) => (ResultKind::of(&reply), encode_reply(reply)),
-        Some(Err(StoreError::Unreadable(why))) => {
-            (ResultKind::Unreadable, message_of(result::Kind::Unreadable(Unreadable { why })))
-        }
+        Some(Err(StoreError::Unreadable(why))) => (
+            ResultKind::Unreadable,
+            message_of(result::Kind::Unreadable(Unreadable { why, verdict: None })),
+        ),
         Some(Err(
             StoreError::Unavailable(why) | StoreError::Unfit(why) | StoreError::Damaged(why),
         )) => failed(why),

@@ -57,6 +57,10 @@ counted! {
         Void = "void",
         /// The record cannot be understood.
         Unreadable = "unreadable",
+        /// Stored under another configuration.
+        RuleChanged = "rule_changed",
+        /// Stored under a previous name, or another spelling of the host.
+        ClaimAgain = "claim_again",
         /// Too large for its reply.
         Alone = "alone",
         /// Unknown, or not understood.
@@ -169,15 +173,17 @@ impl ResultKind {
             Reply::Claimed(_) => Self::Claimed,
             Reply::Refused(verdict) => match verdict {
                 Verdict::InProgress { .. } => Self::InProgress,
-                Verdict::Completed(_) => Self::Completed,
+                Verdict::Completed(_) | Verdict::Observed { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,
                 Verdict::Held { .. } => Self::Held,
                 Verdict::Mismatch => Self::Mismatch,
+                Verdict::RuleChanged => Self::RuleChanged,
                 Verdict::Spent => Self::Spent,
                 Verdict::OverBudget { .. } => Self::OverBudget,
             },
             Reply::Renewed { .. } => Self::Renewed,
+            Reply::ClaimAgain(_) => Self::ClaimAgain,
             Reply::Settled => Self::Settled,
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,

@@ -194,12 +194,13 @@ fn terms() -> Terms {
         lease_us: 15_000_000,
         ttl_us: 60_000_000,
         held_ttl_us: 60_000_000,
+        derives_key: None,
     }
 }
 
 fn candidate(key: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [key; 32] };
-    Candidate { fingerprint, derived_key: "derived".into() }
+    Candidate { fingerprint, derived_key: "derived".into(), recipe: 0 }
 }
 
 fn operation(key: u8, event: FilterEvent) -> Operation {
@@ -219,6 +220,7 @@ fn claim(key: u8, execution: u8) -> Operation {
             budget: Budget::default(),
             waited: false,
             heeds_loss: false,
+            previous: Vec::new(),
         }),
     )
 }

@@ -68,6 +68,7 @@ impl CountedOperation {
                 | Reply::Refused(_)
                 | Reply::Unpaid
                 | Reply::Suspended
+                | Reply::ClaimAgain(_)
                 | Reply::Renewed { .. }
                 | Reply::Settled
                 | Reply::Fenced(_)
@@ -114,8 +115,8 @@ fn granted(claimed: &Claimed) -> Option<Statistic> {
 fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
         Verdict::InProgress { .. } => Statistic::Conflicts,
-        Verdict::Completed(_) => Statistic::Replays,
-        Verdict::RetryLater { .. } => Statistic::RetryLater,
+        Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
+        Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,
         Verdict::Held { .. } => Statistic::Held,
         Verdict::Mismatch => Statistic::Mismatches,

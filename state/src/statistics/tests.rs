@@ -109,12 +109,13 @@ fn terms() -> Terms {
         lease_us: LEASE_US,
         ttl_us: 60_000_000,
         held_ttl_us: 60_000_000,
+        derives_key: None,
     }
 }
 
 fn candidate() -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: "a".into(), digest: [1; 32] };
-    Candidate { fingerprint, derived_key: "derived".into() }
+    Candidate { fingerprint, derived_key: "derived".into(), recipe: 0 }
 }
 
 fn claim(rule: &str, client: &str) -> Operation {
@@ -127,6 +128,7 @@ fn claim(rule: &str, client: &str) -> Operation {
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }))
 }
 

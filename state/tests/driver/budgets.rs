@@ -117,6 +117,7 @@ fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
         | Reply::Refused(_)
         | Reply::Unpaid
         | Reply::Suspended
+        | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)

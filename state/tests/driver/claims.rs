@@ -214,7 +214,7 @@ async fn any_known_secret_matches_and_the_first_stays() {
     assert_eq!(ticket.candidate, old);
     assert_eq!(world.record(1).await.unwrap().candidate, old);
     let new = Claim { candidates: vec![candidate(1, "new one")], ..claim(3) };
-    assert_eq!(world.claim_as(1, new).await, Reply::Refused(Verdict::Mismatch));
+    assert_eq!(world.claim_as(1, new).await, Reply::Refused(Verdict::RuleChanged));
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ mod entries;
 mod histories;
 mod listing;
 mod losses;
+mod names;
 mod operators;
 mod settling;
 mod support;

@@ -235,7 +235,7 @@ pub(crate) fn candidate(request: u8, secret: &str) -> Candidate {
     let mut digest = [request; 32];
     digest[0] = secret.len() as u8;
     let fingerprint = Fingerprint { version: 1, secret: secret.to_owned(), digest };
-    Candidate { fingerprint, derived_key: format!("derived-{secret}-{request}") }
+    Candidate { fingerprint, derived_key: format!("derived-{secret}"), recipe: 0 }
 }
 
 pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
@@ -245,11 +245,13 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         lease_us: LEASE_US,
         ttl_us: TTL_US,
         held_ttl_us: HELD_TTL_US,
+        derives_key: None,
     }
 }
 
 pub(crate) fn subject() -> Subject {
     Subject {
+        host: String::new(),
         namespace: "prod".to_owned(),
         rule: "payments".to_owned(),
         client: "acme, \"Ünïcode\"\n".to_owned(),
@@ -275,6 +277,7 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }
 }
 

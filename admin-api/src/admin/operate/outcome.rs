@@ -43,6 +43,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         | Reply::Refused(_)
         | Reply::Unpaid
         | Reply::Suspended
+        | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
         | Reply::Settled
         | Reply::Fenced(_)

@@ -206,13 +206,14 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId([execution; 16]),
-        candidates: vec![Candidate { fingerprint, derived_key: derived_key(name) }],
+        candidates: vec![Candidate { fingerprint, derived_key: derived_key(name), recipe: 0 }],
         terms: Terms {
             on_ambiguous,
             attempts_max: 3,
             lease_us: LEASE_US,
             ttl_us: 3_600 * SECOND_US,
             held_ttl_us: 7_200 * SECOND_US,
+            derives_key: None,
         },
         subject: Subject {
             namespace: "prod".to_owned(),
@@ -222,11 +223,13 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             request: "POST /payments".to_owned(),
             request_id: format!("request-of-{name}"),
             scope: None,
+            host: String::new(),
         },
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::wire::decode_record;
+use latchkey_core::mark::Stored;
+use latchkey_core::wire::decode_stored;
 use latchkey_state::{Collection, Entry};
 use serde::Serialize;
 use serde_json::json;
@@ -23,11 +24,12 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let look = async |page: Vec<Entry>| {
         entries += page.len();
         for entry in page.iter().filter(|it| it.collection == Collection::Records) {
-            keys += 1;
-            match decode_record(&entry.value.bytes) {
-                Ok(record) => open += u64::from(record.unresolved()),
+            match decode_stored(&entry.value.bytes) {
+                Ok(Stored::Mark(_)) => continue,
+                Ok(Stored::Record(record)) => open += u64::from(record.unresolved()),
                 Err(_) => unreadable.push(format!("{:?}", entry.name)),
             }
+            keys += 1;
         }
         Ok(())
     };

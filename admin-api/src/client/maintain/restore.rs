@@ -146,7 +146,7 @@ async fn add(backup: &Opened, to: &Opened, removed: &[AuditEntry]) -> Result<Rep
             replaces(&old, &present)
         };
         for entry in to.ask(put(&*to.store, page, decide)).await? {
-            report.keys += u64::from(entry.collection == Collection::Records);
+            report.keys += u64::from(record(&entry).is_some());
             let open = record(&entry).filter(Record::unresolved);
             report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
         }

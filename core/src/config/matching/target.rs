@@ -35,8 +35,7 @@ impl<'a> Target<'a> {
     /// From `:method` and its overrides, `:authority` and `:path`.
     #[must_use]
     pub fn new(methods: Vec<&'a [u8]>, authority: &[u8], path: &'a [u8]) -> Self {
-        let host = without_port(authority);
-        let host = host.strip_suffix(b".").unwrap_or(host).to_ascii_lowercase();
+        let host = plain_host(authority);
         let path = path.split(|byte| matches!(byte, b'?' | b'#')).next().unwrap_or_default();
         Self { methods, host, path, resolved: resolved(path) }
     }
@@ -92,6 +91,13 @@ fn resolved(path: &[u8]) -> Vec<u8> {
         resolved.push(b'/');
     }
     resolved
+}
+
+/// The host of an authority: in lower case, without a port and a final dot.
+#[must_use]
+pub fn plain_host(authority: &[u8]) -> Vec<u8> {
+    let host = without_port(authority);
+    host.strip_suffix(b".").unwrap_or(host).to_ascii_lowercase()
 }
 
 /// An authority without its port. The colons of an IPv6 address are in brackets.

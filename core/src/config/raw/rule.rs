@@ -16,7 +16,7 @@ use crate::key::KeySyntax;
 use crate::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
 #[cfg(feature = "schema")]
-use crate::wire::CANDIDATES_MAX;
+use crate::wire::{CANDIDATES_MAX, PREVIOUS_MAX};
 
 /// How matching requests are guarded.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,6 +46,10 @@ pub(in crate::config) struct Rule {
     /// What has to be the same in a retry.
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
+    /// What named its keys before a change, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(length(max = PREVIOUS_MAX)))]
+    pub(in crate::config) previous: Vec<Previous>,
     /// How the upstream is called.
     pub(in crate::config) execute: Execute,
     /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least
@@ -94,6 +98,27 @@ pub(in crate::config) struct Rule {
     /// What happens to Envoy's own retries of requests that pass this rule unguarded.
     #[serde(default)]
     pub(in crate::config) unkeyed_retries: UnkeyedRetries,
+}
+
+/// Fields as they were before a change. Leave out those that have not changed, and write `null` for those
+/// that are new.
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub(in crate::config) struct Previous {
+    /// The old `namespace`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) namespace: Option<String>,
+    /// The old `profile`.
+    pub(in crate::config) profile: Option<Profile>,
+    /// The old `source`.
+    pub(in crate::config) source: Option<Source>,
+    /// All of the old `key`.
+    pub(in crate::config) key: Option<Key>,
+    /// All of the old `client`.
+    pub(in crate::config) client: Option<Client>,
+    /// All of the old `fingerprint`.
+    pub(in crate::config) fingerprint: Option<Fingerprint>,
 }
 
 /// Which requests a rule guards. All fields have to match. Without a path, the rule only guards
@@ -151,7 +176,7 @@ pub(in crate::config) struct Key {
 }
 
 /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_name())))]
 #[serde(deny_unknown_fields)]

@@ -13,7 +13,7 @@ use crate::config::bounds::{
 };
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
-    OnStoreLoss, ResponseRule, Rule, RuleMode, StoreRule, raw,
+    OnStoreLoss, Previous, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Recipe};
 use crate::headers::ours;
@@ -32,7 +32,7 @@ const NO_RULE: &str = crate::config::NO_RULE;
 /// The path of a field within its rule.
 type At<'a> = &'a dyn Fn(&str) -> String;
 
-pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode) -> Checked<Rule> {
+pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -> Checked<Rule> {
     let path = |field: &str| format!("rules[{at}].{field}");
     name(&path("name"), &raw.name)?;
     if raw.name == NO_RULE {
@@ -46,12 +46,7 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode) -> Checked<Rule> {
         return error(path("on_mismatch.status"), reason);
     }
     let key = key(&path, &raw.key)?;
-    let fingerprints = fingerprints(&path, raw.fingerprint)?;
-    if fingerprints.iter().any(|it| it.body == BodyMode::Ignore) && key.scope != KeyScope::Url {
-        let reason =
-            "`ignore` needs key.scope `url`. Otherwise different requests would share a response";
-        return error(path("fingerprint.body"), reason);
-    }
+    let fingerprints = fingerprints(&path, raw.fingerprint, &key)?;
     if raw.on_state_failure == OnStateFailure::Pass && key.required {
         let reason = "`pass` lets requests through unguarded, but this rule requires a key. Use `reject`, or set key.required to false";
         return error(path("on_state_failure"), reason);
@@ -68,6 +63,7 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode) -> Checked<Rule> {
         key,
         client: client(&path, raw.client)?,
         fingerprints,
+        previous: previous(&path, raw.previous, namespace)?,
         execute: execute(&path, raw.execute)?,
         name: raw.name,
         terms,
@@ -81,6 +77,19 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode) -> Checked<Rule> {
         retry: retry(&path, &raw.retry)?,
         unkeyed_retries: raw.unkeyed_retries,
     })
+}
+
+fn previous(path: At<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Checked<Vec<Previous>> {
+    let entry = |(at, raw): (usize, raw::Previous)| {
+        let path = |field: &str| path(&format!("previous[{at}].{field}"));
+        let namespace = raw.namespace.unwrap_or_else(|| namespace.to_owned());
+        name(&path("namespace"), &namespace)?;
+        let key = key(&path, &raw.key.unwrap_or_default())?;
+        let client = client(&path, raw.client.unwrap_or_default())?;
+        let fingerprints = fingerprints(&path, raw.fingerprint.unwrap_or_default(), &key)?;
+        Ok(Previous { namespace, key, client, fingerprints })
+    };
+    raw.into_iter().enumerate().map(entry).collect()
 }
 
 fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
@@ -108,6 +117,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         lease_us: raw.lease_ms * 1_000,
         ttl_us: raw.ttl_s * 1_000_000,
         held_ttl_us: raw.held_ttl_s * 1_000_000,
+        derives_key: Some(raw.key.upstream == UpstreamKey::Derived),
     })
 }
 
@@ -173,12 +183,17 @@ fn client(path: At<'_>, raw: raw::Client) -> Checked<ClientRule> {
     Ok(ClientRule { name: client, missing: raw.missing.unwrap_or_default() })
 }
 
-fn fingerprints(path: At<'_>, raw: raw::Fingerprint) -> Checked<Vec<Recipe>> {
+fn fingerprints(path: At<'_>, raw: raw::Fingerprint, key: &KeyRule) -> Checked<Vec<Recipe>> {
     let raw::Fingerprint { body, headers, query_exclude, previous } = raw;
     let first = raw::Recipe { body, headers, query_exclude };
     let mut recipes = vec![recipe(&path("fingerprint"), first)?];
     for (at, raw) in previous.into_iter().enumerate() {
         recipes.push(recipe(&path(&format!("fingerprint.previous[{at}]")), raw)?);
+    }
+    if recipes.iter().any(|it| it.body == BodyMode::Ignore) && key.scope != KeyScope::Url {
+        let reason =
+            "`ignore` needs key.scope `url`. Otherwise different requests would share a response";
+        return error(path("fingerprint.body"), reason);
     }
     Ok(recipes)
 }

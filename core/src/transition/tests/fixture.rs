@@ -42,11 +42,18 @@ pub(super) fn execution(number: u8) -> ExecutionId {
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint =
         Fingerprint { version: 1, secret: "2026-12".to_owned(), digest: [request; 32] };
-    Candidate { fingerprint, derived_key: format!("derived-{request}") }
+    Candidate { fingerprint, derived_key: "derived".to_owned(), recipe: 0 }
 }
 
 pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
-    Terms { on_ambiguous, attempts_max: 5, lease_us: LEASE, ttl_us: TTL, held_ttl_us: HELD_TTL }
+    Terms {
+        on_ambiguous,
+        attempts_max: 5,
+        lease_us: LEASE,
+        ttl_us: TTL,
+        held_ttl_us: HELD_TTL,
+        derives_key: None,
+    }
 }
 
 pub(super) fn subject() -> Subject {
@@ -58,6 +65,7 @@ pub(super) fn subject() -> Subject {
         request: "POST /payments".to_owned(),
         request_id: String::new(),
         scope: None,
+        host: String::new(),
     }
 }
 
@@ -78,6 +86,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }
 }
 
@@ -201,6 +210,7 @@ impl Store {
             | Reply::Gone
             | Reply::Unpaid
             | Reply::Suspended
+            | Reply::ClaimAgain(_)
             | Reply::Void) => panic!("an operator was answered {other:?}"),
         }
     }
@@ -254,6 +264,7 @@ pub(super) fn granted(reply: Reply) -> Claimed {
         | Reply::Gone
         | Reply::Unpaid
         | Reply::Suspended
+        | Reply::ClaimAgain(_)
         | Reply::Void
         | Reply::Operator(_)) => panic!("the claim was answered {other:?}"),
     }

@@ -14,6 +14,8 @@
 //! outcome was lost under `reexecute`. It also leaves out waits, statuses and budgets. The tables and
 //! the random histories test those.
 //!
+//! [`names`] adds gateways that have different names for the key.
+//!
 //! [`apply`]: crate::transition::apply
 
 mod actions;
@@ -25,6 +27,7 @@ mod execution;
 mod faults;
 mod gateway;
 mod message;
+mod names;
 mod operator;
 mod packed;
 mod rest;

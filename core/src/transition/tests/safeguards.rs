@@ -46,7 +46,7 @@ fn a_claim_without_any_fingerprint_matches_nothing() {
     let (mut store, _) = completed();
     let mut bare = claim(2, REEXECUTE);
     bare.candidates.clear();
-    assert_eq!(store.claim(bare), mismatch());
+    assert_eq!(store.claim(bare), Reply::Refused(Verdict::RuleChanged));
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn a_record_is_matched_by_any_of_the_secrets_that_a_gateway_knows_and_keeps_its_
     store.fail(&ticket(1, &first), FailKind::Retryable);
     let next = granted(store.claim(rotating(2, vec![of("new", 1), of("old", 1)])));
     assert_eq!(next.candidate, of("old", 1), "every execution carries the same derived key");
-    assert_eq!(store.claim(rotating(3, vec![of("new", 1)])), mismatch());
+    assert_eq!(store.claim(rotating(3, vec![of("new", 1)])), Reply::Refused(Verdict::RuleChanged));
 }
 
 // --- claims once ---

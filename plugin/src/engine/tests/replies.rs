@@ -103,7 +103,9 @@ pub(super) fn failed() -> wire::Result {
 
 pub(super) fn unreadable() -> wire::Result {
     let why = "version 9".to_owned();
-    wire::Result { kind: Some(wire::result::Kind::Unreadable(wire::Unreadable { why })) }
+    wire::Result {
+        kind: Some(wire::result::Kind::Unreadable(wire::Unreadable { why, verdict: None })),
+    }
 }
 
 /// Not a result of any kind that we know.

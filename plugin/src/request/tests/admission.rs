@@ -225,12 +225,12 @@ fn the_texts_of_all_refusals() {
         format!("{}: {}", problem.kind.slug(), problem.detail)
     });
     insta::assert_snapshot!(bodies.collect::<Vec<_>>().join("\n"), @r#"
-    idempotency-key-missing: Send `idempotency-key` with a new, unique key for each operation, and the same key with each retry.
-    idempotency-key-invalid: Invalid `idempotency-key`: the request has 2 of these headers. Send one.
-    idempotency-key-invalid: Invalid `idempotency-key`: the key is empty.
-    idempotency-key-invalid: Invalid `idempotency-key`: the key has 256 bytes; at most 255 are allowed.
-    idempotency-key-invalid: Invalid `idempotency-key`: write the key in double quotes, with ASCII characters only.
-    idempotency-key-invalid: Invalid `idempotency-key`: use only letters, digits and . _ : ~ + / = @ - in the key, or write it in double quotes with ASCII characters only.
+    idempotency-key-missing: Send `idempotency-key`. If this is a retry, send the key of the first attempt. Otherwise send a unique key.
+    idempotency-key-invalid: Invalid `idempotency-key`: the request has 2 of these headers. Send one. If this is a retry, check whether the operation completed before you change the key.
+    idempotency-key-invalid: Invalid `idempotency-key`: the key is empty. If this is a retry, check whether the operation completed before you change the key.
+    idempotency-key-invalid: Invalid `idempotency-key`: the key has 256 bytes; at most 255 are allowed. If this is a retry, check whether the operation completed before you change the key.
+    idempotency-key-invalid: Invalid `idempotency-key`: write the key in double quotes, with ASCII characters only. If this is a retry, check whether the operation completed before you change the key.
+    idempotency-key-invalid: Invalid `idempotency-key`: use only letters, digits and . _ : ~ + / = @ - in the key, or write it in double quotes with ASCII characters only. If this is a retry, check whether the operation completed before you change the key.
     idempotency-client-unknown: Authenticate: every key belongs to one client.
     idempotency-client-unknown: The request names its client more than once.
     idempotency-client-unknown: The client's name is too long.

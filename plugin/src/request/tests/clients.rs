@@ -6,7 +6,7 @@ const CLAIM: &str = "metadata/filter_metadata/envoy.filters.http.jwt_authn/jwt_p
 const SAN: &str = "connection/uri_san_peer_certificate";
 
 fn client(rule: &Value, attributes: &dyn Attributes) -> String {
-    plan_with(&config(&json!({"client": rule})), &request(&[]), attributes).client.unwrap()
+    plan_with(&config(&json!({"client": rule})), &request(&[]), attributes).client.unwrap().unwrap()
 }
 
 #[test]

@@ -172,10 +172,10 @@ fn what_a_client_must_not_tell_the_upstream_is_taken_out_and_the_rest_goes_on() 
 #[test]
 fn what_a_request_holds_is_its_body_and_its_headers() {
     let config = config(&json!({}));
-    let small = complete(&config, &request(&[]), b"").bytes();
+    let small = complete(&config, &request(&[]), &[0; 5000]).bytes() - 5000;
     let names_and_values = ":methodPOST:path/payments:authorityapi.example:schemehttps";
     assert_eq!(small, names_and_values.len() as u64);
-    assert_eq!(complete(&config, &request(&[]), &[0; 1000]).bytes(), small + 1000);
+    assert_eq!(complete(&config, &request(&[]), &[0; 6000]).bytes(), small + 6000);
     assert_eq!(complete(&config, &request(&[("x-a", &[b'a'; 97])]), b"").bytes(), small + 100);
 }
 
@@ -200,7 +200,7 @@ fn an_attached_request_is_rid_of_what_is_not_the_clients_to_say_and_keeps_no_bod
         ("x-envoy-external-address", b"10.0.0.1"),
     ];
     let guarded = complete(&config, &request(&lines), b"pay 1");
-    assert_eq!(guarded.bytes(), 0);
+    assert!(complete(&config, &request(&lines), &[0; 10_000]).bytes() < 200);
     let Send::Attached { remove } = guarded.send else { panic!("it is attached") };
     let removed = [
         "idempotency-key",

@@ -232,19 +232,25 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
     let fingerprint = Fingerprint { version: 1, secret: "1".to_owned(), digest: [7; 32] };
     Claim {
         execution: ExecutionId(execution),
-        candidates: vec![Candidate { fingerprint, derived_key: format!("{number:036}") }],
+        candidates: vec![Candidate {
+            fingerprint,
+            derived_key: format!("{number:036}"),
+            recipe: 0,
+        }],
         terms: Terms {
             on_ambiguous: OnAmbiguous::Hold,
             attempts_max: 5,
             lease_us: LEASE_US,
             ttl_us: DAY_US,
             held_ttl_us: DAY_US,
+            derives_key: None,
         },
         subject: subject(number),
         gateway: "bench".to_owned(),
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
+        previous: Vec::new(),
     }
 }
 

@@ -61,6 +61,7 @@ impl Config {
             | Reply::Gone
             | Reply::Unpaid
             | Reply::Suspended
+            | Reply::ClaimAgain(_)
             | Reply::Void
             | Reply::Operator(_) => panic!("a claim was answered with {reply:?}"),
         }

@@ -137,6 +137,7 @@ fn lease_left_us(reply: &mut Reply) -> Option<&mut u64> {
         Reply::Refused(_)
         | Reply::Unpaid
         | Reply::Suspended
+        | Reply::ClaimAgain(_)
         | Reply::Settled
         | Reply::Fenced(_)
         | Reply::Gone

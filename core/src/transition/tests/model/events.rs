@@ -20,7 +20,7 @@ pub(super) fn execution_id(execution: u8) -> ExecutionId {
 
 pub(super) fn candidate(request: u8) -> Candidate {
     let fingerprint = Fingerprint { version: 1, secret: String::new(), digest: [request; 32] };
-    Candidate { fingerprint, derived_key: String::new() }
+    Candidate { fingerprint, derived_key: String::new(), recipe: 0 }
 }
 
 pub(super) fn subject() -> Subject {
@@ -45,6 +45,7 @@ impl Config {
             lease_us: u64::from(self.lease) * TICK_US,
             ttl_us: u64::from(RETENTION) * TICK_US,
             held_ttl_us: u64::from(RETENTION) * TICK_US,
+            derives_key: None,
         }
     }
 
@@ -75,6 +76,7 @@ impl Config {
             budget: Budget::default(),
             waited: false,
             heeds_loss: false,
+            previous: Vec::new(),
         }
     }
 

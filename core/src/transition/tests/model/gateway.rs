@@ -89,6 +89,7 @@ impl Config {
                 | Reply::Gone
                 | Reply::Unpaid
                 | Reply::Suspended
+                | Reply::ClaimAgain(_)
                 | Reply::Void
                 | Reply::Operator(_) => {}
             },
@@ -107,6 +108,7 @@ impl Config {
                 | Reply::Gone
                 | Reply::Unpaid
                 | Reply::Suspended
+                | Reply::ClaimAgain(_)
                 | Reply::Void
                 | Reply::Operator(_) => {}
             },
@@ -155,6 +157,7 @@ impl Config {
             | Reply::Renewed { .. }
             | Reply::Unpaid
             | Reply::Suspended
+            | Reply::ClaimAgain(_)
             | Reply::Void
             | Reply::Operator(_) => return Ok(()),
         }

@@ -1,0 +1,169 @@
+//! One request at gateways that name its key differently, with each step of the store in any order. A
+//! gateway may stop at any step, and begin again. Only one name ever gets a record, so the rest of the
+//! model holds for that one.
+
+use std::collections::HashSet;
+
+use crate::identity::Identity;
+use crate::mark::{MarkKind, Stored};
+use crate::operation::{Claim, Detour, Event, FilterEvent, Reply, Verdict};
+use crate::record::Subject;
+use crate::time::StoreTime;
+use crate::transition::names::{Home, locate, reserve};
+use crate::transition::tests::fixture::{HOLD, START, TTL, claim};
+use crate::transition::{Env, apply, apply_marked};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Safeguard {
+    NamesAreMarked,
+    TiesAreBroken,
+}
+
+#[derive(Debug, PartialEq)]
+enum Violation {
+    RunsTwice,
+    /// A gateway that knows all names is refused, however often it asks.
+    Stuck,
+}
+
+/// A claim's names, its own first, with what each held once the store has answered.
+type Gateway = Vec<(u8, Option<Held>)>;
+type Held = Option<Stored>;
+
+#[derive(Clone, Default)]
+struct World {
+    store: [Held; 3],
+    gateways: Vec<Gateway>,
+    without: Option<Safeguard>,
+}
+
+fn identity(name: u8) -> Identity {
+    Identity::of(&named(name))
+}
+
+fn named(name: u8) -> Subject {
+    Subject { client: name.to_string(), ..Subject::default() }
+}
+
+impl World {
+    fn ask(&mut self, by: usize, at: usize) {
+        let gateway = &mut self.gateways[by];
+        let held = &mut self.store[usize::from(gateway[at].0)];
+        let marks = at > 0 && self.without != Some(Safeguard::NamesAreMarked);
+        if marks && let Some(mark) = reserve(held.as_ref(), identity(gateway[0].0), TTL, START) {
+            *held = Some(Stored::Mark(mark));
+        }
+        gateway[at].1 = Some(held.clone());
+    }
+
+    /// Claims if all names have answered. Otherwise the gateway gives up. Then it begins again.
+    fn claim(&mut self, by: usize) -> Option<Reply> {
+        let gateway = &mut self.gateways[by];
+        let found: Vec<_> =
+            gateway.iter_mut().map(|(name, it)| (identity(*name), it.take())).collect();
+        let found = found.iter().map(|(name, it)| Some((*name, it.as_ref()?.as_ref())));
+        let void_mark = match locate(&found.collect::<Option<Vec<_>>>()?) {
+            Home::Here(it) => it.filter(|_| self.without != Some(Safeguard::TiesAreBroken)),
+            Home::Previous(at) => {
+                gateway.swap(0, at + 1);
+                return None;
+            }
+        };
+        let env = Env { void_mark, ..Env::new(START, StoreTime(0)) };
+        let previous = gateway[1..].iter().map(|(name, _)| named(*name)).collect();
+        let event = Event::Filter {
+            void_after: START,
+            event: FilterEvent::Claim(Claim { previous, ..claim(by as u8, HOLD) }),
+        };
+        let held = &mut self.store[usize::from(gateway[0].0)];
+        let step = match held.clone() {
+            Some(Stored::Mark(mark)) => apply_marked(&mark, &event, &env),
+            record => apply(record.and_then(Stored::record), &event, &env),
+        };
+        *held = step.record.map(Stored::Record).or(held.take());
+        let Reply::ClaimAgain(Detour::Name(at)) = step.reply else { return Some(step.reply) };
+        gateway.swap(0, at + 1);
+        None
+    }
+
+    /// Whether the first gateway, left alone, gets nowhere.
+    fn gets_stuck(mut self) -> bool {
+        (0..2).all(|_| {
+            (0..self.gateways[0].len()).for_each(|at| self.ask(0, at));
+            matches!(self.claim(0), None | Some(Reply::Refused(Verdict::RuleChanged)))
+        })
+    }
+
+    fn packed(&self) -> Vec<u8> {
+        let pack = |held: &Held| match held {
+            None => 0,
+            Some(Stored::Record(_)) => 1,
+            Some(Stored::Mark(mark)) => {
+                2 + (0..3).find(|it| mark.kind == MarkKind::Moved(identity(*it))).unwrap()
+            }
+        };
+        let names = self.gateways.iter().flatten();
+        let names = names.flat_map(|(name, it)| [*name, it.as_ref().map_or(9, pack)]);
+        self.store.iter().map(pack).chain(names).collect()
+    }
+}
+
+/// The first gateway knows all names.
+fn search(gateways: &[&[u8]], without: Option<Safeguard>) -> Result<(), Violation> {
+    let gateways =
+        gateways.iter().map(|names| names.iter().map(|it| (*it, None)).collect()).collect();
+    let (mut open, mut seen) =
+        (vec![World { gateways, without, ..World::default() }], HashSet::new());
+    while let Some(world) = open.pop() {
+        if world.store.iter().filter(|it| matches!(it, Some(Stored::Record(_)))).count() > 1 {
+            return Err(Violation::RunsTwice);
+        }
+        if world.clone().gets_stuck() {
+            return Err(Violation::Stuck);
+        }
+        for (by, gateway) in world.gateways.iter().enumerate() {
+            for at in 0..=gateway.len() {
+                let mut next = world.clone();
+                if at < gateway.len() {
+                    next.ask(by, at)
+                } else {
+                    drop(next.claim(by))
+                }
+                open.extend(seen.insert(next.packed()).then_some(next));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn gateways_with_the_old_and_the_new_file_never_both_run_a_request() {
+    for [old, new, newer] in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let fleets: [&[&[u8]]; 5] = [
+            &[&[new, old], &[new, old], &[old]],
+            // `previous` is removed.
+            &[&[new, old], &[new, old], &[new]],
+            // The change is taken back.
+            &[&[new, old], &[old, new], &[old]],
+            // A second change follows.
+            &[&[newer, new, old], &[new, old], &[old]],
+            &[&[newer, new, old], &[new, newer, old], &[old]],
+        ];
+        for fleet in fleets {
+            assert_eq!(search(fleet, None), Ok(()), "{fleet:?}");
+        }
+    }
+}
+
+#[test]
+fn it_is_not_enough_to_look_at_the_old_name() {
+    assert_eq!(
+        search(&[&[1, 0], &[0]], Some(Safeguard::NamesAreMarked)),
+        Err(Violation::RunsTwice)
+    );
+}
+
+#[test]
+fn gateways_that_prefer_different_names_need_a_rule_for_ties() {
+    assert_eq!(search(&[&[1, 0], &[0, 1]], Some(Safeguard::TiesAreBroken)), Err(Violation::Stuck));
+}

@@ -1,0 +1,98 @@
+//! The names of a request's key: the present one, and those from before the rule changed.
+
+use latchkey_core::config::{Config, KeyRule, KeyScope, Rule, Target, plain_host};
+use latchkey_core::fingerprint::Recipe;
+use latchkey_core::key::{self, Key};
+use latchkey_core::problem::Problem;
+use latchkey_core::record::Subject;
+use sha2::{Digest as _, Sha256};
+
+use super::{Plan, evidence, key_invalid, key_missing};
+
+/// The longest name in DNS, with a port.
+const HOST_BYTES_MAX: usize = 260;
+
+impl Plan {
+    /// Each name once, with the recipes of its keys. None if the request has no key and needs none.
+    pub(super) fn names<'r>(
+        &mut self,
+        config: &Config,
+        rule: &'r Rule,
+        body: &[u8],
+    ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
+        let own =
+            if rule.key.body.is_some() { self.key(&rule.key, body) } else { Ok(self.key.take()) };
+        let old: Vec<_> =
+            rule.previous.iter().map(|it| self.key(&it.key, body).ok().flatten()).collect();
+        // Clients do not move their keys at the same moment as the rule.
+        let key = match (&own, old.iter().flatten().next()) {
+            (Ok(Some(key)), _) | (_, Some(key)) => key,
+            (Err(error), None) => return Err(key_invalid(rule, error)),
+            (Ok(None), None) if rule.key.required => return Err(key_missing(rule)),
+            (Ok(None), None) => return Ok(Vec::new()),
+        };
+        let client = std::mem::replace(&mut self.client, Ok(None))?;
+        let present = (&config.namespace, client, key, rule.key.scope, &rule.fingerprints);
+        let previous = rule.previous.iter().zip(&old).zip(&self.previous_clients).map(
+            |((it, old), client)| {
+                (
+                    &it.namespace,
+                    client.clone(),
+                    old.as_ref().unwrap_or(key),
+                    it.key.scope,
+                    &it.fingerprints,
+                )
+            },
+        );
+        let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
+        for (namespace, client, key, scope, recipes) in [present].into_iter().chain(previous) {
+            let Some(client) = client else { continue };
+            let subject = Subject {
+                namespace: namespace.clone(),
+                rule: rule.name.clone(),
+                key: key.as_str().to_owned(),
+                scope: self.scope(scope).map(|scope| Sha256::digest(scope).into()),
+                host: self.unusual_host(),
+                request: evidence::request(rule, &self.headers),
+                request_id: evidence::request_id(rule, &self.headers),
+                client,
+            };
+            match names.iter_mut().find(|(it, _)| *it == subject) {
+                Some((_, known)) => known.extend(recipes),
+                None => names.push((subject, recipes.iter().collect())),
+            }
+        }
+        Ok(names)
+    }
+
+    fn key(&self, rule: &KeyRule, body: &[u8]) -> Result<Option<Key>, key::KeyError> {
+        if let Some(path) = &rule.body {
+            return key::parse_body(self.first("content-type"), body, path, rule.length_max);
+        }
+        let lines = self.headers.iter().filter(|(name, _)| rule.headers.contains(name));
+        let lines: Vec<_> = lines.map(|(_, value)| value.as_bytes()).collect();
+        key::parse(&lines, rule.syntax, rule.length_max)
+    }
+
+    fn unusual_host(&self) -> String {
+        let host = Some(self.first(":authority"))
+            .filter(|it| it.len() <= HOST_BYTES_MAX && *it != plain_host(it));
+        String::from_utf8_lossy(host.unwrap_or_default()).into_owned()
+    }
+
+    /// What a key belongs to besides its client.
+    fn scope(&self, scope: KeyScope) -> Option<String> {
+        if scope == KeyScope::Client {
+            return None;
+        }
+        let methods = self.methods().into_iter().map(str::as_bytes).collect();
+        let path = self.first(":path");
+        let target = Target::new(methods, self.first(":authority"), path);
+        let endpoint = target.endpoint();
+        if scope == KeyScope::Endpoint {
+            return Some(endpoint);
+        }
+        let query = path.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
+        Some(format!("{endpoint} {} {}", target.host(), String::from_utf8_lossy(query)))
+    }
+}

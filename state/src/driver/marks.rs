@@ -1,0 +1,120 @@
+//! Marks under the names of keys, and claims with several names.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::identity::Identity;
+use latchkey_core::mark::{Mark, Stored};
+use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::names::{Home, locate, reserve};
+use latchkey_core::wire::encode_mark;
+
+use super::{Driver, ROUNDS_MAX, WRITE_LIVES_US, busy, records};
+use crate::{Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Write};
+
+/// What a name held, and the mark that it holds now instead.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Marked {
+    pub(crate) before: Option<Stored>,
+    after: Option<Stored>,
+    now: StoreTime,
+}
+
+impl Driver {
+    /// Writes the marks that `decide` asks for. That takes one round trip if a name is free, or stays.
+    pub(crate) async fn mark<T: Sync>(
+        &self,
+        names: &BTreeMap<Identity, T>,
+        decide: impl Fn(&T, Option<&Stored>, StoreTime) -> Option<Mark>,
+    ) -> BTreeMap<Identity, Result<Marked, StoreError>> {
+        let next = |identity: Identity, expected, before: Option<Stored>, now: StoreTime| {
+            let mut write = Write::check(Name(identity.0), expected);
+            let mark = decide(&names[&identity], before.as_ref(), now);
+            if let Some(mark) = &mark {
+                write.change =
+                    Change::Put(Value::new(encode_mark(mark.clone())), Kept::Until(mark.until));
+                write.void_after = now.plus(WRITE_LIVES_US);
+            }
+            ((identity, Marked { before, after: mark.map(Stored::Mark), now }), write)
+        };
+        let first = |it: &Identity| next(*it, None, None, self.clocks.estimate(&Name(it.0)).now);
+        let mut open: Vec<_> = names.keys().map(first).collect();
+        let mut ended = BTreeMap::new();
+        for _ in 0..ROUNDS_MAX {
+            let (asked, writes): (Vec<_>, Vec<_>) = open.drain(..).unzip();
+            if writes.is_empty() {
+                break;
+            }
+            let answers = self.store.swap(Collection::Records, writes).await;
+            for ((identity, marked), answer) in asked.into_iter().zip(answers) {
+                let name = Name(identity.0);
+                let result = answer.and_then(|SwapResult { now, result }| {
+                    self.clocks.heard(&name, now);
+                    let (expected, found) = match result {
+                        Swapped::Done => return Ok(Marked { now, ..marked }),
+                        Swapped::Changed(Some(it)) => {
+                            (Some(it.version), Some(records::read(&name, &it)?))
+                        }
+                        Swapped::Changed(None) | Swapped::Void => (None, None),
+                    };
+                    let ((_, marked), write) = next(identity, expected, found, now);
+                    if expected.is_some() && marked.after.is_none() {
+                        return Ok(marked);
+                    }
+                    open.push(((identity, marked), write));
+                    Err(busy())
+                });
+                ended.insert(identity, result);
+            }
+        }
+        ended
+    }
+
+    /// Where the claims with previous names belong, by their places in `operations`, and the store's clock.
+    pub(super) async fn locate(
+        &self,
+        operations: &[Operation],
+    ) -> (BTreeMap<usize, Result<Home, StoreError>>, Option<StoreTime>) {
+        let claims = operations
+            .iter()
+            .enumerate()
+            .filter_map(|(at, it)| Some((at, it.identity, renamed(it)?)));
+        let (claims, mut names) = (claims.collect::<Vec<_>>(), BTreeMap::new());
+        for (_, home, claim) in &claims {
+            names.entry(*home).or_insert(None);
+            for it in &claim.previous {
+                names.insert(
+                    Identity::of(it),
+                    Some((*home, claim.terms.ttl_us, it.namespace.clone())),
+                );
+            }
+        }
+        let marking = self.mark(&names, |reserved, found, now| {
+            let (home, ttl_us, namespace) = reserved.as_ref()?;
+            reserve(found.filter(|it| it.counts(namespace, now)), *home, *ttl_us, now)
+        });
+        let marked = marking.await;
+        let home = |claim: &Claim| {
+            let mut found = Vec::new();
+            for subject in [&claim.subject].into_iter().chain(&claim.previous) {
+                let name = Identity::of(subject);
+                let it = marked.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
+                let stored = it.after.as_ref().or(it.before.as_ref());
+                found.push((
+                    name,
+                    stored.filter(|stored| stored.counts(&subject.namespace, it.now)),
+                ));
+            }
+            Ok(locate(&found))
+        };
+        let homes = claims.into_iter().map(|(at, _, claim)| (at, home(claim))).collect();
+        (homes, marked.values().flatten().map(|it| it.now).min())
+    }
+}
+
+fn renamed(operation: &Operation) -> Option<&Claim> {
+    let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
+        return None;
+    };
+    Some(claim).filter(|it| !it.previous.is_empty())
+}
