@@ -1,5 +1,7 @@
 //! The keys that you name or select.
 
+use std::collections::HashSet;
+
 use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
 use latchkey_api::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
 use latchkey_api::problem::Code;
@@ -50,9 +52,15 @@ fn one(
         [] => Err(not_found(name)),
         [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
         several => {
-            crate::say_aside(&keys::table(several, found.now_us, false).lines());
+            // A client can have one key under several identities. Only the wide table has whole ones.
+            let clients: HashSet<_> = several.iter().map(|it| &it.client).collect();
+            let needs_identity = found.exact && clients.len() < several.len();
+            crate::say_aside(&keys::table(several, found.now_us, needs_identity).lines());
             let why = match (several.len(), found.exact) {
                 (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
+                (number, true) if needs_identity => {
+                    format!("{number} keys have this name. Use the identity of one instead.")
+                }
                 (number, true) => format!("{number} keys have this name. Add --client."),
                 (number, false) => format!("{number} keys match. Use a whole name."),
             };
