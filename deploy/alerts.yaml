@@ -321,6 +321,55 @@ groups:
         A gateway with another secret under the same id is a harmless reason. What to do: compare the
         secrets of the gateways. If they are equal, treat the store as compromised.
       runbook: docs/security.md
+  # A few are normal while a change rolls out. CHANGE: set `for` above the time of your rollouts.
+  - alert: LatchkeyRuleChanged
+    expr: sum by (job) (rate(latchkey_rule_changed[5m])) > 0
+    for: 15m
+    labels: { severity: page }
+    annotations:
+      summary: Retries fail after a change of the configuration
+      description: >-
+        Retries get 503 instead of their response. Nothing runs twice. Why: some gateways still have
+        the old configuration, or the new one lacks the secret or the fingerprint of stored keys.
+        What to do: finish the rollout. If all gateways have the same configuration, run
+        `latchkey check new.json --against old.json`, and add what it prints.
+      runbook: docs/check.md#before-a-change
+  # Some clients always reuse keys, so this compares with the hour before.
+  # CHANGE: 10 in 10 minutes, on top of five times the usual number.
+  - alert: LatchkeyMismatchesJumped
+    expr: >-
+      sum by (job) (increase(latchkey_mismatches[10m]))
+      > 10 + 5 * (
+        sum by (job) (increase(latchkey_mismatches[1h] offset 10m)) / 6
+        or 0 * sum by (job) (latchkey_mismatches)
+      )
+    for: 2m
+    labels: { severity: page }
+    annotations:
+      summary: Many more requests than usual do not match their key
+      description: >-
+        Clients get 422. If they then use a new key, they may pay twice. Why: the API's host or path
+        has changed, or a client changes its requests between retries. What to do: undo the latest
+        change of the gateway or the client. Then check the upstream for duplicates.
+      runbook: docs/problems.md
+  # Any: the next restart can turn it into an outage. A file that is not valid YAML counts as a
+  # `failure`, and so does a lost connection to a control plane. CHANGE: remove that line if you
+  # have a control plane. `increase` misses a rejection at the start, which the last line finds.
+  - alert: LatchkeyListenerRejected
+    expr: >-
+      increase(envoy_listener_manager_lds_update_rejected[1h]) > 0
+      or increase(envoy_listener_manager_lds_update_failure[1h]) > 0
+      or (envoy_listener_manager_lds_update_rejected > 0 and envoy_listener_manager_lds_update_success == 0)
+    for: 0m
+    labels: { severity: page }
+    annotations:
+      summary: Envoy did not accept its new listeners
+      description: >-
+        {{ $labels.instance }} keeps its old listeners. After a restart it has no port for clients,
+        although `/ready` returns 200. Why: the new configuration is invalid, or the filter does not
+        start with it. What to do: do not restart Envoy. Find the reason in its log, and correct the
+        configuration. This alert ends after an hour, even if the mistake is still there.
+      runbook: docs/metrics.md#what-envoy-counts
   # Any for 5 minutes: clients get 503 although the upstream may be healthy.
   - alert: LatchkeyGatewayOverloaded
     expr: sum by (job, instance) (rate(latchkey_overloads[5m])) > 0

@@ -71,7 +71,8 @@ fn expressions() -> Vec<(String, String)> {
 /// The metrics in docs/metrics.md. Other tests compare it with what the server and the filter export.
 fn documented() -> Metrics {
     let mut metrics = Metrics::new();
-    for line in PAGE.lines().filter(|line| line.starts_with("| `latchkey_")) {
+    let is_metric = |line: &&str| line.starts_with("| `latchkey_") || line.starts_with("| `envoy_");
+    for line in PAGE.lines().filter(is_metric) {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
         let (name, kind) = (cells[1].trim_matches('`'), cells[2]);
         let (name, labels) = name.split_once('{').unwrap_or((name, ""));
