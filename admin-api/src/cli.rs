@@ -82,6 +82,8 @@ Examples:
   latchkey check filter.json --envoy envoy.yaml
   latchkey check --envoy envoy.yaml --json
   latchkey check --envoy http://127.0.0.1:9901
+  latchkey check new.json --against old.json
+  latchkey check new.json --against http://127.0.0.1:9901
   istioctl proxy-config all POD -o json | latchkey check --envoy -";
 
 const AFTER_ENVOY_CONFIG: &str = "\
@@ -155,6 +157,12 @@ pub struct CheckArguments {
     /// Files are YAML or JSON: a bootstrap, a file of resources, or Envoy's /config_dump.
     #[arg(long, value_name = "SOURCE", group = "input")]
     pub envoy: Option<PathBuf>,
+
+    /// The configuration that you replace: the filter's JSON, or anything that --envoy takes
+    ///
+    /// Reports what the change does to stored keys, and how to keep them.
+    #[arg(long, value_name = "OLD")]
+    pub against: Option<PathBuf>,
 
     /// Exit with 1 if there are warnings
     #[arg(long)]

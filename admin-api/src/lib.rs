@@ -12,7 +12,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use latchkey_check::{Manifests, Output, Values, check_files, envoy_config, manifests};
+use latchkey_check::{Manifests, Output, Values, check_files_against, envoy_config, manifests};
 
 pub mod admin;
 pub mod cli;
@@ -33,8 +33,9 @@ use cli::{CheckArguments, Cli, Command, EnvoyConfigArguments};
 pub fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Serve(arguments) => serve::main(&arguments),
-        Command::Check(CheckArguments { filter, envoy, strict, json }) => {
-            print(&check_files(filter.as_deref(), envoy.as_deref(), strict, json))
+        Command::Check(CheckArguments { filter, envoy, against, strict, json }) => {
+            let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
+            print(&check_files_against(filter, envoy, old, strict, json))
         }
         Command::EnvoyConfig(arguments) => {
             let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;

@@ -37,6 +37,19 @@ fn the_exit_code_depends_on_the_findings() {
 }
 
 #[test]
+fn a_change_that_loses_keys_stops_a_deployment() {
+    let folder = folder();
+    std::fs::write(folder.path().join("old.yaml"), ENVOY.replace("\"demo\"", "\"old\"")).unwrap();
+    let code = |new, old| {
+        latchkey(&["check", "--envoy", new, "--against", old], folder.path()).status.code()
+    };
+    assert_eq!(code("clean.yaml", "error.yaml"), Some(0));
+    assert_eq!(code("clean.yaml", "old.yaml"), Some(1));
+    assert_eq!(code("clean.yaml", "missing.json"), Some(2));
+    assert_eq!(code("-", "-"), Some(2));
+}
+
+#[test]
 fn json_output_is_always_valid() {
     let folder = folder();
     let json = |arguments: &[&str]| {

@@ -23,11 +23,11 @@ use crate::lint::Lint;
 use crate::rules::{self, execute_cluster};
 
 /// A configuration of the filter, embedded in Envoy's.
-struct Embedded {
+pub(crate) struct Embedded {
     /// Its path.
-    at: String,
-    text: String,
-    config: Config,
+    pub(crate) at: String,
+    pub(crate) text: String,
+    pub(crate) config: Config,
 }
 
 /// Checks Envoy's configuration around every Latchkey filter. Without `file`, each filter has its
@@ -73,11 +73,7 @@ pub(crate) fn check(
         let config = match (file, &embedded) {
             (Some(file), _) => file,
             (None, Some(embedded)) => &embedded.config,
-            (None, None) => {
-                let reason = "the filter has no configuration. Pass it as a file".to_owned();
-                let path = guard.plugin.path().to_owned();
-                return Err(InputError { path, ..InputError::whole(&document.name, reason) });
-            }
+            (None, None) => return Err(InputError::unconfigured(document, guard.plugin.path())),
         };
         let case = Case { gateway, guard, config };
         if let (None, Some(Embedded { at, text, .. })) = (file, &embedded) {
@@ -102,7 +98,10 @@ pub(crate) fn check(
 }
 
 /// The embedded configuration of a filter.
-fn embedded(guard: &Guard<'_>, document: &Document) -> Result<Option<Embedded>, InputError> {
+pub(crate) fn embedded(
+    guard: &Guard<'_>,
+    document: &Document,
+) -> Result<Option<Embedded>, InputError> {
     let Some((at, text)) = guard.embedded() else { return Ok(None) };
     match Config::from_json(text.as_bytes()) {
         Ok(config) => Ok(Some(Embedded { at, text, config })),

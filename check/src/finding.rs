@@ -30,6 +30,17 @@ pub struct Finding {
     pub what: String,
     /// What to write instead.
     pub instead: String,
+    /// The same for scripts, if one field prevents the mistake.
+    pub fix: Option<Fix>,
+}
+
+/// A field to set in the filter's configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Fix {
+    /// The field, as a JSON pointer. It may not exist yet.
+    pub pointer: String,
+    /// Its whole new value.
+    pub value: serde_json::Value,
 }
 
 /// All findings.
@@ -47,7 +58,14 @@ impl Findings {
     ) {
         if !self.0.iter().any(|it| it.lint == lint && it.place == place) {
             let (what, instead) = (what.into(), instead.into());
-            self.0.push(Finding { lint, place, what, instead });
+            self.0.push(Finding { lint, place, what, instead, fix: None });
+        }
+    }
+
+    /// Adds a finding, unless an equal one exists. One place can concern the keys of several rules.
+    pub(crate) fn push(&mut self, finding: Finding) {
+        if !self.0.contains(&finding) {
+            self.0.push(finding);
         }
     }
 

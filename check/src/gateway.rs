@@ -16,7 +16,7 @@ pub(crate) use filter::{Filter, Guard};
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use overlap::{Overlap, overlap};
 use resources::Resources;
-pub(crate) use routes::{RULE, Route};
+pub(crate) use routes::{RULE, Route, best_domain};
 
 /// A document with Envoy's configuration.
 pub(crate) struct Gateway<'a> {
@@ -25,7 +25,7 @@ pub(crate) struct Gateway<'a> {
     /// The bootstrap, if the document has one.
     pub(crate) bootstrap: Option<Node<'a>>,
     are_complete: bool,
-    managers: Vec<Manager<'a>>,
+    pub(crate) managers: Vec<Manager<'a>>,
     clusters: Vec<Node<'a>>,
     route_configs: Vec<Node<'a>>,
 }

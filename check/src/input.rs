@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use latchkey_core::config::{Config, ConfigError};
 
+use crate::finding::Place;
 use crate::yaml::Yaml;
 
 /// The largest input. In a large service mesh, Envoy's `/config_dump` has some 10 MB.
@@ -95,6 +96,18 @@ impl Document {
         Config::from_json(self.text.as_bytes()).map_err(|error| InputError::config(self, "", error))
     }
 
+    /// Returns the place of a field.
+    pub(crate) fn places(&self) -> impl Fn(&str) -> Place {
+        // The filter accepts some JSON that is not valid YAML. There are no line numbers then.
+        let yaml = self.yaml().ok();
+        move |path| Place {
+            document: self.name.clone(),
+            path: path.to_owned(),
+            line: yaml.as_ref().and_then(|it| it.line(path)),
+            listener: None,
+        }
+    }
+
     /// The content as YAML, which includes JSON.
     pub(crate) fn yaml(&self) -> Result<Yaml, InputError> {
         let yaml = Yaml::read_dump(&self.text).map_or_else(|| Yaml::read(&self.text), Ok);
@@ -105,6 +118,12 @@ impl Document {
 impl InputError {
     pub(crate) fn whole(document: &str, reason: String) -> Self {
         Self { document: document.to_owned(), path: String::new(), line: None, reason }
+    }
+
+    /// The plugin at `path` has no embedded configuration.
+    pub(crate) fn unconfigured(document: &Document, path: &str) -> Self {
+        let reason = "the filter has no configuration. Pass it as a file".to_owned();
+        Self { path: path.to_owned(), ..Self::whole(&document.name, reason) }
     }
 
     /// An invalid configuration of the filter, embedded at the path `at` or in a file of its own.

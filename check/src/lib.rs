@@ -8,6 +8,7 @@
 
 use std::path::Path;
 
+mod change;
 mod envoy;
 mod envoy_config;
 mod finding;
@@ -23,7 +24,7 @@ pub use envoy_config::{
     Endpoint, EndpointError, IMAGE, Manifests, Platform, PlatformError, STATE_SERVICE, Target,
     TargetError, Values, envoy_config, manifests,
 };
-pub use finding::{Finding, Findings, Place};
+pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
 pub use lint::{Lint, Severity};
 pub use output::{Output, human, json};
@@ -36,9 +37,30 @@ pub fn check_files(
     strict: bool,
     as_json: bool,
 ) -> Output {
+    check_files_against(filter, envoy, None, strict, as_json)
+}
+
+/// Like [`check_files`], and compares them with the configuration in `old`.
+#[must_use]
+pub fn check_files_against(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    old: Option<&Path>,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    if envoy == old && old == Some(Path::new("-")) {
+        let reason = "only one of --envoy and --against can read it. Pass a file".to_owned();
+        return Output::unusable(&InputError::whole("standard input", reason), as_json);
+    }
     let checked = filter.map(Document::read).transpose().and_then(|filter| {
         let envoy = envoy.map(Document::read_envoy).transpose()?;
-        check(filter.as_ref(), envoy.as_ref())
+        match old {
+            Some(old) => {
+                check_against(filter.as_ref(), envoy.as_ref(), &Document::read_envoy(old)?)
+            }
+            None => check(filter.as_ref(), envoy.as_ref()),
+        }
     });
     match checked {
         Ok(findings) => {
@@ -58,21 +80,29 @@ pub fn check(filter: Option<&Document>, envoy: Option<&Document>) -> Result<Find
     let mut found = Findings::default();
     let config = filter.map(Document::config).transpose()?;
     if let (Some(document), Some(config)) = (filter, &config) {
-        // The filter accepts some JSON that is not valid YAML. There are no line numbers then.
-        let yaml = document.yaml().ok();
-        let place = |path: &str| Place {
-            document: document.name.clone(),
-            path: path.to_owned(),
-            line: yaml.as_ref().and_then(|it| it.line(path)),
-            listener: None,
-        };
-        rules::check(config, &place, &mut found);
+        rules::check(config, &document.places(), &mut found);
     }
     if let Some(document) = envoy {
         let yaml = document.yaml()?;
         let gateway = gateway::Gateway::new(&document.name, &yaml);
         envoy::check(&gateway, document, config.as_ref(), &mut found)?;
     }
+    found.sort();
+    Ok(found)
+}
+
+/// Like [`check`], and finds what happens to the keys that were stored under `old`, which is a
+/// configuration of the filter or of Envoy.
+///
+/// # Errors
+/// If one of them is invalid.
+pub fn check_against(
+    filter: Option<&Document>,
+    envoy: Option<&Document>,
+    old: &Document,
+) -> Result<Findings, InputError> {
+    let mut found = check(filter, envoy)?;
+    change::check(filter, envoy, old, &mut found)?;
     found.sort();
     Ok(found)
 }

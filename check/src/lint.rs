@@ -191,6 +191,23 @@ lints! {
     CorsAfter = ("cors-after", Warning):
         "Replays and errors are answered before this filter runs, so scripts in browsers cannot \
          read them.";
+    KeysForgotten = ("keys-forgotten", Error):
+        "The gateway no longer finds these keys, so a retry of a finished request runs a second time.";
+    KeysRefused = ("keys-refused", Error):
+        "Retries get an error instead of their response. If a client then uses a new key, its \
+         request runs twice.";
+    UnguardedNow = ("unguarded-now", Error):
+        "Requests without a rule pass unguarded, also retries of finished requests.";
+    PreviousRemoved = ("previous-removed", Warning):
+        "This is only safe after the retention has passed since a gateway or client last used the \
+         earlier value.";
+    ChangeNotJudged = ("change-not-judged", Warning):
+        "The check cannot tell whether this change keeps the stored keys.";
+    KeysKeepOldTerms = ("keys-keep-old-terms", Note):
+        "These values are stored with each key.";
+    EnforcedNow = ("enforced-now", Note):
+        "A retry can still run if its observed request has not finished, or if it reaches a gateway \
+         that still observes.";
     NotJudged = ("not-judged", Note):
         "It is not in this document, or this check does not support it. Check it yourself.";
 }

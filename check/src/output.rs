@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use crate::finding::{Finding, Findings, Place};
+use crate::finding::{Finding, Findings, Fix, Place};
 use crate::input::InputError;
 use crate::lint::Severity;
 
@@ -34,7 +34,7 @@ impl Output {
 #[must_use]
 pub fn human(findings: &Findings) -> String {
     let mut text = String::new();
-    for Finding { lint, place, what, instead } in findings.all() {
+    for Finding { lint, place, what, instead, .. } in findings.all() {
         let (severity, id, why) = (lint.severity().name(), lint.id(), lint.why());
         let _infallible = writeln!(
             text,
@@ -65,19 +65,23 @@ struct FindingJson<'a> {
     what: &'a str,
     why: &'static str,
     instead: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fix: Option<&'a Fix>,
 }
 
 /// The findings as JSON.
 #[must_use]
 pub fn json(findings: &Findings) -> String {
-    let all = findings.all().iter().map(|Finding { lint, place, what, instead }| FindingJson {
-        id: lint.id(),
-        severity: lint.severity(),
-        place,
-        what,
-        why: lint.why(),
-        instead,
-    });
+    let all =
+        findings.all().iter().map(|Finding { lint, place, what, instead, fix }| FindingJson {
+            id: lint.id(),
+            severity: lint.severity(),
+            place,
+            what,
+            why: lint.why(),
+            instead,
+            fix: fix.as_ref(),
+        });
     pretty(&FindingsJson {
         findings: all.collect(),
         errors: findings.count(Severity::Error),

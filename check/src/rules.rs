@@ -1,21 +1,37 @@
 //! Mistakes in the filter's rules.
 
 use latchkey_core::config::{
-    ClientName, Config, Execute, ExecuteTo, Host, Match, MissingClient, OnStateFailure, PathMatch,
-    Rule,
+    ClientName, ClientRule, Config, Execute, ExecuteTo, Host, Match, MissingClient, OnStateFailure,
+    PathMatch, Rule,
 };
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
-/// Headers with credentials, which clients renew.
-const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
+/// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
+const CREDENTIALS: [&str; 9] = [
+    "authorization",
+    "cookie",
+    "apikey",
+    "accesskey",
+    "authkey",
+    "subscriptionkey",
+    "token",
+    "secret",
+    "password",
+];
 
 /// Checks the rules. `place` returns the place of a field.
 pub(crate) fn check(config: &Config, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     for (at, rule) in config.rules.iter().enumerate() {
         let place = |field: &str| place(&format!("rules[{at}]{field}"));
-        client(rule, &place, found);
+        client(rule, &rule.client, &place, found);
+        for (at, old) in rule.previous.iter().enumerate() {
+            // Entries repeat a client that has not changed.
+            if rule.clients().take(at + 1).all(|it| *it != old.client) {
+                client(rule, &old.client, &|it| place(&format!(".previous[{at}]{it}")), found);
+            }
+        }
         if rule.on_state_failure == OnStateFailure::Pass {
             let what = "requests pass unguarded while the state is unreachable";
             let instead =
@@ -31,21 +47,21 @@ pub(crate) fn check(config: &Config, place: &dyn Fn(&str) -> Place, found: &mut 
     }
 }
 
-fn client(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
-    if let ClientName::Header(header) = &rule.client.name
-        && CREDENTIALS.contains(&header.as_str())
+fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    if let ClientName::Header(header) = &client.name
+        && CREDENTIALS.iter().any(|it| header.replace(['-', '_'], "").ends_with(it))
     {
         let what = format!("`{header}` names the clients, and changes with each new credential");
         let instead = "a stable name: a header that the authentication filter sets, or `jwt_claim`";
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
     }
-    if let ClientName::Fixed(name) = &rule.client.name {
+    if let ClientName::Fixed(name) = &client.name {
         let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
         let instead =
             "no change if there is one client, otherwise `client.header` or `client.jwt_claim`";
         found.add(Lint::ClientsAreOne, place(".client.fixed"), what, instead);
     }
-    if rule.client.missing == MissingClient::Anonymous {
+    if client.missing == MissingClient::Anonymous {
         let what = "all clients without a name count as one client";
         let instead = "`\"missing\": \"reject\"`, or `bypass` if they need no guard";
         found.add(Lint::ClientsAnonymous, place(".client.missing"), what, instead);

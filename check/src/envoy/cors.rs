@@ -33,8 +33,8 @@ fn exposed(case: &Case<'_>, policy: &Node<'_>, found: &mut Findings) {
 /// Browsers ask the policy before they send the key's header.
 fn allowed(case: &Case<'_>, policy: &Node<'_>, rule: &Rule, found: &mut Findings) {
     const FIELD: &str = "allow_headers";
-    let keys = rule.key.headers.first();
-    if let Some(key) = keys.filter(|key| !lists(policy, FIELD, key)) {
+    let mut keys = rule.keys().filter_map(|it| it.headers.first());
+    if let Some(key) = keys.find(|key| !lists(policy, FIELD, key)) {
         let place = case.place(&policy.path_of(FIELD));
         let what = format!("{key} is not allowed");
         found.add(Lint::CorsBlocksKeys, place, what, with(policy, FIELD, key));

@@ -40,15 +40,18 @@ pub(super) enum Proof {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for (at, rule) in case.config.rules.iter().enumerate() {
-        match &rule.client.name {
-            ClientName::Header(name) if name == certificate::HEADER => {
-                certificate::check(case, found);
-                certificate::header(case, rule, found);
+        // An old name still gives access to stored responses.
+        for client in rule.clients() {
+            match &client.name {
+                ClientName::Header(name) if name == certificate::HEADER => {
+                    certificate::check(case, found);
+                    certificate::header(case, rule, found);
+                }
+                ClientName::Header(name) => header(case, rule, name, found),
+                ClientName::JwtClaim { payload, .. } => jwt(case, at, payload, found),
+                ClientName::UriSan => certificate::check(case, found),
+                ClientName::Fixed(_) => {}
             }
-            ClientName::Header(name) => header(case, rule, name, found),
-            ClientName::JwtClaim { payload, .. } => jwt(case, at, payload, found),
-            ClientName::UriSan => certificate::check(case, found),
-            ClientName::Fixed(_) => {}
         }
     }
 }

@@ -36,6 +36,17 @@ impl<'a> Manager<'a> {
         self.listener.text("name").unwrap_or_default()
     }
 
+    /// What it shares with a manager of another document, the most telling first.
+    pub(crate) fn similarity(&self, other: &Self) -> [bool; 3] {
+        let port = |it: &Self| it.listener.number("address.socket_address.port_value");
+        let chain = |it: &Self| it.chain.get("filter_chain_match").map(|it| it.value());
+        [
+            port(self) == port(other),
+            self.listener_name() == other.listener_name(),
+            chain(self) == chain(other),
+        ]
+    }
+
     /// Whether a `header_mutation` filter sets this header on all requests (`request_mutations`) or
     /// responses (`response_mutations`).
     pub(crate) fn sets(&self, list: &str, header: (&str, &str)) -> bool {

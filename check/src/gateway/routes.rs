@@ -137,7 +137,7 @@ fn hosts_for<'a>(all: Vec<Node<'a>>, hosts: &[Host]) -> Vec<Node<'a>> {
 }
 
 /// The domain that Envoy matches: the exact name, or else the longest wildcard.
-fn best_domain<'a>(hosts: &[Node<'a>], name: &str) -> Option<&'a str> {
+pub(crate) fn best_domain<'a>(hosts: &[Node<'a>], name: &str) -> Option<&'a str> {
     let domains = hosts.iter().flat_map(|it| it.texts("domains"));
     let fits = domains.filter(|domain| match domain.split_once('*') {
         Some((start, end)) => name.starts_with(start) && name.ends_with(end),

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod cases;
+mod changes;
 mod control_planes;
 mod documentation;
 mod manifests;

@@ -1,0 +1,120 @@
+//! Whether a rule finds and recognises the keys of another.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Config, KeyRule, MissingClient, Previous, Rule};
+use latchkey_core::fingerprint::Recipe;
+use latchkey_core::key::{self, Key, KeySyntax};
+
+use super::Lint;
+
+/// A finding about stored keys: its lint, the rule's field, and what happens.
+pub(super) type Loss = (Lint, &'static str, String);
+
+/// How a rule names keys now, and then how it did.
+pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
+    let Rule { key, client, fingerprints, previous, .. } = rule.clone();
+    let present = Previous { namespace: config.namespace.clone(), key, client, fingerprints };
+    [present].into_iter().chain(previous).collect()
+}
+
+/// The worst that happens under `new` to keys that `old` named and `recipe` compared.
+pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
+    let longest = "k".repeat(old.key.length_max);
+    let quoted = format!("\"{longest}\"");
+    let values = ["k", "\"k\"", "!", &longest, &quoted];
+    // `None` stands for the body.
+    let headers = old.key.headers.iter().map(Some).chain(old.key.body.as_ref().map(|_| None));
+    let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
+    retries.filter_map(|it| it.loss(recipe, new)).min_by_key(|it| it.0 != Lint::KeysForgotten)
+}
+
+/// One way in which a client can have sent its key.
+struct Retry<'a> {
+    old: &'a Previous,
+    header: Option<&'a String>,
+    value: &'a str,
+}
+
+impl Retry<'_> {
+    fn is_seen_by(&self, rule: &KeyRule) -> bool {
+        self.header.map_or(rule.body == self.old.key.body, |it| rule.headers.contains(it))
+    }
+
+    fn key(&self, rule: &KeyRule) -> Option<Key> {
+        let syntax = if self.header.is_some() { rule.syntax } else { KeySyntax::Opaque };
+        let key = key::parse(&[self.value.as_bytes()], syntax, rule.length_max).ok()?;
+        key.filter(|_| self.is_seen_by(rule))
+    }
+
+    /// The fields that give the key another name. `fallback` is the key that any naming found.
+    fn changes(&self, new: &Previous, fallback: Option<&Key>) -> Vec<&'static str> {
+        let old = self.old;
+        let is_anonymous = |it: &Previous| it.client.missing == MissingClient::Anonymous;
+        let key = self.key(&new.key).or(fallback.cloned());
+        let fields = [
+            ("namespace", old.namespace != new.namespace),
+            ("client", old.client.name != new.client.name),
+            ("client.missing", is_anonymous(old) && !is_anonymous(new)),
+            ("key.scope", old.key.scope != new.key.scope),
+            // The other place can hold another value.
+            ("key.body", old.key.body != new.key.body),
+            (
+                "key.syntax",
+                old.key.body == new.key.body && key.is_some() && key != self.key(&old.key),
+            ),
+        ];
+        fields.into_iter().filter_map(|(field, differs)| differs.then_some(field)).collect()
+    }
+
+    fn loss(&self, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
+        let stored = self.key(&self.old.key)?;
+        let present = new.first()?;
+        let key = new.iter().find_map(|it| self.key(&it.key));
+        let same: Vec<_> =
+            new.iter().filter(|it| self.changes(it, key.as_ref()).is_empty()).collect();
+        if same.is_empty() {
+            let fields = self.changes(present, key.as_ref());
+            let retries = match fields[..] {
+                ["client"] => "Retries run again, unless each client keeps its name",
+                ["client.missing"] => "Retries of clients without a name run again",
+                ["key.body"] => {
+                    "Retries run again or get 400, unless both places have the same key"
+                }
+                ["key.syntax"] => "Retries with keys in quotes run again",
+                _ => "Retries run again",
+            };
+            let what = format!("You change `{}`. {retries}", fields.join("` and `"));
+            return Some((Lint::KeysForgotten, fields.first()?, what));
+        }
+        if key.is_none() {
+            return Some(self.unread(&stored, &present.key));
+        }
+        let is_known = same.iter().flat_map(|it| &it.fingerprints).any(|it| is_same(it, recipe));
+        let what = "You change `fingerprint`. Retries get 503";
+        (!is_known).then(|| (Lint::KeysRefused, "fingerprint", what.to_owned()))
+    }
+
+    /// Why `new` finds no valid key.
+    fn unread(&self, stored: &Key, new: &KeyRule) -> Loss {
+        if let Some(header) = self.header.filter(|_| !self.is_seen_by(new)) {
+            let (lint, result) = match new.required {
+                true => {
+                    (Lint::KeysRefused, "get 400, or run again if the new header has another key")
+                }
+                false => (Lint::KeysForgotten, "pass unguarded and run again"),
+            };
+            return (lint, "key.header", format!("`{header}` is no longer read. Retries {result}"));
+        }
+        if stored.as_str().len() > new.length_max {
+            let what = format!("Retries with keys of more than {} bytes get 400", new.length_max);
+            return (Lint::KeysRefused, "key.length_max", what);
+        }
+        (Lint::KeysRefused, "key.syntax", "Retries with keys without quotes get 400".to_owned())
+    }
+}
+
+fn is_same(one: &Recipe, other: &Recipe) -> bool {
+    let excluded = [one, other].map(|it| BTreeSet::from_iter(&it.query_exclude));
+    one.body == other.body && one.headers == other.headers && excluded[0] == excluded[1]
+}

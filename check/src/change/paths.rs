@@ -1,0 +1,80 @@
+//! One example for each kind of path that patterns can tell apart.
+//!
+//! All patterns run as one automaton. A search of its states finds every combination that can match.
+
+use std::collections::{BTreeSet, HashSet, VecDeque};
+
+use latchkey_core::config::{Match, PathMatch};
+use regex_automata::hybrid::LazyStateID;
+use regex_automata::hybrid::dfa::{Cache, DFA};
+use regex_automata::util::{start, syntax};
+use regex_automata::{Anchored, MatchKind};
+
+/// Some short patterns have millions of states.
+const STATES_MAX: usize = 50_000;
+const CACHE_BYTES: usize = 64 << 20;
+
+/// Paths without parameters, dot segments and empty segments. Rules also match the others in their
+/// resolved form, so those must not stand in for a plain one.
+const PLAIN: &str = r"(/\.*[^/.;][^/;]*)+";
+
+/// The rule's path as a regular expression.
+pub(super) fn pattern(matches: &Match) -> Option<String> {
+    let pattern = match matches.path.as_ref()? {
+        PathMatch::Prefix(prefix) => literal(prefix) + ".*",
+        PathMatch::Exact(path) => literal(path),
+        PathMatch::Regex(regex) => regex.pattern().to_owned(),
+    };
+    Some(if matches.ignore_case { format!("(?i:{pattern})") } else { pattern })
+}
+
+/// A pattern that matches only `text`.
+pub(super) fn literal(text: &str) -> String {
+    text.bytes().map(|byte| format!(r"\x{byte:02x}")).collect()
+}
+
+/// The examples, short ones first. `None` if the patterns are too complex.
+pub(super) fn examples(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
+    let patterns = patterns.iter().map(String::as_str).chain([PLAIN]);
+    let patterns: Vec<_> = patterns.map(|it| format!("(?:{it})$")).collect();
+    let config = DFA::config().match_kind(MatchKind::All).cache_capacity(CACHE_BYTES);
+    let dfa = DFA::builder()
+        // Clearing the cache would invalidate the states in the queue.
+        .configure(config.minimum_cache_clear_count(Some(0)))
+        .syntax(syntax::Config::new().unicode(false).utf8(false))
+        .build_many(&patterns)
+        .ok()?;
+    let cache = &mut dfa.create_cache();
+    let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
+    let root = dfa.next_state(cache, start, b'/').ok()?;
+    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|it| !b"?#".contains(it)).collect();
+    bytes.sort_by_key(|it| (!it.is_ascii_lowercase(), !it.is_ascii_alphanumeric()));
+
+    let mut queue = VecDeque::from([(root, "/".to_owned())]);
+    let (mut seen, mut kinds, mut examples) = (HashSet::new(), HashSet::new(), Vec::new());
+    while let Some((state, path)) = queue.pop_front() {
+        // Rules also match a path without its final slash.
+        let slash = dfa.next_state(cache, state, b'/').ok()?;
+        if kinds.insert([matching(&dfa, cache, state)?, matching(&dfa, cache, slash)?]) {
+            examples.extend([path.clone(), format!("{path}/")]);
+        }
+        for &byte in &bytes {
+            let next = dfa.next_state(cache, state, byte).ok()?;
+            if seen.insert(next) {
+                queue.push_back((next, format!("{path}{}", char::from(byte))));
+            }
+        }
+        if seen.len() > STATES_MAX {
+            return None;
+        }
+    }
+    examples.sort_by_key(|it| it.contains(';') || it.contains("//") || it.contains("/."));
+    Some(examples)
+}
+
+/// The patterns that match a path that ends in this state.
+fn matching(dfa: &DFA, cache: &mut Cache, state: LazyStateID) -> Option<BTreeSet<usize>> {
+    let end = dfa.next_eoi_state(cache, state).ok()?;
+    let count = if end.is_match() { dfa.match_len(cache, end) } else { 0 };
+    Some((0..count).map(|at| dfa.match_pattern(cache, end, at).as_usize()).collect())
+}

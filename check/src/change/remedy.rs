@@ -1,0 +1,70 @@
+//! The `previous` that keeps stored keys.
+
+use latchkey_core::config::Config;
+use serde_json::{Map, Value};
+
+use super::{Findings, Version};
+use crate::finding::{Finding, Fix};
+
+/// The fields of a rule that an entry of `previous` can have.
+const FIELDS: [&str; 5] = ["profile", "source", "key", "client", "fingerprint"];
+
+/// Findings wait here until all fixes are known: a rule that replaces several needs an entry for each.
+pub(super) struct Remedies {
+    /// The new configuration with all fixes so far.
+    fixed: Value,
+    /// Each with its rule, or `None` for `previous_namespace`.
+    findings: Vec<(Finding, Option<usize>)>,
+}
+
+impl Remedies {
+    pub(super) fn new(new: &Version<'_>) -> Self {
+        Self { fixed: new.written.clone(), findings: Vec::new() }
+    }
+
+    /// Makes the new rule `to` find the keys of the old rule `from`.
+    pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, from: usize, to: usize) {
+        let (before, after) = (&old.written["rules"][from], &self.fixed["rules"][to]);
+        let changed = FIELDS.into_iter().filter(|it| before[it] != after[it]);
+        let mut entry: Map<_, _> = changed.map(|it| (it.to_owned(), before[it].clone())).collect();
+        let (namespace, earlier) = (&old.written["namespace"], &self.fixed["previous_namespace"]);
+        // The filter also reads a list of values as a rule, which has no place for a fix.
+        if !after.is_object() {
+            return self.findings.push((finding, Some(to)));
+        }
+        if *namespace != self.fixed["namespace"] {
+            if entry.is_empty() && (earlier.is_null() || earlier == namespace) {
+                self.fixed["previous_namespace"] = namespace.clone();
+                return self.findings.push((finding, None));
+            }
+            entry.insert("namespace".to_owned(), namespace.clone());
+        }
+        let mut entries = after["previous"].as_array().cloned().unwrap_or_default();
+        let entry = Value::Object(entry);
+        if !entries.contains(&entry) {
+            entries.insert(0, entry);
+        }
+        self.fixed["rules"][to]["previous"] = entries.into();
+        self.findings.push((finding, Some(to)));
+    }
+
+    pub(super) fn finish(self, found: &mut Findings) {
+        let error = Config::from_json(self.fixed.to_string().as_bytes()).err();
+        for (mut finding, rule) in self.findings {
+            let (pointer, field) = match rule {
+                Some(at) => {
+                    (format!("/rules/{at}/previous"), format!("in rules[{at}], \"previous\""))
+                }
+                None => ("/previous_namespace".to_owned(), "\"previous_namespace\"".to_owned()),
+            };
+            if let Some(error) = &error {
+                finding.instead =
+                    format!("change less at a time. `previous` would be invalid: {error}");
+            } else if let Some(value) = self.fixed.pointer(&pointer).cloned() {
+                finding.instead = format!("{field}: {value}");
+                finding.fix = Some(Fix { pointer, value });
+            }
+            found.push(finding);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! The findings about one pair of filters.
+
+use latchkey_core::config::Rule;
+
+use super::{Findings, Lint, Remedies, Version};
+use crate::finding::Finding;
+
+pub(super) struct Report<'a> {
+    pub(super) old: &'a Version<'a>,
+    pub(super) new: &'a Version<'a>,
+    pub(super) found: &'a mut Findings,
+    pub(super) remedies: &'a mut Remedies,
+}
+
+impl Report<'_> {
+    /// A finding at a field of the new configuration.
+    pub(super) fn finding(&self, lint: Lint, field: &str, what: String, instead: &str) -> Finding {
+        Finding {
+            lint,
+            place: (self.new.place)(field),
+            what,
+            instead: instead.to_owned(),
+            fix: None,
+        }
+    }
+
+    pub(super) fn add(&mut self, lint: Lint, field: &str, what: impl Into<String>, instead: &str) {
+        self.found.push(self.finding(lint, field, what.into(), instead));
+    }
+}
+
+/// How long the keys of these rules are kept.
+pub(super) fn retention(rules: &[&Rule]) -> String {
+    let longest = |of: fn(&&Rule) -> u64| duration(rules.iter().map(of).max().unwrap_or_default());
+    let (ttl, held) = (longest(|it| it.terms.ttl_us), longest(|it| it.terms.held_ttl_us));
+    format!("{ttl} (`ttl_s`), or {held} if held (`held_ttl_s`)")
+}
+
+fn duration(us: u64) -> String {
+    let seconds = us / 1_000_000;
+    let fits = |(unit, _): &(u64, &str)| seconds > *unit && seconds.is_multiple_of(*unit);
+    let (unit, name) =
+        [(86_400, "days"), (3_600, "h"), (60, "min")].into_iter().find(fits).unwrap_or((1, "s"));
+    format!("{} {name}", seconds / unit)
+}

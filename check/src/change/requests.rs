@@ -1,0 +1,156 @@
+//! Which rule the requests of each old rule have now.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use latchkey_core::config::{Config, Host, NO_RULE, OnUnmatched, Rule, Target};
+
+use super::routing::{Choice, Routing};
+use super::{Lint, Report, paths};
+
+/// Stands for the hosts that no rule and no route names.
+const OTHER_HOST: &str = "";
+
+/// An example of requests that both configurations treat alike.
+pub(super) struct Request<'a> {
+    pub(super) method: &'a str,
+    host: &'a str,
+    path: &'a str,
+    /// The condition of a route that it meets.
+    pub(super) condition: Option<&'a str>,
+}
+
+/// What the filter does with a request.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Handling {
+    Rule(usize),
+    Pass,
+    Reject,
+    /// Its route names a rule that does not exist.
+    UnknownRule,
+}
+
+/// Requests of the old rule `from` that are now handled alike.
+pub(super) struct Move {
+    pub(super) from: usize,
+    pub(super) to: Handling,
+    pub(super) example: String,
+}
+
+/// An example for each pair of old and new handling.
+type Examples = BTreeMap<[Handling; 2], String>;
+
+pub(super) fn moves(report: &mut Report<'_>) -> Vec<Move> {
+    let (old, new) = (report.old, report.new);
+    let configs = [&old.config, &new.config];
+    // Routes that only one side shows count as unchanged.
+    let (before, after) = (old.routing.as_ref(), new.routing.as_ref());
+    let mut routings = [before.or(after), after.or(before)];
+    if routings.iter().flatten().flat_map(|it| &it.choices).all(|it| it.rule.is_none()) {
+        routings = [None, None];
+    }
+    let examples = by_request(configs, routings);
+    let is_decided = examples.is_some();
+    if !is_decided {
+        let what = "the patterns of paths are too complex, so rules are only compared by name";
+        let instead = "check that each request keeps its rule, or simplify `path_regex`";
+        report.add(Lint::ChangeNotJudged, "rules", what, instead);
+    }
+    let mut examples = examples.unwrap_or_default();
+    for (at, rule) in old.config.rules.iter().enumerate() {
+        let is_reached = examples.keys().any(|[from, _]| *from == Handling::Rule(at));
+        if !is_decided || (before.is_none() && rule.matches.path.is_none() && !is_reached) {
+            by_name(configs, rule, &mut examples);
+            if is_decided && after.is_some() {
+                let what = format!("no route names the old rule `{}` now", rule.name);
+                let instead =
+                    "pass Envoy's old configuration to `--against`, which has the old routes";
+                report.add(Lint::ChangeNotJudged, "rules", what, instead);
+            }
+        }
+    }
+    let moves = examples.into_iter().filter_map(|([from, to], example)| {
+        let Handling::Rule(from) = from else { return None };
+        Some(Move { from, to, example })
+    });
+    moves.collect()
+}
+
+fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
+    for method in &rule.matches.methods {
+        let target = Target::new(vec![method.as_bytes()], b"", b"/");
+        let pair = configs.map(|it| handling(it, Some(&rule.name), &target));
+        examples.entry(pair).or_insert_with(|| format!("`{method}` on a route of this rule"));
+    }
+}
+
+fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
+    let matches = || configs.iter().flat_map(|it| &it.rules).map(|it| &it.matches);
+    let choices = || routings.iter().flatten().flat_map(|it| &it.choices);
+    let of_routes = choices().filter_map(|it| Some(it.path.as_ref()?.to_string()));
+    let paths = paths::examples(&matches().filter_map(paths::pattern).chain(of_routes).collect())?;
+    let methods: BTreeSet<_> = matches().flat_map(|it| &it.methods).collect();
+    // A wildcard is its own example: no exact name has a `*`.
+    let hosts = matches().flat_map(|it| &it.hosts).map(|host| match host {
+        Host::Exact(name) => name.clone(),
+        Host::Below(end) => format!("*{end}"),
+    });
+    let domains = choices().flat_map(|it| &it.domains).filter_map(|it| it.split(':').next());
+    let hosts: BTreeSet<_> = hosts.chain(domains.chain([OTHER_HOST]).map(str::to_owned)).collect();
+
+    let mut examples = Examples::new();
+    for host in &hosts {
+        let routes = routings.map(|it| it.map(|it| it.of_host(host)).unwrap_or_default());
+        for path in &paths {
+            let mut routes = routes.clone();
+            routes.iter_mut().for_each(|it| it.retain(|route| route.has_path(path)));
+            // Without a route, no request reached the upstream.
+            if routings[0].is_some() && routes[0].is_empty() {
+                continue;
+            }
+            let conditions = routes.iter().flatten().map(|it| it.condition.as_deref());
+            for condition in conditions.collect::<BTreeSet<_>>().union(&[None].into()).copied() {
+                for method in &methods {
+                    let request = Request { method, host, path, condition };
+                    let pair = [0, 1].map(|side| request.handling(configs[side], &routes[side]));
+                    examples.entry(pair).or_insert_with(|| request.to_string());
+                }
+            }
+        }
+    }
+    Some(examples)
+}
+
+/// The filter's choice, if the route has `named` a rule or not.
+fn handling(config: &Config, named: Option<&str>, target: &Target<'_>) -> Handling {
+    let rule = match named {
+        Some(NO_RULE) => return Handling::Pass,
+        Some(name) => match config.rule_named(name.as_bytes()) {
+            None => return Handling::UnknownRule,
+            rule => rule.filter(|(_, it)| it.matches.has_method(target)),
+        },
+        None => config.rule_for(target),
+    };
+    match rule {
+        Some((at, _)) => Handling::Rule(at),
+        None if config.on_unmatched == OnUnmatched::Reject && target.is_unsafe() => {
+            Handling::Reject
+        }
+        None => Handling::Pass,
+    }
+}
+
+impl Request<'_> {
+    fn handling(&self, config: &Config, routes: &[&Choice<'_>]) -> Handling {
+        let named = routes.iter().find(|it| it.takes(self)).and_then(|it| it.rule);
+        let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
+        handling(config, named, &Target::new(vec![method], host, path))
+    }
+}
+
+impl fmt::Display for Request<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{} {}{}`", self.method, self.host, self.path)?;
+        self.condition.map_or(Ok(()), |it| write!(f, " on the route {it}"))
+    }
+}

@@ -1,0 +1,138 @@
+//! What happens to the keys of requests that move from an old rule to a new one, or to none.
+
+use latchkey_core::config::{MissingClient, Rule, RuleMode};
+
+use super::report::retention;
+use super::requests::{Handling, Move};
+use super::{Lint, Report, naming};
+
+pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
+    let old = &report.old.config.rules[moved.from];
+    let keys = format!("keys of the rule `{}`, such as for {}", old.name, moved.example);
+    let mut change = RuleChange { old, from: moved.from, keys, report };
+    let keep = "keep a rule for these requests until their keys expire";
+    match moved.to {
+        Handling::Rule(to) => change.compare(to),
+        _ if old.mode == RuleMode::Observe => {}
+        Handling::Pass => {
+            change.add(
+                Lint::UnguardedNow,
+                "rules",
+                "No rule guards them now. Retries run again",
+                keep,
+            );
+        }
+        Handling::Reject => {
+            change.add(Lint::KeysRefused, "rules", "No rule matches now. Retries get 403", keep);
+        }
+        Handling::UnknownRule => {
+            let what = "Their route names a rule that does not exist. Retries get 500";
+            let instead = "keep the rule's name. If the routes change too, pass Envoy's configurations to \
+                           `--envoy` and `--against`";
+            change.add(Lint::KeysRefused, "rules", what, instead);
+        }
+    }
+}
+
+struct RuleChange<'a, 'r> {
+    old: &'a Rule,
+    from: usize,
+    /// Which keys, in words.
+    keys: String,
+    report: &'r mut Report<'a>,
+}
+
+impl RuleChange<'_, '_> {
+    fn text(&self, what: &str) -> String {
+        format!("{}: {what}. The keys last {}", self.keys, retention(&[self.old]))
+    }
+
+    fn add(&mut self, lint: Lint, field: &str, what: &str, instead: &str) {
+        self.report.add(lint, field, self.text(what), instead);
+    }
+
+    fn compare(&mut self, to: usize) {
+        let new = &self.report.new.config.rules[to];
+        let mode = format!("rules[{to}].mode");
+        match (self.old.mode, new.mode) {
+            (RuleMode::Observe, RuleMode::Observe) => {}
+            (RuleMode::Observe, RuleMode::Enforce) => {
+                let what = "The rule now enforces. Retries of requests that finished while it observed get 409";
+                let instead = "switch all gateways quickly, and keep `namespace`, `client` and `key` in this step";
+                self.add(Lint::EnforcedNow, &mode, what, instead);
+            }
+            (RuleMode::Enforce, RuleMode::Observe) => {
+                let what = "The rule now only observes. Retries run again";
+                self.add(Lint::KeysForgotten, &mode, what, "\"mode\": \"enforce\"");
+            }
+            (RuleMode::Enforce, RuleMode::Enforce) => {
+                self.names(new, to);
+                self.terms(new, to);
+            }
+        }
+    }
+
+    fn names(&mut self, new: &Rule, to: usize) {
+        let mut olds = naming::all(&self.report.old.config, self.old);
+        let news = naming::all(&self.report.new.config, new);
+        if new.client.missing == MissingClient::Reject {
+            if self.old.client.missing == MissingClient::Anonymous {
+                let field = format!("rules[{to}].client.missing");
+                let what = "Retries of clients without a name get 400";
+                self.add(
+                    Lint::KeysRefused,
+                    &field,
+                    what,
+                    "keep `anonymous` until all clients have names",
+                );
+            }
+            // No `previous` helps these clients, so only the others are compared.
+            olds.iter_mut().for_each(|it| it.client.missing = MissingClient::Reject);
+        }
+        let stored =
+            olds.iter().flat_map(|it| it.fingerprints.iter().map(move |recipe| (it, recipe)));
+        let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
+        if let Some((lint, field, what)) = losses.next().flatten() {
+            let field = if field == "namespace" {
+                field.to_owned()
+            } else {
+                format!("rules[{to}].{field}")
+            };
+            let finding = self.report.finding(lint, &field, self.text(&what), "add `previous`");
+            self.report.remedies.add(finding, self.report.old, self.from, to);
+        }
+        if let Some((_, field, _)) = losses.flatten().next() {
+            let what = format!("Keys with an earlier `{field}` are no longer recognised");
+            let instead = "keep `previous`, `previous_namespace` and `fingerprint.previous` until their keys \
+                           expire. If you change another field, add its old value to each entry of `previous`";
+            self.add(Lint::PreviousRemoved, &format!("rules[{to}].previous"), &what, instead);
+        }
+    }
+
+    fn terms(&mut self, new: &Rule, to: usize) {
+        let limit = new.request_body_max_bytes;
+        if limit < self.old.request_body_max_bytes {
+            let what = format!("Retries with bodies of more than {limit} bytes get 413");
+            let instead = "lower the limit only after the keys of larger requests have expired";
+            self.add(
+                Lint::KeysRefused,
+                &format!("rules[{to}].request_body_max_bytes"),
+                &what,
+                instead,
+            );
+        }
+        let (before, after) = (self.old.terms, new.terms);
+        let terms = [
+            ("ttl_s", before.ttl_us != after.ttl_us, "old"),
+            ("held_ttl_s", before.held_ttl_us != after.held_ttl_us, "old"),
+            ("retry.attempts_max", before.attempts_max != after.attempts_max, "lower"),
+            ("on_ambiguous", before.on_ambiguous != after.on_ambiguous, "stricter"),
+            ("key.upstream", self.old.key.upstream != new.key.upstream, "old"),
+        ];
+        for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {
+            let what = format!("The {which} `{field}` applies to them");
+            let instead = "no change. Rely on the new value only for new keys";
+            self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].{field}"), &what, instead);
+        }
+    }
+}
