@@ -39,6 +39,7 @@ mod keeper;
 mod losses;
 mod metrics;
 mod routes;
+mod timeouts;
 
 #[cfg(test)]
 mod tests;
@@ -244,6 +245,7 @@ impl Server {
     fn new(driver: Arc<Driver>, config: &Config, mut tasks: JoinSet<()>, others: &Handle) -> Self {
         let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics);
         let health = Arc::new(StoreHealth::up());
+        tasks.spawn(timeouts::follow(driver.clone(), endpoint.clone()));
         tasks.spawn(keeper::ping(driver.clone(), health.clone()));
         tasks.spawn_on(losses::watch(driver.clone(), endpoint.clone(), health.clone()), others);
         if let Some(file) = config.token_file.clone() {

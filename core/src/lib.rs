@@ -30,6 +30,7 @@ pub mod headers;
 pub mod hex;
 pub mod identity;
 pub mod key;
+pub mod link;
 pub mod mark;
 pub mod observe;
 pub mod operation;

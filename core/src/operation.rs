@@ -200,7 +200,7 @@ pub enum Reply {
     /// To a claim: do not.
     Refused(Verdict),
     /// To a claim: it would be executed again if that were paid. Asked again without a budget,
-    /// it is. For whoever stands before the store; clients are never told.
+    /// it is. A filter that gets this asks again in a call for retries.
     Unpaid,
     /// To a claim: it would run, but the store has lost data, so it may have run before.
     Suspended,

@@ -30,17 +30,20 @@ mod batch;
 pub mod clock;
 mod execution;
 mod held;
+mod lanes;
+mod large;
 mod metric;
 mod pacing;
 mod settle;
 mod verdicts;
 mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::classify::{Route, UpstreamResponse};
 use latchkey_core::config::{AnswerWhen, Config, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
+use latchkey_core::link::RoundTrip;
 use latchkey_core::operation::Verdict;
 use latchkey_core::wire::state_v1 as wire;
 
@@ -55,9 +58,6 @@ use clock::ClockEstimate;
 use execution::{Execution, Need, Op, Stage};
 use settle::HeldResponse;
 use waiting::Waits;
-
-/// How many calls to the state are under way at once. More would only make batches smaller.
-const BATCHES_MAX: usize = 2;
 
 /// How many times an execution asks before its client stops waiting for the state.
 pub const STATE_TRIES: u32 = 3;
@@ -256,7 +256,8 @@ pub struct Engine {
     clock: ClockEstimate,
     executions: BTreeMap<u64, Execution>,
     batches: BTreeMap<u64, Batch>,
-    ready: VecDeque<batch::Ready>,
+    lanes: lanes::Lanes,
+    round_trip: RoundTrip,
     waits: Waits,
     held: Ledger,
     next_id: u64,
@@ -280,7 +281,8 @@ impl Engine {
             clock: ClockEstimate::default(),
             executions: BTreeMap::new(),
             batches: BTreeMap::new(),
-            ready: VecDeque::new(),
+            lanes: lanes::Lanes::default(),
+            round_trip: RoundTrip::default(),
             waits: Waits::default(),
             held: Ledger::default(),
             next_id: 0,
@@ -417,7 +419,7 @@ impl Engine {
             self.drop_if_over(id);
             return;
         }
-        self.ready.push_back(batch::Ready { execution: id, group: None });
+        self.enqueue(id, None, now_us);
     }
 
     /// How long a client waits for the state.
@@ -450,7 +452,7 @@ impl Engine {
         execution.settle(rule, answer, HeldResponse { whole, room, early }, answer_by_us, out);
         recount(&mut self.held, execution);
         if let Op::Idle = execution.op {
-            self.at_once(id, None);
+            self.enqueue(id, None, now_us);
         }
     }
 
@@ -512,18 +514,15 @@ impl Engine {
                 orphans.push(*id);
             }
             match execution.op {
-                Op::Waiting { until_us, group } if now_us >= until_us => {
-                    execution.op = Op::Queued;
-                    due.push(batch::Ready { execution: *id, group });
-                }
-                Op::Idle if execution.needs(now_us) != Need::Nothing => {
-                    execution.op = Op::Queued;
-                    due.push(batch::Ready { execution: *id, group: None });
-                }
+                Op::Waiting { until_us, group } if now_us >= until_us => due.push((*id, group)),
+                Op::Idle if execution.needs(now_us) != Need::Nothing => due.push((*id, None)),
                 Op::Idle | Op::Queued | Op::Sent { .. } | Op::Waiting { .. } => {}
             }
         }
-        self.ready.extend(due);
+        self.sort_slow_lanes(now_us);
+        for (id, group) in due {
+            self.enqueue(id, group, now_us);
+        }
         for id in over {
             self.drop_if_over(id);
         }

@@ -34,6 +34,9 @@ pub const KNOWN_MAX: usize = 1024;
 /// How long an account is known that no claim comes with.
 const KNOWN_FOR: Duration = Duration::from_secs(3600);
 
+/// From this round trip on, in µs, other operations would notice that they wait for a retry.
+const FAR_US: u64 = 10_000;
+
 /// A driver whose re-executions are paid.
 #[derive(Debug)]
 pub struct Budgets {
@@ -59,7 +62,8 @@ impl Budgets {
         Self { driver, pending: Mutex::default(), known: Mutex::default() }
     }
 
-    /// Applies `operations` as [`Driver::apply`] does; no result is `Unpaid`.
+    /// Applies `operations` as [`Driver::apply`] does. If the store is far away, retries stay `Unpaid`
+    /// unless the batch has nothing else, and time enough.
     ///
     /// # Errors
     /// As there.
@@ -75,7 +79,10 @@ impl Budgets {
                 Ok(_) | Err(_) => {}
             }
         }
-        if !unpaid.is_empty() {
+        let round_trip_us = self.driver.round_trip_us();
+        let has_time = |(_, it): &&Placed| it.void_after.since(applied.now) >= 3 * round_trip_us;
+        let is_for_retries = unpaid.iter().filter(has_time).count() == applied.results.len();
+        if !unpaid.is_empty() && (round_trip_us < FAR_US || is_for_retries) {
             self.pay(unpaid, &mut applied).await;
         }
         Ok(applied)
@@ -230,6 +237,9 @@ impl Budgets {
         let operations: Vec<_> = paid.chain(unpaid).collect();
         let places = granted.iter().chain(others).map(|(at, _)| *at);
         let count = operations.len();
+        if count == 0 {
+            return Vec::new();
+        }
         let applied = self.driver.apply(operations).await;
         let results = match applied {
             Ok(applied) => {

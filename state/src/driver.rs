@@ -6,7 +6,7 @@
 //! in the core's tests shows what goes wrong without each of them:
 //!
 //! * A reply that changes nothing needs a value that the store returned during this request.
-//! * Records are remembered only for the execution that owns them ([`owned`]).
+//! * Records are remembered only for the execution that owns them, or if they have no lease ([`owned`]).
 //! * Only the store says that an operation came too late.
 //! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`clocks`]).
 //! * Every write is void [`WRITE_LIVES_US`] after the time by which it was decided.
@@ -63,8 +63,7 @@ pub struct Driver {
     recent: Recent,
     stamps: Stamps,
     last_entry: LastEntry,
-    /// One server's postings do not compete with each other.
-    posting: tokio::sync::Mutex<()>,
+    accounts: accounts::Accounts,
 }
 
 /// The results of a batch.
@@ -113,7 +112,7 @@ impl Driver {
             recent: Recent::default(),
             stamps: Stamps::default(),
             last_entry: LastEntry::default(),
-            posting: tokio::sync::Mutex::default(),
+            accounts: accounts::Accounts::default(),
         }
     }
 
@@ -126,6 +125,7 @@ impl Driver {
         let names: Vec<_> = (0..Name::SHARDS).map(Name::first_in).collect();
         let checks = names.iter().map(|name| Write::check(*name, None)).collect();
         let mut earliest = Err(busy());
+        let began = self.clocks.ours.now();
         for (name, answer) in names.iter().zip(self.store.swap(Collection::Records, checks).await) {
             let now = answer.map(|answer| self.clocks.heard(name, answer.now).now);
             earliest = match (earliest, now) {
@@ -134,7 +134,19 @@ impl Driver {
                 (Err(_), Err(error)) => Err(error),
             };
         }
-        earliest
+        earliest.inspect(|_| self.clocks.round_trip().observe(self.clocks.ours.now().since(began)))
+    }
+
+    /// How long a ping takes, in µs.
+    #[must_use]
+    pub fn round_trip_us(&self) -> u64 {
+        self.clocks.round_trip().us()
+    }
+
+    /// How long a request may take, if the store is on a network.
+    #[must_use]
+    pub fn time_limit(&self) -> Option<&crate::link::TimeLimit> {
+        self.store.time_limit()
     }
 
     /// The store's time, as far as this server knows.

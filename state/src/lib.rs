@@ -11,6 +11,7 @@ pub mod budgets;
 pub mod clock;
 mod counted;
 pub mod driver;
+pub mod link;
 pub mod memory;
 pub mod observations;
 pub mod open;

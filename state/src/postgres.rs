@@ -4,6 +4,7 @@ mod batch;
 mod connection;
 mod connections;
 mod error;
+mod pool;
 mod primary;
 mod schema;
 mod settings;
@@ -16,7 +17,9 @@ use tokio_postgres::types::Type;
 
 use self::batch::Batch;
 use self::connections::{Connections, parameter};
+use self::pool::Weight;
 use self::settings::Settings;
+use crate::link::TimeLimit;
 use crate::store::KEPT_LONGER_US;
 use crate::{
     Collection, Cursor, Entry, Inventory, Kept, Name, Page, Store, StoreError, StoreUrl,
@@ -59,8 +62,9 @@ impl Store for PostgresStore {
             self.schema,
             self.connections.lock_timeout().as_millis()
         );
+        let weight = if writes.iter().any(Write::is_large) { Weight::Large } else { Weight::Swap };
         let (batch, parameters) = Batch::new(collection, writes);
-        match self.connections.query(call, parameters).await {
+        match self.connections.send(call, parameters, weight).await {
             Ok(rows) => batch.answers(&rows[0]),
             Err(error) => vec![Err(error); count],
         }
@@ -81,6 +85,10 @@ impl Store for PostgresStore {
             parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
         ];
         self.connections.query(list, parameters).await?.iter().map(named).collect()
+    }
+
+    fn time_limit(&self) -> Option<&TimeLimit> {
+        Some(self.connections.time_limit())
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {

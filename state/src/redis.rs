@@ -27,10 +27,15 @@ use redis::{Cmd, Value as Reply};
 use self::masters::Masters;
 use self::script::Call;
 use self::settings::Settings;
+use crate::link::TimeLimit;
 use crate::{Collection, Name, Store, StoreError, StoreUrl, SwapResult, Value, Write};
 
 /// A store in Redis or Valkey.
-pub struct RedisStore(Masters);
+pub struct RedisStore {
+    masters: Masters,
+    /// For large writes, so that others do not wait behind them.
+    bulk: Masters,
+}
 
 impl RedisStore {
     /// Connects to one server, or to the masters that Sentinels or a cluster name.
@@ -40,9 +45,12 @@ impl RedisStore {
     /// [`StoreError::Unavailable`] if it may help to try again.
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let masters = Masters::new(Settings::read(url)?);
-        try_join_all(masters.groups().map(|group| masters.master(group))).await?;
+        masters.connect().await?;
+        let bulk = masters.another();
         masters.supervise();
-        Ok(Self(masters))
+        masters.watch_policy();
+        bulk.supervise();
+        Ok(Self { masters, bulk })
     }
 
     /// Carries out the writes of one group. Each comes with its place in the batch.
@@ -53,8 +61,10 @@ impl RedisStore {
         writes: Vec<(usize, Write)>,
     ) -> Vec<(usize, Result<SwapResult, StoreError>)> {
         let call = Call::new(collection, writes.iter().map(|(_, write)| write));
+        let masters =
+            if writes.iter().any(|(_, it)| it.is_large()) { &self.bulk } else { &self.masters };
         let places = writes.into_iter().map(|(place, _)| place);
-        let reply = self.0.ask(group, |redis| async move { call.run(&redis).await }).await;
+        let reply = masters.ask(group, |redis| async move { call.run(&redis).await }).await;
         match reply.and_then(script::answers) {
             Ok(answers) => places.zip(answers).collect(),
             Err(error) => places.map(|place| (place, Err(error.clone()))).collect(),
@@ -63,8 +73,9 @@ impl RedisStore {
 
     /// Sends a command that reads an array from one shard.
     async fn read(&self, shard: usize, command: Cmd) -> Result<Vec<Reply>, StoreError> {
-        let group = self.0.group(shard);
-        let answer = self.0.ask(group, |redis| async move { redis.send(&command).await }).await?;
+        let group = self.masters.group(shard);
+        let answer =
+            self.masters.ask(group, |redis| async move { redis.send(&command).await }).await?;
         answer.into_sequence().map_err(|_| script::unexpected())
     }
 
@@ -95,8 +106,9 @@ impl RedisStore {
     /// The entries at `keys`, which are in order.
     async fn entries(&self, keys: &[Vec<u8>]) -> Result<Vec<(Name, Value)>, StoreError> {
         let shard = |key: &Vec<u8>| keys::name(key).map_or(0, |name| name.shard());
-        let groups =
-            keys.chunk_by(|one, next| self.0.group(shard(one)) == self.0.group(shard(next)));
+        let groups = keys.chunk_by(|one, next| {
+            self.masters.group(shard(one)) == self.masters.group(shard(next))
+        });
         let values =
             groups.map(|keys| self.read(shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
         let values = try_join_all(values).await?.into_iter().flatten();
@@ -122,7 +134,7 @@ impl Store for RedisStore {
     ) -> Vec<Result<SwapResult, StoreError>> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (place, write) in writes.into_iter().enumerate() {
-            groups.entry(self.0.group(write.name.shard())).or_default().push((place, write));
+            groups.entry(self.masters.group(write.name.shard())).or_default().push((place, write));
         }
         let swaps =
             groups.into_iter().map(|(group, writes)| self.swap_in(group, collection, writes));
@@ -165,7 +177,11 @@ impl Store for RedisStore {
         Ok(counts)
     }
 
+    fn time_limit(&self) -> Option<&TimeLimit> {
+        Some(self.masters.time_limit())
+    }
+
     fn parts(&self) -> usize {
-        self.0.groups().count()
+        self.masters.groups().count()
     }
 }

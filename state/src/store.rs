@@ -16,7 +16,10 @@ use std::fmt::Debug;
 
 use async_trait::async_trait;
 use latchkey_core::counter::Counts;
+use latchkey_core::link::LARGE_BYTES;
 use latchkey_core::time::StoreTime;
+
+use crate::link::TimeLimit;
 
 /// How long an entry stays after its end, in µs. Servers' clocks differ by less.
 pub const KEPT_LONGER_US: u64 = 60_000_000;
@@ -58,6 +61,11 @@ pub trait Store: Debug + Send + Sync + 'static {
     async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
         let _ = limit;
         Ok(0)
+    }
+
+    /// How long a request may take, if the store is on a network.
+    fn time_limit(&self) -> Option<&TimeLimit> {
+        None
     }
 
     /// How many parts can lose data independently: 1, or one for each shard.
@@ -336,6 +344,11 @@ impl Debug for Value {
 // === impl Write ===
 
 impl Write {
+    /// Whether others should not wait behind it on a connection.
+    pub(crate) fn is_large(&self) -> bool {
+        matches!(&self.change, Change::Put(value, _) if value.bytes.len() > LARGE_BYTES)
+    }
+
     /// Compares and changes nothing: a way to read.
     #[must_use]
     pub fn check(name: Name, expected: Option<Version>) -> Self {

@@ -7,6 +7,7 @@
 mod cpu;
 mod hostile;
 mod load;
+mod network;
 mod outage;
 mod picture;
 mod report;
@@ -20,6 +21,7 @@ use std::time::Duration;
 use crate::stage::{Options, PEER_PATH, Setup, Stage, StoreKind};
 pub use hostile::{Hostile, HostilePlan, hostile};
 use load::Measured;
+pub use network::{NetworkPlan, network};
 pub use outage::{Outage, OutagePlan, outage};
 pub use report::Report;
 pub use scale::{ScalePlan, scale};

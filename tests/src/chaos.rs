@@ -4,7 +4,6 @@
 //! that tests can say what the network does instead of hoping for it.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -12,8 +11,9 @@ use anyhow::Context as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, sleep_until};
 
 /// How much is taken at a time.
 const PIECE_BYTES: usize = 16 * 1024;
@@ -29,17 +29,39 @@ enum Weather {
     Broken,
 }
 
+/// A long or slow link.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Line {
+    /// There and back. A new connection takes one more.
+    pub round_trip_ms: u64,
+    /// By how many percent each way can be shorter or longer.
+    pub jitter_percent: u32,
+    /// In each direction. Connections take turns.
+    pub mbit_per_s: Option<u64>,
+}
+
+/// What the connections of a proxy share.
+#[derive(Debug)]
+struct Way {
+    target: SocketAddr,
+    line: Line,
+    /// Until when each direction is in use.
+    busy: [Instant; 2],
+    /// Older connections stay open, and pass nothing.
+    since: Instant,
+    pieces: u64,
+    /// What passed, if a test wants to know.
+    record: Option<Vec<u8>>,
+}
+
 /// A running proxy. Dropping it ends all its connections.
 #[derive(Debug)]
 pub struct ChaosProxy {
     address: SocketAddr,
     weather: watch::Sender<Weather>,
-    record: Record,
+    way: Arc<Mutex<Way>>,
     task: JoinHandle<()>,
 }
-
-/// What passed, if anybody wants to know.
-type Record = Arc<Mutex<Option<Vec<u8>>>>;
 
 // === impl ChaosProxy ===
 
@@ -54,9 +76,32 @@ impl ChaosProxy {
             .context("the chaos proxy cannot listen")?;
         let address = listener.local_addr()?;
         let weather = watch::Sender::new(Weather::Passing { jitter: Duration::ZERO });
-        let record = Record::default();
-        let task = tokio::spawn(accept(listener, target, weather.clone(), record.clone()));
-        Ok(Self { address, weather, record, task })
+        let (line, since) = (Line::default(), Instant::now());
+        let way = Arc::new(Mutex::new(Way {
+            target,
+            line,
+            busy: [since; 2],
+            since,
+            pieces: 0,
+            record: None,
+        }));
+        let task = tokio::spawn(accept(listener, weather.clone(), Arc::clone(&way)));
+        Ok(Self { address, weather, way, task })
+    }
+
+    /// From now on it is this line.
+    pub fn set_line(&self, line: Line) {
+        lock(&self.way).line = line;
+    }
+
+    /// New connections lead to `target`.
+    pub fn lead_to(&self, target: SocketAddr) {
+        lock(&self.way).target = target;
+    }
+
+    /// The open connections stay open, and pass nothing more.
+    pub fn mute(&self) {
+        lock(&self.way).since = Instant::now();
     }
 
     /// Where it listens.
@@ -67,13 +112,13 @@ impl ChaosProxy {
 
     /// Records everything from now on.
     pub fn record(&self) {
-        *lock(&self.record) = Some(Vec::new());
+        lock(&self.way).record = Some(Vec::new());
     }
 
     /// What was recorded, in both directions.
     #[must_use]
     pub fn recorded(&self) -> Vec<u8> {
-        lock(&self.record).clone().unwrap_or_default()
+        lock(&self.way).record.clone().unwrap_or_default()
     }
 
     /// Lets everything pass, at once.
@@ -103,34 +148,22 @@ impl Drop for ChaosProxy {
     }
 }
 
-async fn accept(
-    listener: TcpListener,
-    target: SocketAddr,
-    weather: watch::Sender<Weather>,
-    record: Record,
-) {
-    let pieces = Arc::new(AtomicU64::new(0));
+async fn accept(listener: TcpListener, weather: watch::Sender<Weather>, way: Arc<Mutex<Way>>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((stream, _)) = accepted else { return };
-                connections.spawn(connect(
-                    stream, target, weather.subscribe(), Arc::clone(&pieces), record.clone(),
-                ));
+                connections.spawn(connect(stream, weather.subscribe(), Arc::clone(&way)));
             }
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-async fn connect(
-    near: TcpStream,
-    target: SocketAddr,
-    mut weather: watch::Receiver<Weather>,
-    pieces: Arc<AtomicU64>,
-    record: Record,
-) {
+async fn connect(near: TcpStream, mut weather: watch::Receiver<Weather>, way: Arc<Mutex<Way>>) {
+    let Way { target, line, .. } = *lock(&way);
+    wait_until(Instant::now() + Duration::from_millis(line.round_trip_ms)).await;
     if *weather.borrow() == Weather::Broken {
         return;
     }
@@ -140,8 +173,8 @@ async fn connect(
     }
     let (near_read, near_write) = near.into_split();
     let (far_read, far_write) = far.into_split();
-    let out = copy(near_read, far_write, weather.clone(), Arc::clone(&pieces), &record);
-    let back = copy(far_read, near_write, weather.clone(), pieces, &record);
+    let out = copy(near_read, far_write, weather.clone(), &way, 0);
+    let back = copy(far_read, near_write, weather.clone(), &way, 1);
     tokio::select! {
         ((), ()) = async { tokio::join!(out, back) } => {}
         // An error means that the proxy is gone.
@@ -149,8 +182,31 @@ async fn connect(
     }
 }
 
-fn lock(record: &Record) -> MutexGuard<'_, Option<Vec<u8>>> {
-    record.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(way: &Mutex<Way>) -> MutexGuard<'_, Way> {
+    way.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A timer would take a millisecond even if the time has come.
+async fn wait_until(time: Instant) {
+    if time > Instant::now() {
+        sleep_until(time).await;
+    }
+}
+
+impl Way {
+    /// When `piece` has left, and when it arrives.
+    fn send(&mut self, piece: &[u8], direction: usize) -> (Instant, Instant) {
+        self.pieces += 1;
+        if let Some(record) = &mut self.record {
+            record.extend_from_slice(piece);
+        }
+        let takes = self.line.mbit_per_s.map_or(0, |rate| piece.len() as u64 * 8 / rate);
+        let left = self.busy[direction].max(Instant::now()) + Duration::from_micros(takes);
+        self.busy[direction] = left;
+        let one_way = Duration::from_millis(self.line.round_trip_ms) / 2;
+        let jitter = one_way * self.line.jitter_percent / 100;
+        (left, left + one_way.saturating_sub(jitter) + part_of(jitter * 2, self.pieces))
+    }
 }
 
 /// Passes bytes on until the source ends, which ends the destination too.
@@ -158,29 +214,33 @@ async fn copy(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     mut weather: watch::Receiver<Weather>,
-    pieces: Arc<AtomicU64>,
-    record: &Record,
+    way: &Mutex<Way>,
+    direction: usize,
 ) {
-    let mut piece = vec![0; PIECE_BYTES];
-    while let Ok(length @ 1..) = from.read(&mut piece).await {
-        let passing = weather.wait_for(|weather| *weather != Weather::Held).await.map(|w| *w);
-        match passing {
-            Ok(Weather::Passing { jitter }) if !jitter.is_zero() => {
-                let number = pieces.fetch_add(1, Ordering::Relaxed);
-                tokio::time::sleep(part_of(jitter, number)).await;
+    let (began, (sent, mut under_way)) = (Instant::now(), mpsc::channel(256));
+    let send = async move {
+        let mut piece = vec![0; PIECE_BYTES];
+        while let Ok(length @ 1..) = from.read(&mut piece).await {
+            let passing = weather.wait_for(|weather| *weather != Weather::Held).await.map(|w| *w);
+            let Ok(Weather::Passing { jitter }) = passing else { return };
+            let Way { pieces, since, .. } = *lock(way);
+            wait_until(Instant::now() + part_of(jitter, pieces)).await;
+            let (left, arrives) = lock(way).send(&piece[..length], direction);
+            if began > since && sent.send((arrives, piece[..length].to_vec())).await.is_err() {
+                return;
             }
-            Ok(Weather::Passing { .. }) => {}
-            Ok(Weather::Held | Weather::Broken) | Err(_) => return,
+            wait_until(left).await;
         }
-        if let Some(record) = &mut *lock(record) {
-            record.extend_from_slice(&piece[..length]);
+    };
+    let deliver = async move {
+        while let Some((arrives, piece)) = under_way.recv().await {
+            wait_until(arrives).await;
+            to.write_all(&piece).await?;
         }
-        if to.write_all(&piece[..length]).await.is_err() {
-            return;
-        }
-    }
+        to.shutdown().await
+    };
     // The other side may have closed already.
-    let _ = to.shutdown().await;
+    let _ended = tokio::join!(send, deliver);
 }
 
 /// A part of `jitter` that differs from piece to piece and is the same in every run: steps of

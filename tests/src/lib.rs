@@ -6,6 +6,7 @@ pub mod browser;
 pub mod certificates;
 pub mod chaos;
 pub mod client;
+pub mod far;
 pub mod http1;
 pub mod http2;
 pub mod interruption;

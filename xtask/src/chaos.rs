@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use crate::{Outcome, fail, test};
 
-const STORES: [&str; 5] = ["sqlite", "redis", "sentinel", "cluster", "postgres"];
+const STORES: [&str; 6] = ["sqlite", "redis", "sentinel", "cluster", "postgres", "regions"];
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     let (mut store, mut seconds, mut seed) = ("", 60, RandomState::new().hash_one(0) % 1_000_000);

@@ -27,9 +27,10 @@ Latchkey's commands
   cargo xtask test [ARGUMENTS FOR cargo test]
         Runs every test, also those through real Envoy, Redis and Postgres, and closes with the sums.
 
-  cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres] [--seconds N] [--seed N]
+  cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres|regions] [--seconds N] [--seed N]
         Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
         key against the service's ledger. By default a minute on each store, with a new seed.
+        `regions` cuts a long link instead, for half of that time.
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]
@@ -37,9 +38,9 @@ Latchkey's commands
         Measures requests through Envoy alone and through Latchkey, and prints tables of medians.
         --compare  also another proxy that knows idempotency keys, at several sizes of load
         --against  also another build of Latchkey
-  cargo xtask bench outage|hostile|scale|store [--help]
-        Measures retries in an outage, payments under attack, many gateways, or the admin API with
-        many keys. --help builds the benchmark and lists its options.
+  cargo xtask bench outage|hostile|network|scale|store [--help]
+        Measures retries in an outage, payments under attack, long links, many gateways, or the admin
+        API with many keys. --help builds the benchmark and lists its options.
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the

@@ -12,7 +12,7 @@ use latchkey_state::{Driver, StoreError};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::health::{Change, StoreHealth};
+use super::health::{Change, READY, StoreHealth};
 use crate::namespaces;
 
 /// How often expired records are deleted. They count as absent even before that.
@@ -24,23 +24,34 @@ const SWEEP_RECORDS: usize = 500;
 /// The pause between steps, for batches.
 const SWEEP_PAUSE: Duration = Duration::from_millis(100);
 
-/// The timeout of a ping.
-const PING_TIMEOUT: Duration = PING_INTERVAL;
+/// A ping waits this much longer than the store's own limit, to get its error.
+const PING_MARGIN: Duration = Duration::from_millis(100);
 
 /// How many different reasons for one outage are logged.
 const REASONS_MAX: usize = 5;
 
 /// Pings the store and updates `health`.
 pub(super) async fn ping(driver: Arc<Driver>, health: Arc<StoreHealth>) {
-    let (mut due, mut reasons) = (every(PING_INTERVAL), BTreeSet::new());
+    let (mut due, mut reasons, mut answered) =
+        (every(PING_INTERVAL), BTreeSet::new(), Instant::now());
     loop {
         due.tick().await;
-        let pinged = match timeout(PING_TIMEOUT, driver.ping()).await {
-            Ok(pinged) => pinged.map(drop).map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no answer within {} ms", PING_TIMEOUT.as_millis())),
+        let limit = driver
+            .time_limit()
+            .map_or(PING_INTERVAL, |it| it.get() + PING_MARGIN)
+            .clamp(PING_INTERVAL, READY);
+        let began = Instant::now();
+        let pinged = match timeout(limit, driver.ping()).await {
+            Ok(pinged) => {
+                pinged.map(|_| answered = Instant::now()).map_err(|error| error.to_string())
+            }
+            Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
         };
-        let why = pinged.as_ref().err().cloned().unwrap_or_default();
+        // Gateways repeat their calls, so a few late packets cost no request.
+        let is_only_late = began.elapsed() > limit / 2 && answered.elapsed() < READY;
+        let why = pinged.clone().err().filter(|_| !is_only_late).unwrap_or_default();
         match health.note(pinged, Instant::now()) {
+            Change::Up(_) if reasons.is_empty() => {}
             // The first reason is often only that the store is late.
             Change::None | Change::Down => {
                 if !why.is_empty() && reasons.len() < REASONS_MAX && reasons.insert(why.clone()) {

@@ -11,7 +11,7 @@ pub(crate) const RULES_MAX: usize = 256;
 /// Below, a call over a network is lost more often than not.
 pub(crate) const STATE_TIMEOUT_MIN_MS: u32 = 10;
 /// Above, a copy of an operation could act for longer than the shortest lease lasts.
-pub(crate) const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
+pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 
 /// Twice the longest outage that a server does not notice, and as much as a server's estimate of the
 /// store's clock can be behind when it grants a lease. So an outage too short to be noticed is too short

@@ -345,8 +345,7 @@ pub(crate) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
 
 // === replies ===
 
-/// A reply as a message. Operators' replies and what is unpaid are not the endpoint's to send;
-/// they become `Failed`.
+/// A reply as a message. Operators' replies become `Failed`.
 #[must_use]
 pub fn encode_reply(reply: Reply) -> wire::Result {
     let kind = match reply {
@@ -379,9 +378,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
                   `latchkey store check`"
                 .to_owned(),
         }),
-        Reply::Unpaid => wire::result::Kind::Failed(wire::Failed {
-            why: "a re-execution that no budget has paid for".to_owned(),
-        }),
+        Reply::Unpaid => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
         Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
             why: "the state endpoint only accepts operations of filters".to_owned(),
         }),
@@ -418,6 +415,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             Some(Ok(verdict)) => Reply::Refused(verdict),
             Some(Err(_)) | None => return Ok(OperationResult::Unreadable(it.why)),
         },
+        wire::result::Kind::Alone(wire::Alone { unpaid: true }) => Reply::Unpaid,
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
         wire::result::Kind::Failed(it) => return Ok(OperationResult::Failed(it.why)),
     };

@@ -53,6 +53,9 @@ pub struct Gateway {
     /// From the last reply that had one.
     #[prost(message, optional, tag = "9")]
     pub sighting: ::core::option::Option<Sighting>,
+    /// Its `state.timeout_ms`.
+    #[prost(uint32, tag = "10")]
+    pub timeout_ms: u32,
 }
 /// What a gateway has observed. Sent by itself, so that no claim waits for it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -420,6 +423,9 @@ pub struct Unreadable {
 /// The result is too large for this reply: ask for it in a batch of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alone {
+    /// Instead, it is a retry that would keep the others waiting. Retries can share a batch.
+    #[prost(bool, tag = "1")]
+    pub unpaid: bool,
 }
 /// The store could not say: unknown, ask again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -8,8 +8,9 @@ use latchkey_core::wire::{
 };
 
 use super::execution::{Need, Op, Stage};
+use super::lanes::{Lane, Ready};
 use super::pacing::Gathering;
-use super::{BATCHES_MAX, CallResult, Command, Engine, GREETING_AGAIN_US, HEARTBEAT_US, Metric};
+use super::{CallResult, Command, Engine, GREETING_AGAIN_US, HEARTBEAT_US, Metric};
 
 /// The most operations in one call: a reply to as many claims, each with a small response, stays
 /// far below its cap.
@@ -19,21 +20,20 @@ const OPERATIONS_MAX: usize = 256;
 /// largest kind it stays below the server's cap of 4 MiB.
 const BATCH_BYTES_MAX: usize = 900_000;
 
-/// An operation that waits to go out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ready {
-    pub(super) execution: u64,
-    /// Operations of one group go out together and with no others: a call that failed is tried
-    /// again in halves, so that one bad operation cannot take the others with it for ever.
-    pub(super) group: Option<u64>,
-}
-
 /// A call that is under way.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) executions: Vec<u64>,
     pub(super) sent_us: u64,
+    pub(super) lane: Lane,
+    group: Option<u64>,
     reported: Unguarded,
+}
+
+impl Batch {
+    fn new(lane: Lane, sent_us: u64) -> Self {
+        Self { executions: Vec::new(), sent_us, lane, group: None, reported: Unguarded::default() }
+    }
 }
 
 /// Requests that no claim tells of, for the state to add up.
@@ -69,6 +69,8 @@ impl Unguarded {
 enum Lost {
     /// It did not reach the state: a copy may go out at once.
     NeverSent,
+    /// It came too late. The network may have delivered it twice, and the first copy in time.
+    Void,
     /// It may have, and may still.
     Unknown,
 }
@@ -76,20 +78,26 @@ enum Lost {
 impl Engine {
     /// Sends what is ready, as far as calls are free.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        if self.clock.at(now_us).is_none() || self.ready.is_empty() {
+        if self.clock.at(now_us).is_none() || self.lanes.is_empty() {
             self.greet(now_us, out);
             return;
         }
-        if self.is_gathering(now_us) || !self.another_call_pays(now_us) {
-            return;
-        }
-        // What did not fit into the first call goes out with the second.
-        while self.batches.len() < BATCHES_MAX && !self.ready.is_empty() {
-            let (executions, operations) = self.gather(now_us);
-            if !executions.is_empty() {
-                self.call(executions, operations, now_us, out);
+        for lane in Lane::ALL {
+            let mut free = self.free_calls(lane, now_us);
+            // What did not fit into one call goes out with the next.
+            while free > 0 && !self.lanes.of(lane).is_empty() {
+                let (batch, operations) = self.gather(lane, now_us);
+                if !operations.is_empty() {
+                    self.call(batch, operations, out);
+                    free = free.saturating_sub(1);
+                }
             }
         }
+    }
+
+    /// A retry needs three round trips to the store.
+    fn timeout_ms(&self, lane: Lane) -> u32 {
+        self.config.state.timeout_ms.saturating_mul(if lane == Lane::Retries { 2 } else { 1 })
     }
 
     /// An empty call: it tells the state that we are here, and us the store's clock.
@@ -103,26 +111,32 @@ impl Engine {
         let pause_us = if known { HEARTBEAT_US } else { GREETING_AGAIN_US };
         let due = self.last_call_us.is_none_or(|at| now_us.saturating_sub(at) >= pause_us);
         if due {
-            self.call(Vec::new(), Vec::new(), now_us, out);
+            self.call(Batch::new(Lane::Usual, now_us), Vec::new(), out);
         }
     }
 
-    fn gather(&mut self, now_us: u64) -> (Vec<u64>, Vec<wire::Operation>) {
-        let timeout_us = self.timeout_us();
+    fn gather(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
+        let timeout_us = u64::from(self.timeout_ms(lane)).saturating_mul(1_000);
         let void_after = StoreTime(self.clock.at(now_us).unwrap_or(0).saturating_add(timeout_us));
         let (mut executions, mut operations, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
-        let group = self.ready.front().and_then(|ready| ready.group);
-        while let Some(ready) = self.ready.front().copied() {
-            if ready.group != group || executions.len() >= OPERATIONS_MAX || bytes > BATCH_BYTES_MAX
-            {
-                break;
-            }
-            self.ready.pop_front();
+        let most = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
+        let joined = self.lanes.joined;
+        let group_of = |ready: &Ready| ready.group.map(|it| it.max(joined));
+        let group = self.lanes.of(lane).front().and_then(group_of);
+        while executions.len() < most
+            && bytes <= BATCH_BYTES_MAX
+            && let Some(ready) = self.lanes.of(lane).pop_front_if(|it| group_of(it) == group)
+        {
             let Some(execution) = self.executions.get_mut(&ready.execution) else { continue };
             if execution.op != Op::Queued {
                 continue;
             }
             let need = execution.needs(now_us);
+            // It was in line to renew its lease when its outcome came.
+            if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
+                self.enqueue(ready.execution, None, now_us);
+                continue;
+            }
             let Some(event) = execution.event(need, &self.secrets) else {
                 execution.op = Op::Idle;
                 continue;
@@ -131,33 +145,29 @@ impl Engine {
             let operation = Operation { identity: execution.identity, event };
             let Some(message) = encode_operation(operation) else { continue };
             execution.op = Op::Sent { need, at_us: now_us };
+            execution.void_us = now_us.saturating_add(timeout_us);
             bytes = bytes.saturating_add(message.encoded_len());
             executions.push(ready.execution);
             operations.push(message);
         }
-        (executions, operations)
+        (Batch { executions, group, ..Batch::new(lane, now_us) }, operations)
     }
 
-    fn call(
-        &mut self,
-        executions: Vec<u64>,
-        operations: Vec<wire::Operation>,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
+    fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
         let in_flight = u32::try_from(self.executions.len()).unwrap_or(u32::MAX);
         let reported = std::mem::take(&mut self.unreported);
         let gateway = wire::Gateway {
             executions_in_flight: in_flight,
+            timeout_ms: self.config.state.timeout_ms,
             unkeyed: reported.unkeyed,
             state_failures: reported.state_failures,
             ..self.gateway.clone()
         };
         let body = wire::BatchRequest { gateway: Some(gateway), operations }.encode_to_vec();
-        let batch = self.fresh_id();
-        self.batches.insert(batch, Batch { executions, sent_us: now_us, reported });
-        self.last_call_us = Some(now_us);
-        out.push(Command::CallState { batch, body, timeout_ms: self.config.state.timeout_ms });
+        let id = self.fresh_id();
+        out.push(Command::CallState { batch: id, body, timeout_ms: self.timeout_ms(batch.lane) });
+        self.last_call_us = Some(batch.sent_us);
+        self.batches.insert(id, Batch { reported, ..batch });
     }
 
     /// A call to the state has ended.
@@ -169,10 +179,17 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         let Some(batch) = self.batches.remove(&batch) else { return };
-        self.gathering = Gathering::after(batch.executions.len(), self.ready.len(), now_us);
+        self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
         match read(answer) {
             Ok(reply) => {
-                self.clock.observe(reply.now_us, now_us, self.timeout_us());
+                let timeout_us = u64::from(self.timeout_ms(batch.lane)).saturating_mul(1_000);
+                self.clock.observe(reply.now_us, now_us, timeout_us);
+                if batch.lane == Lane::Usual {
+                    self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
+                }
+                if batch.group.is_some() {
+                    self.lanes.joined = self.fresh_id();
+                }
                 self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
                 let mut results = reply.results.into_iter();
                 for id in batch.executions {
@@ -180,7 +197,7 @@ impl Engine {
                     match answer {
                         Some(Ok(answer)) => self.operation_answered(id, answer, now_us, out),
                         Some(Err(_)) | None => {
-                            self.failed(id, batch.sent_us, now_us);
+                            self.failed(id, now_us);
                         }
                     }
                     self.drop_if_over(id);
@@ -193,13 +210,13 @@ impl Engine {
                 self.warn(now_us, &format!("a call to the state failed: {why}"), out);
                 // It is tried again in halves; one that was alone stays alone.
                 let (first, second) = match lost {
-                    Lost::NeverSent => (None, None),
+                    Lost::NeverSent | Lost::Void => (None, None),
                     Lost::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
                 };
                 let half = batch.executions.len() / 2;
                 for (at, id) in batch.executions.into_iter().enumerate() {
                     let group = if at < half { first } else { second };
-                    self.again(id, batch.sent_us, lost, group, now_us);
+                    self.again(id, lost, group, now_us);
                     self.drop_if_over(id);
                 }
             }
@@ -207,10 +224,14 @@ impl Engine {
     }
 
     /// An operation was not answered: a copy goes out, when none before it can act any more.
-    fn again(&mut self, id: u64, sent_us: u64, lost: Lost, group: Option<u64>, now_us: u64) {
-        let timeout_us = self.timeout_us();
+    fn again(&mut self, id: u64, lost: Lost, group: Option<u64>, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        if matches!(execution.op, Op::Sent { need: Need::Claim, .. }) && lost == Lost::Unknown {
+        let was_large =
+            matches!(execution.op, Op::Sent { need: Need::Settle, .. }) && execution.is_large();
+        if was_large && lost != Lost::NeverSent {
+            self.lanes.narrow_until_us = execution.gives_way(now_us);
+        }
+        if matches!(execution.op, Op::Sent { need: Need::Claim, .. }) && lost != Lost::NeverSent {
             execution.claim_may_have_landed = true;
         }
         if execution.has_nothing_to_say() {
@@ -220,35 +241,21 @@ impl Engine {
         execution.tries = execution.tries.saturating_add(1);
         let paused_us = now_us.saturating_add(execution.pause_us());
         let until_us = match lost {
-            Lost::NeverSent => paused_us,
-            Lost::Unknown => paused_us.max(sent_us.saturating_add(timeout_us)),
+            Lost::NeverSent | Lost::Void => paused_us,
+            Lost::Unknown => paused_us.max(execution.void_us),
         };
         execution.op = Op::Waiting { until_us, group };
     }
 
-    /// Answers that ask for a copy by themselves: nothing is under way any more.
-    pub(super) fn at_once(&mut self, id: u64, group: Option<u64>) {
-        if let Some(execution) = self.executions.get_mut(&id) {
-            execution.op = Op::Queued;
-            self.ready.push_back(Ready { execution: id, group });
-        }
-    }
-
     /// The operation came too late and did nothing: a copy goes out after a pause, since a
     /// store whose clock never agrees would be asked for ever.
-    pub(super) fn voided(&mut self, id: u64, sent_us: u64, now_us: u64) {
-        // The network may have delivered the call twice, and the first copy in time.
-        if let Some(execution) = self.executions.get_mut(&id)
-            && matches!(execution.op, Op::Sent { need: Need::Claim, .. })
-        {
-            execution.claim_may_have_landed = true;
-        }
-        self.again(id, sent_us, Lost::NeverSent, None, now_us);
+    pub(super) fn voided(&mut self, id: u64, now_us: u64) {
+        self.again(id, Lost::Void, None, now_us);
     }
 
     /// The store could not say: a copy goes out after a pause.
-    pub(super) fn failed(&mut self, id: u64, sent_us: u64, now_us: u64) {
-        self.again(id, sent_us, Lost::Unknown, None, now_us);
+    pub(super) fn failed(&mut self, id: u64, now_us: u64) {
+        self.again(id, Lost::Unknown, None, now_us);
     }
 }
 
@@ -268,6 +275,11 @@ fn read(answer: CallResult) -> Result<RawReply, (Lost, String)> {
         CallResult::Ended { status: Some(401), .. } => {
             Err((lost, "the server rejected the token. Check `state.token_env`".to_owned()))
         }
+        CallResult::Ended { status: Some(504), .. } => Err((
+            lost,
+            "status 504, no answer within `state.timeout_ms`. Long or slow links need more"
+                .to_owned(),
+        )),
         CallResult::Ended { status: Some(status), .. } => Err((lost, format!("status {status}"))),
         CallResult::Ended { status: None, .. } => Err((lost, "no answer".to_owned())),
     }

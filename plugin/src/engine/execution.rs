@@ -8,6 +8,7 @@ use latchkey_core::record::Outcome;
 use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::seal::Lock;
 
+use super::large::Failures;
 use super::{Command, Metric, STATE_TRIES};
 use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
 use crate::responses::{self, HttpResponse};
@@ -15,6 +16,9 @@ use crate::responses::{self, HttpResponse};
 /// The longest pause before an operation is tried again, in µs: a quarter of the shortest
 /// lease, so that an owner is heard in time when the state comes back.
 const PAUSE_MAX_US: u64 = 1_000_000;
+
+/// The same for an execution that has sent nothing, if its lease is long enough.
+const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
 
 /// The first pause, in µs; it doubles with each try.
 const PAUSE_MIN_US: u64 = 25_000;
@@ -49,7 +53,12 @@ pub(super) struct Execution {
     /// Until when the lease surely holds, on our clock.
     lease_until_us: u64,
     /// When the lease is to be renewed, on our clock; never where another execution counts.
-    renew_at_us: u64,
+    pub(super) renew_at_us: u64,
+    /// When its last operation is void, on our clock.
+    pub(super) void_us: u64,
+    /// Whether its claim belongs in a call for retries.
+    pub(super) is_unpaid: bool,
+    pub(super) failures: Failures,
 }
 
 /// How far an execution has come.
@@ -178,6 +187,9 @@ impl Execution {
             ticket: None,
             lease_until_us: 0,
             renew_at_us: u64::MAX,
+            void_us: 0,
+            is_unpaid: false,
+            failures: Failures::default(),
         }
     }
 
@@ -218,9 +230,12 @@ impl Execution {
             Stage::Executing if now_us >= self.renew_at_us => Need::Renew,
             Stage::Executing => Need::Nothing,
             // An outcome that the state will not take must not cost the lease.
-            Stage::Settling { .. } if self.tries >= STATE_TRIES && now_us >= self.renew_at_us => {
+            Stage::Settling { .. }
+                if (self.tries >= STATE_TRIES || self.is_large()) && now_us >= self.renew_at_us =>
+            {
                 Need::Renew
             }
+            Stage::Settling { .. } if now_us < self.failures.pause_until_us => Need::Nothing,
             Stage::Settling { .. } => Need::Settle,
             Stage::Abandoning => Need::Abandon,
             Stage::Gone => Need::Nothing,
@@ -248,8 +263,10 @@ impl Execution {
                     key: &ticket.subject.key,
                     fingerprint: &ticket.candidate.fingerprint,
                 };
-                // An execution has one outcome, so its id is a salt that is used once.
-                let outcome = lock.seal(secrets, self.claim.execution.0, outcome.clone())?;
+                // A salt is used for one outcome only, and the status alone is another.
+                let is_second = self.failures.are_too_many() && !self.is_large();
+                let salt = self.claim.execution.0.map(|byte| if is_second { !byte } else { byte });
+                let outcome = lock.seal(secrets, salt, outcome.clone())?;
                 Some(FilterEvent::Complete { ticket, outcome })
             }
             Settlement::Fail { kind, status, retry_after_us } => {
@@ -462,6 +479,12 @@ impl Execution {
     /// How long to pause after the present number of tries.
     pub(super) fn pause_us(&self) -> u64 {
         let doublings = self.tries.min(10);
-        PAUSE_MIN_US.saturating_mul(1 << doublings).min(PAUSE_MAX_US)
+        let has_time = matches!(self.stage, Stage::Abandoning);
+        let longest = if has_time {
+            (self.claim.terms.lease_us / 5).min(ABANDONED_PAUSE_MAX_US)
+        } else {
+            PAUSE_MAX_US
+        };
+        PAUSE_MIN_US.saturating_mul(1 << doublings).min(longest)
     }
 }

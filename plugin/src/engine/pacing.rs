@@ -3,6 +3,13 @@
 
 use super::Engine;
 use super::batch::Batch;
+use super::lanes::Lane;
+
+/// How many calls of a lane are under way on a short link. More would only make batches smaller.
+const CALLS: usize = 2;
+
+/// On a long link, so many more go out in one round trip. An operation then waits for a sixteenth of it.
+const CALLS_PER_ROUND_TRIP: u64 = 8;
 
 /// With this many operations waiting, a second call goes out next to the first.
 const SECOND_CALL_OPERATIONS: usize = 48;
@@ -41,19 +48,43 @@ impl Gathering {
 impl Engine {
     /// A second call next to the first is for many operations, or for when the first takes long. No client
     /// waits for a call that only stores what its clients have.
-    pub(super) fn another_call_pays(&self, now_us: u64) -> bool {
+    pub(super) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
+        let ready = self.lanes.of(lane).len();
+        let apart_us = (self.round_trip.us() / CALLS_PER_ROUND_TRIP).max(SECOND_CALL_AFTER_US);
+        let calls = || self.batches.values().filter(|batch| batch.lane == lane);
         let has_client = |id: &u64| self.executions.get(id).is_some_and(|it| it.stream.is_some());
         let holds_up = |batch: &Batch| {
-            now_us.saturating_sub(batch.sent_us) < SECOND_CALL_AFTER_US
+            now_us.saturating_sub(batch.sent_us) < apart_us
                 && batch.executions.iter().any(has_client)
         };
-        self.ready.len() >= SECOND_CALL_OPERATIONS || !self.batches.values().any(holds_up)
+        let waits = || ready < SECOND_CALL_OPERATIONS && calls().any(holds_up);
+        if ready == 0 || lane == Lane::Usual && self.is_gathering(now_us) || waits() {
+            return 0;
+        }
+        // Twice as many, for calls that take two round trips.
+        let more =
+            (self.round_trip.us().checked_div(apart_us).unwrap_or(0) as usize).saturating_mul(2);
+        let is_single = lane == Lane::Leftovers || self.is_narrow(lane, now_us);
+        let most = if is_single { 1 } else { CALLS.saturating_add(more) };
+        most.saturating_sub(calls().count())
+    }
+
+    pub(super) fn is_narrow(&self, lane: Lane, now_us: u64) -> bool {
+        lane == Lane::Large && now_us < self.lanes.narrow_until_us
+    }
+
+    /// Whether operations wait for their call on a long link. Then the next answer may come too late.
+    #[must_use]
+    pub fn is_spacing(&self) -> bool {
+        self.round_trip.us() >= SECOND_CALL_AFTER_US && !self.lanes.usual.is_empty()
     }
 
     /// Whether operations that are ready wait for more. Then the engine needs a tick in a moment.
     #[must_use]
     pub fn is_gathering(&self, now_us: u64) -> bool {
         let Gathering { until_us, operations } = self.gathering;
-        self.batches.is_empty() && now_us < until_us && (1..operations).contains(&self.ready.len())
+        self.batches.is_empty()
+            && now_us < until_us
+            && (1..operations).contains(&self.lanes.usual.len())
     }
 }

@@ -7,6 +7,7 @@ mod claims;
 mod endings;
 mod fixture;
 mod forwarding;
+mod lanes;
 mod leases;
 mod lifecycle;
 mod properties;

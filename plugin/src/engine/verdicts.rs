@@ -26,21 +26,27 @@ impl Engine {
             OperationResult::Reply(reply) => reply,
             OperationResult::Alone => {
                 let group = self.fresh_id();
-                return self.at_once(id, Some(group));
+                return self.enqueue(id, Some(group), now_us);
             }
             OperationResult::Failed(why) => {
                 self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
-                return self.failed(id, at_us, now_us);
+                return self.failed(id, now_us);
             }
             OperationResult::Unreadable(why) => return self.unreadable(id, &why, now_us, out),
         };
+        if reply == Reply::Void && need == Need::Settle {
+            return self.voided(id, now_us);
+        }
         execution.op = Op::Idle;
         match need {
             Need::Claim => self.claim_answered(id, reply, at_us, now_us, out),
-            Need::Renew => self.renewal_answered(id, &reply, at_us, now_us),
-            Need::Settle => self.settlement_answered(id, reply, at_us, now_us, out),
+            Need::Renew => {
+                self.renewal_answered(id, &reply, at_us, now_us);
+                self.drop_body_at_last(id, out);
+            }
+            Need::Settle => self.settlement_answered(id, reply, now_us, out),
             Need::Abandon => match reply {
-                Reply::Void => self.voided(id, at_us, now_us),
+                Reply::Void => self.voided(id, now_us),
                 Reply::Settled
                 | Reply::Gone
                 | Reply::Fenced(_)
@@ -109,31 +115,25 @@ impl Engine {
                     execution.tell_verdict(verdict, rule, out);
                 }
             }
-            Reply::ClaimAgain(detour) => self.claim_again(id, detour, sent_us, now_us, out),
-            Reply::Void => self.voided(id, sent_us, now_us),
+            Reply::Unpaid if !execution.is_unpaid => execution.is_unpaid = true,
+            Reply::Unpaid => self.voided(id, now_us),
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            Reply::Void => self.voided(id, now_us),
             // No answer to this claim: what became of it is as unknown as without one.
             Reply::Claimed(_)
             | Reply::Renewed { .. }
             | Reply::Settled
             | Reply::Gone
-            | Reply::Unpaid
             | Reply::Suspended
             | Reply::Operator(_) => {
                 execution.claim_may_have_landed = true;
-                self.failed(id, sent_us, now_us);
+                self.failed(id, now_us);
             }
         }
     }
 
     /// The next call has the changed claim. The client's patience limits how often.
-    fn claim_again(
-        &mut self,
-        id: u64,
-        detour: Detour,
-        sent_us: u64,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
+    fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         match &mut execution.stage {
             Stage::Claiming { request, .. } => {
@@ -142,7 +142,7 @@ impl Engine {
                     .get_or_insert_with(|| execution.claim.subject.client.clone());
                 match request.digests.follow(detour, &mut execution.claim, &self.secrets) {
                     Some(identity) => execution.identity = identity,
-                    None => self.failed(id, sent_us, now_us),
+                    None => self.failed(id, now_us),
                 }
             }
             // The record that they wait for is no longer there.
@@ -167,7 +167,7 @@ impl Engine {
                 }
             }
             Reply::Fenced(_) | Reply::Refused(_) => execution.stop_renewing(),
-            Reply::Void => self.voided(id, sent_us, now_us),
+            Reply::Void => self.voided(id, now_us),
             Reply::Claimed(_)
             | Reply::Settled
             | Reply::Gone
@@ -175,24 +175,17 @@ impl Engine {
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
-                self.failed(id, sent_us, now_us);
+                self.failed(id, now_us);
             }
         }
     }
 
-    fn settlement_answered(
-        &mut self,
-        id: u64,
-        reply: Reply,
-        sent_us: u64,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
+    fn settlement_answered(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         match reply {
             Reply::Settled | Reply::Gone => {
-                self.wake(id, out);
+                self.wake(id, now_us, out);
                 if let Some(execution) = self.executions.get_mut(&id) {
                     execution.tell_fresh(Stored::Yes, out);
                     execution.stage = Stage::Gone;
@@ -204,7 +197,7 @@ impl Engine {
                 };
                 out.push(Command::Count(Metric::Fenced));
                 execution.tell_verdict(verdict, rule, out);
-                self.wake(id, out);
+                self.wake(id, now_us, out);
             }
             Reply::Void
             | Reply::Claimed(_)
@@ -213,7 +206,7 @@ impl Engine {
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
-                self.voided(id, sent_us, now_us);
+                self.voided(id, now_us);
             }
         }
     }
@@ -265,7 +258,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         recount(&mut self.held, execution);
         if execution.op == Op::Idle && execution.needs(now_us) != Need::Nothing {
-            self.at_once(id, None);
+            self.enqueue(id, None, now_us);
         }
     }
 }

@@ -185,7 +185,7 @@ impl Engine {
     }
 
     /// An execution of this worker has settled: those who wait for its key get its answer.
-    pub(super) fn wake(&mut self, id: u64, out: &mut Vec<Command>) {
+    pub(super) fn wake(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get(&id) else { return };
         let Some(wait) = self.waits.by_key.get(&execution.identity) else { return };
         let Some(leader) = wait.members.front().copied() else { return };
@@ -199,7 +199,7 @@ impl Engine {
                 if let Some(execution) = self.executions.get(&leader)
                     && let Op::Waiting { .. } = execution.op
                 {
-                    self.at_once(leader, None);
+                    self.enqueue(leader, None, now_us);
                 }
             }
         }

@@ -35,6 +35,9 @@ const TICK_MS: u32 = 50;
 /// How often it does while operations wait for more.
 const GATHERING_TICK_MS: u32 = 1;
 
+/// The same while operations wait for their call on a long link.
+const SPACING_TICK_MS: u32 = 5;
+
 /// A secret shorter than this can be guessed.
 const SECRET_BYTES_MIN: usize = 16;
 
@@ -210,7 +213,8 @@ impl Running {
         if !self.backlog.is_empty() {
             self.shared.mailbox.wake(self.host.as_ref());
         }
-        let tick_ms = if self.engine.is_gathering(now_us) { GATHERING_TICK_MS } else { TICK_MS };
+        let usual_ms = if self.engine.is_spacing() { SPACING_TICK_MS } else { TICK_MS };
+        let tick_ms = if self.engine.is_gathering(now_us) { GATHERING_TICK_MS } else { usual_ms };
         if tick_ms != std::mem::replace(&mut self.tick_ms, tick_ms) {
             self.host.set_tick_period_ms(tick_ms);
         }

@@ -8,7 +8,7 @@ use latchkey_core::time::StoreTime;
 /// A claim under a budget.
 pub(super) struct Priced {
     pub(super) identity: Identity,
-    void_after: StoreTime,
+    pub(super) void_after: StoreTime,
     claim: Claim,
 }
 

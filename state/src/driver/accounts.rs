@@ -1,12 +1,26 @@
 //! The accounts that re-executions are paid from.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Mutex, PoisonError};
 
 use latchkey_core::budget::{Account, AccountId, Posted, Posting};
+use tokio::sync::oneshot;
 
 use super::entries::Text;
-use super::{Driver, Moment};
-use crate::{Collection, Kept, Name, StoreError};
+use super::{Driver, Moment, busy};
+use crate::{Collection, Kept, Name, StoreError, Value};
+
+/// How many accounts are remembered. Others need one more round trip.
+const KNOWN_MAX: usize = 4096;
+
+type Waiting = ((AccountId, Posting), oneshot::Sender<Result<Posted, StoreError>>);
+
+/// One server's postings do not compete with each other. Those that have waited go out together.
+#[derive(Debug, Default)]
+pub(super) struct Accounts {
+    waiting: Mutex<Vec<Waiting>>,
+    known: tokio::sync::Mutex<HashMap<Name, Value>>,
+}
 
 // === impl Driver ===
 
@@ -17,12 +31,38 @@ impl Driver {
         &self,
         postings: Vec<(AccountId, Posting)>,
     ) -> Vec<Result<Posted, StoreError>> {
+        let waiting = || self.accounts.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let (senders, mut answers): (Vec<_>, Vec<_>) =
+            postings.iter().map(|_| oneshot::channel()).unzip();
+        waiting().extend(postings.into_iter().zip(senders));
+        let mut known = self.accounts.known.lock().await;
+        // An earlier caller may have taken these along.
+        if answers.first().is_some_and(oneshot::Receiver::is_empty) {
+            if known.len() > KNOWN_MAX {
+                known.clear();
+            }
+            let all = std::mem::take(&mut *waiting());
+            let (postings, senders): (Vec<_>, Vec<_>) =
+                all.into_iter().filter(|(_, it)| !it.is_closed()).unzip();
+            for (sender, result) in
+                senders.into_iter().zip(self.post_now(postings, &mut known).await)
+            {
+                let _may_be_gone = sender.send(result);
+            }
+        }
+        answers.iter_mut().map(|it| it.try_recv().unwrap_or_else(|_| Err(busy()))).collect()
+    }
+
+    async fn post_now(
+        &self,
+        postings: Vec<(AccountId, Posting)>,
+        known: &mut HashMap<Name, Value>,
+    ) -> Vec<Result<Posted, StoreError>> {
         let count = postings.len();
         let mut accounts = BTreeMap::<_, Vec<_>>::new();
         for (at, (id, posting)) in postings.into_iter().enumerate() {
             accounts.entry(id).or_default().push((at, posting));
         }
-        let _turn = self.posting.lock().await;
         let names: Vec<_> = accounts.keys().map(|id| Name(id.digest())).collect();
         let accounts: Vec<_> = accounts.into_iter().collect();
         let post = |at: usize, text: Option<&str>, moment: Moment| {
@@ -36,7 +76,7 @@ impl Driver {
             let kept = Kept::Until(account.expires_at(id.window_s));
             (changed.then(|| Text::Put(account.to_string(), kept)), posted)
         };
-        let posted = self.update_all(Collection::Accounts, &names, post).await;
+        let posted = self.update_known(Collection::Accounts, &names, known, post).await;
         let mut results = vec![Ok(Posted::Done); count];
         for (posted, (_, postings)) in posted.into_iter().zip(&accounts) {
             for (nth, (at, _)) in postings.iter().enumerate() {

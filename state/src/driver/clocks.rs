@@ -4,8 +4,9 @@
 //! answer for a while, or has just started, treats every lease as live for one whole lease.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use latchkey_core::link::RoundTrip;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 
@@ -27,7 +28,8 @@ pub struct Moment {
 /// The clocks of all shards.
 #[derive(Debug)]
 pub(super) struct Clocks {
-    ours: StoreClock,
+    pub(super) ours: StoreClock,
+    round_trip: Mutex<RoundTrip>,
     shards: Mutex<[Shard; Name::SHARDS]>,
     jumps: AtomicU64,
 }
@@ -53,7 +55,12 @@ impl From<Moment> for Env {
 
 impl Clocks {
     pub(super) fn new(ours: StoreClock) -> Self {
-        Self { ours, shards: Mutex::default(), jumps: AtomicU64::new(0) }
+        Self {
+            ours,
+            round_trip: Mutex::default(),
+            shards: Mutex::default(),
+            jumps: AtomicU64::new(0),
+        }
     }
 
     /// The store answered for `name` at `now`, by its clock.
@@ -89,6 +96,10 @@ impl Clocks {
         let shards = *self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let moments = shards.iter().map(|shard| shard.estimate(ours));
         moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default()
+    }
+
+    pub(super) fn round_trip(&self) -> MutexGuard<'_, RoundTrip> {
+        self.round_trip.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn jumps(&self) -> u64 {

@@ -1,5 +1,7 @@
 //! Single entries of any collection.
 
+use std::collections::HashMap;
+
 use latchkey_core::counter::Counts;
 use latchkey_core::time::StoreTime;
 
@@ -45,10 +47,32 @@ impl Driver {
         &self,
         collection: Collection,
         names: &[Name],
+        decide: impl FnMut(usize, Option<&str>, Moment) -> (Option<Text>, T),
+    ) -> Vec<Result<T, StoreError>> {
+        self.update_known(collection, names, &mut HashMap::new(), decide).await
+    }
+
+    /// The same in one round trip, if the entries are still as they are `known`. That is kept up to date.
+    pub(super) async fn update_known<T>(
+        &self,
+        collection: Collection,
+        names: &[Name],
+        known: &mut HashMap<Name, Value>,
         mut decide: impl FnMut(usize, Option<&str>, Moment) -> (Option<Text>, T),
     ) -> Vec<Result<T, StoreError>> {
-        let turn = |name| Turn { write: Write::check(name, None), decided: None, ended: None };
-        let mut turns: Vec<_> = names.iter().copied().map(turn).collect();
+        let mut turns = Vec::new();
+        for (at, name) in names.iter().enumerate() {
+            let mut turn = Turn { write: Write::check(*name, None), decided: None, ended: None };
+            let moment = self.clocks.estimate(name);
+            if let Some(value) = known.get(name)
+                && let (Some(change), answer) = decide(at, read(value).ok(), moment)
+            {
+                turn.write =
+                    Write { expected: Some(value.version), ..change.write(*name, moment.now) };
+                turn.decided = Some(answer);
+            }
+            turns.push(turn);
+        }
         for _ in 0..ROUNDS_MAX {
             let open = turns.iter_mut().enumerate().filter(|(_, turn)| turn.ended.is_none());
             let open: Vec<_> = open.collect();
@@ -64,7 +88,14 @@ impl Driver {
                 }
             }
         }
-        turns.into_iter().map(|turn| turn.ended.unwrap_or_else(|| Err(busy()))).collect()
+        let result = |turn: Turn<T>| {
+            // If the write has failed, the next one shows that.
+            if let Change::Put(value, _) = turn.write.change {
+                known.insert(turn.write.name, value);
+            }
+            turn.ended.unwrap_or_else(|| Err(busy()))
+        };
+        turns.into_iter().map(result).collect()
     }
 
     /// Adds a text unless the name is taken. Returns whether it did.

@@ -1,10 +1,10 @@
 //! The records of executions that claimed through this server, so that their renewals and outcomes
-//! need no question first.
+//! need no question first. The same for retries that are being paid for.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use latchkey_core::record::{ExecutionId, Record};
+use latchkey_core::record::{ExecutionId, Record, State};
 
 use crate::{Name, Version};
 
@@ -26,6 +26,13 @@ impl Owned {
             *older = std::mem::take(younger);
         }
         younger.insert(name, (version, record));
+    }
+
+    /// Takes the record out, if it waits for a retry.
+    pub(super) fn take_retryable(&self, name: &Name) -> Option<(Version, Record)> {
+        let [younger, _] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        matches!(younger.get(name)?.1.state, State::Retryable { .. })
+            .then(|| younger.remove(name))?
     }
 
     /// Takes the record out, if `execution` owns it.

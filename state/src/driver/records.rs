@@ -1,5 +1,6 @@
 //! Operations on records.
 
+use latchkey_core::budget::Budget;
 use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
 use latchkey_core::mark::{Mark, Stored};
@@ -144,6 +145,15 @@ impl Driver {
         let (_, Operation { identity: Identity(identity), event }) = &operations[0];
         let name = Name(*identity);
         let owner = match event {
+            Event::Filter { event: FilterEvent::Claim(claim), .. }
+                if claim.budget == Budget::default() =>
+            {
+                return Turn::new(
+                    name,
+                    operations,
+                    Basis::Assumed(self.owned.take_retryable(&name)),
+                );
+            }
             Event::Filter { event: FilterEvent::Claim(_), .. } => None,
             Event::Filter { event: FilterEvent::Renew(ticket), .. }
             | Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => {
@@ -247,6 +257,11 @@ impl<'o> Turn<'o> {
         let expected = expected.or(self.mark.as_ref().map(|(version, _)| *version));
         let (record, changed, counts) = self.decide(record, moment);
         if !changed && confirmed {
+            if let Some((version, record)) =
+                expected.zip(record).filter(|_| self.replies.contains(&Reply::Unpaid))
+            {
+                driver.owned.put(self.name, version, record);
+            }
             self.ended = Some(Ok(()));
             return None;
         }

@@ -1,20 +1,22 @@
-//! A few connections. Each has one open request at most.
+//! Requests over a few connections, which are made when they are needed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row};
 
 use super::connection::Connection;
 use super::error::{locked, reason, stalled, unavailable};
+use super::pool::{Place, Pool, Weight};
 use super::primary::{self, Primary};
 use super::schema;
 use super::settings::Settings;
 use crate::StoreError;
+use crate::link::{IF_FAR, TimeLimit, keep_renewing};
 
 /// A value for a statement.
 pub(super) type Parameter = (Box<dyn ToSql + Sync + Send>, Type);
@@ -43,13 +45,18 @@ struct Inner {
     runtime: Handle,
     settings: Arc<Settings>,
     primary: Arc<Primary>,
-    free: Arc<Semaphore>,
-    idle: Mutex<Idle>,
+    /// Requests take their places in turn.
+    line: tokio::sync::Mutex<()>,
+    changed: Notify,
+    /// Large writes leave half of the connections to the others.
+    large: Arc<Semaphore>,
+    state: Mutex<State>,
 }
 
 #[derive(Default)]
-struct Idle {
-    clients: Vec<Connection>,
+struct State {
+    pool: Pool,
+    connecting: usize,
     failed: Option<(Instant, StoreError)>,
     locked: Option<(Instant, StoreError)>,
     damaged: Option<StoreError>,
@@ -67,17 +74,30 @@ impl Connections {
             let client = primary.connect(&settings).await?;
             primary::warn_if_unfenced(&client.client, &settings).await;
             schema::prepare(&client.client, &settings.schema).await?;
-            Ok(client)
+            let inner = Arc::new(Inner {
+                runtime: Handle::current(),
+                settings: Arc::clone(&settings),
+                primary: Arc::clone(&primary),
+                line: tokio::sync::Mutex::default(),
+                changed: Notify::new(),
+                large: Arc::new(Semaphore::new(settings.connections.div_ceil(2))),
+                state: Mutex::default(),
+            });
+            inner.add(client).await.map(|()| inner)
         };
-        let client = within(CONNECT_TIMEOUT, open).await?;
-        let free = Arc::new(Semaphore::new(settings.connections));
-        let idle = Mutex::new(Idle { clients: vec![client], ..Idle::default() });
-        Ok(Self(Arc::new(Inner { runtime: Handle::current(), settings, primary, free, idle })))
+        let inner = within(CONNECT_TIMEOUT, open).await?;
+        let weak = Arc::downgrade(&inner);
+        keep_renewing(settings.hosts(), move || Some(weak.upgrade()?.renew()));
+        Ok(Self(inner))
+    }
+
+    pub(super) fn time_limit(&self) -> &TimeLimit {
+        &self.0.settings.timeout
     }
 
     /// How long Postgres waits for a lock. Its error has to arrive before the caller gives up.
     pub(super) fn lock_timeout(&self) -> Duration {
-        self.0.settings.timeout * 3 / 4
+        self.0.settings.timeout.get() * 3 / 4
     }
 
     /// Sends a statement, once.
@@ -86,20 +106,39 @@ impl Connections {
         statement: String,
         parameters: Vec<Parameter>,
     ) -> Result<Vec<Row>, StoreError> {
+        self.send(statement, parameters, Weight::Query).await
+    }
+
+    pub(super) async fn send(
+        &self,
+        statement: String,
+        parameters: Vec<Parameter>,
+        weight: Weight,
+    ) -> Result<Vec<Row>, StoreError> {
+        let limit = self.0.settings.timeout.get();
+        let place = async {
+            let large =
+                Arc::clone(&self.0.large).acquire_many_owned((weight == Weight::Large).into());
+            (large.await, self.0.place(weight).await)
+        };
         let request = async {
-            let free = Arc::clone(&self.0.free).acquire_owned().await;
-            let inner = Arc::clone(&self.0);
-            // It goes on if the caller gives up: until Postgres answers, the connection is not free.
+            // In a rush, requests that are sent at their last moment would only make the others late too.
+            let Ok((large, place)) = tokio::time::timeout(limit * 3 / 4, place).await else {
+                return std::future::pending().await;
+            };
+            let (inner, place) = (Arc::clone(&self.0), place?);
+            // It goes on if the caller gives up: until Postgres answers, its place is not free.
             let request = self.0.runtime.spawn(async move {
-                let _free = free;
-                inner.request(&statement, &parameters).await
+                let rows = inner.request(&place, &statement, &parameters).await;
+                drop((place, large));
+                inner.changed.notify_waiters();
+                rows
             });
             request.await.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string())))
         };
-        let limit = self.0.settings.timeout;
         tokio::time::timeout(limit, request).await.unwrap_or_else(|_| {
             let locked =
-                self.0.idle().locked.clone().filter(|(at, _)| at.elapsed() < LOCK_REMEMBERED);
+                self.0.state().locked.clone().filter(|(at, _)| at.elapsed() < LOCK_REMEMBERED);
             Err(locked.map_or_else(|| late(limit), |(_, error)| error))
         })
     }
@@ -108,16 +147,14 @@ impl Connections {
 // === impl Inner ===
 
 impl Inner {
-    async fn request(&self, statement: &str, values: &[Parameter]) -> Result<Vec<Row>, StoreError> {
-        let began = Instant::now();
-        let client = match self.idle_client()? {
-            Some(client) => client,
-            None => self.new_client().await?,
-        };
-        if began.elapsed() > self.settings.timeout {
-            self.idle().clients.push(client);
-            return Err(StoreError::Unavailable("connecting took too long".into()));
-        }
+    async fn request(
+        &self,
+        place: &Place,
+        statement: &str,
+        values: &[Parameter],
+    ) -> Result<Vec<Row>, StoreError> {
+        let (client, began, limit) =
+            (place.connection(), Instant::now(), self.settings.timeout.get());
         let values: Vec<_> = values.iter().map(|(it, kind)| (&**it as _, kind.clone())).collect();
         let exchange = async {
             match client.client.query_typed(statement, &values).await {
@@ -125,68 +162,114 @@ impl Inner {
                 Err(error) => Err(self.explain(&client.client, &error).await),
             }
         };
-        let Ok(rows) = tokio::time::timeout(self.settings.timeout + GRACE, exchange).await else {
+        let Ok(rows) = tokio::time::timeout(limit + GRACE, exchange).await else {
             // The others took the same way.
-            self.idle().clients.clear();
-            self.idle().has_abandoned = true;
+            self.state().pool.close_older(began);
+            self.state().has_abandoned = true;
             // A session that waits for a lock does not notice that its client is gone. Swaps limit that
             // wait themselves, and one that is cancelled would not wait for a synchronous standby.
-            if !statement.starts_with("CALL") {
+            if !statement.starts_with("CALL") && place.is_alone() {
                 let _may_be_gone = tokio::time::timeout(GRACE, client.cancel()).await;
             }
-            return Err(late(self.settings.timeout));
+            return Err(late(limit));
         };
-        // After an error the connection is closed: it may lead to a replica now.
-        rows.inspect(|_| self.idle().clients.push(client))
+        match rows {
+            Ok(_) => self.state().pool.answered(began.elapsed()),
+            // It may lead to a replica now.
+            Err(_) => self.state().pool.close(place),
+        }
+        rows
     }
 
     async fn explain(&self, client: &Client, error: &Error) -> StoreError {
         match error.code() {
             Some(&SqlState::LOCK_NOT_AVAILABLE) => {
                 let error = locked(client, &self.settings.schema).await;
-                self.idle().locked.insert((Instant::now(), error)).1.clone()
+                self.state().locked.insert((Instant::now(), error)).1.clone()
             }
             Some(&SqlState::DATA_CORRUPTED | &SqlState::INDEX_CORRUPTED) => {
                 let why = format!(
                     "Postgres says \"{}\". Repair or restore the database, and restart the server",
                     reason(error)
                 );
-                self.idle().damaged.insert(StoreError::Damaged(why)).clone()
+                self.state().damaged.insert(StoreError::Damaged(why)).clone()
             }
             _ => unavailable(error),
         }
     }
 
-    async fn new_client(&self) -> Result<Connection, StoreError> {
+    async fn place(self: &Arc<Self>, weight: Weight) -> Result<Place, StoreError> {
+        let _turn = self.line.lock().await;
+        loop {
+            let changed = self.changed.notified();
+            if let Some(place) = self.free_place(weight)? {
+                return Ok(place);
+            }
+            changed.await;
+        }
+    }
+
+    /// Begins another connection if all are in use. The request does not wait for that if it need not.
+    fn free_place(self: &Arc<Self>, weight: Weight) -> Result<Option<Place>, StoreError> {
+        let mut state = self.state();
+        state.damaged.clone().map_or(Ok(()), Err)?;
+        let place = state.pool.take(self.primary.timeline(), weight);
+        let has_room = state.pool.len() + state.connecting < self.settings.connections;
+        match state.failed.as_ref().filter(|(at, _)| at.elapsed() < PAUSE) {
+            Some((_, error)) if state.pool.len() == 0 => return Err(error.clone()),
+            None if has_room && !place.as_ref().is_some_and(|it| it.is_first) => {
+                state.connecting += 1;
+                let this = Arc::clone(self);
+                self.runtime.spawn(async move {
+                    let failed = this.connect().await.err().map(|error| (Instant::now(), error));
+                    let mut state = this.state();
+                    (state.connecting, state.failed) = (state.connecting - 1, failed);
+                    this.changed.notify_waiters();
+                });
+            }
+            Some(_) | None => {}
+        }
+        Ok(place)
+    }
+
+    async fn connect(&self) -> Result<(), StoreError> {
         let connect = async {
             let new = self.primary.connect(&self.settings).await.map_err(StoreError::while_open)?;
-            if self.idle().has_abandoned {
+            if self.state().has_abandoned {
                 stalled(&new.client, &self.settings).await?;
-                self.idle().has_abandoned = false;
+                self.state().has_abandoned = false;
             }
-            Ok(new)
+            self.add(new).await
         };
-        within(CONNECT_TIMEOUT, connect).await.inspect_err(|error| {
-            self.idle().failed = Some((Instant::now(), error.clone()));
-        })
+        within(CONNECT_TIMEOUT, connect).await
     }
 
-    fn idle_client(&self) -> Result<Option<Connection>, StoreError> {
-        let mut idle = self.idle();
-        idle.damaged.clone().map_or(Ok(()), Err)?;
-        while let Some(client) = idle.clients.pop() {
-            if !client.client.is_closed() && client.timeline == self.primary.timeline() {
-                return Ok(Some(client));
-            }
-        }
-        match &idle.failed {
-            Some((at, error)) if at.elapsed() < PAUSE => Err(error.clone()),
-            _ => Ok(None),
-        }
+    async fn add(&self, new: Connection) -> Result<(), StoreError> {
+        let began = Instant::now();
+        // A promoted standby has the same stamp and system identifier as its old primary.
+        let select = "SELECT extract(epoch FROM pg_postmaster_start_time())::text";
+        let instance = match new.client.query_typed_one(select, &[]).await {
+            Ok(row) => row.get(0),
+            Err(error) if error.as_db_error().is_some() => String::new(),
+            Err(error) => return Err(unavailable(&error)),
+        };
+        self.state().pool.add(new, instance, began.elapsed());
+        Ok(())
     }
 
-    fn idle(&self) -> MutexGuard<'_, Idle> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    async fn renew(self: Arc<Self>) -> Result<(), StoreError> {
+        let connected = self.connect().await;
+        let pool = &mut self.state().pool;
+        // Postgres may allow no connection more.
+        if connected.is_ok() || pool.len() >= self.settings.connections {
+            pool.retire();
+        }
+        self.changed.notify_waiters();
+        connected
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -204,5 +287,5 @@ async fn within<T>(
 }
 
 fn late(limit: Duration) -> StoreError {
-    StoreError::Unavailable(format!("Postgres did not answer within {limit:?}"))
+    StoreError::Unavailable(format!("Postgres did not answer within {limit:?}. {IF_FAR}"))
 }

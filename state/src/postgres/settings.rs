@@ -6,6 +6,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use crate::link::{Address, TimeLimit};
 use crate::{StoreError, StoreUrl, tls};
 
 const OPTIONS: [&str; 6] = ["host", "port", "sslmode", "schema", "connections", "timeout_ms"];
@@ -19,7 +20,7 @@ pub(super) struct Settings {
     /// How many connections there are at most.
     pub(super) connections: usize,
     /// How long a request may take.
-    pub(super) timeout: Duration,
+    pub(super) timeout: TimeLimit,
 }
 
 impl Settings {
@@ -66,9 +67,22 @@ impl Settings {
             url: url.clone(),
             schema: schema.to_owned(),
             connections: number("connections", 8)?.into(),
-            // Less than the 500 ms that gateways wait, so that they get the error.
-            timeout: Duration::from_millis(number("timeout_ms", 400)?.into()),
+            timeout: TimeLimit::new(
+                url.option("timeout_ms").and(Some(number("timeout_ms", 0)?.into())),
+            ),
         })
+    }
+
+    pub(super) fn hosts(&self) -> Vec<Address> {
+        let port = self.url.option("port").unwrap_or("5432");
+        let socket =
+            self.url.option("host").map(|it| Address::Unix(format!("{it}/.s.PGSQL.{port}").into()));
+        let tcp = self
+            .url
+            .hosts
+            .iter()
+            .map(|(host, port)| Address::Tcp(host.clone(), port.unwrap_or(5432)));
+        tcp.chain(socket).collect()
     }
 
     /// How to connect to the `hosts` at these places in the URL. Read for each connection, since

@@ -17,6 +17,7 @@ use tokio_rustls::TlsConnector;
 
 use super::settings::{Address, Settings};
 use crate::StoreError;
+use crate::link::IF_FAR;
 use crate::url::Login;
 
 /// A connection that many callers share. It sends nothing twice and is not made again.
@@ -157,5 +158,5 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
 }
 
 pub(super) fn late() -> StoreError {
-    StoreError::Unavailable("Redis did not answer in time".to_owned())
+    StoreError::Unavailable(format!("Redis did not answer in time. {IF_FAR}"))
 }

@@ -22,7 +22,8 @@ const READ: &str = "
 
 impl RedisStore {
     async fn query<T: FromRedisValue>(&self, part: usize, command: &Cmd) -> Result<T, StoreError> {
-        let answer = self.0.ask(part, |redis| async move { redis.send(command).await }).await?;
+        let answer =
+            self.masters.ask(part, |redis| async move { redis.send(command).await }).await?;
         redis::from_redis_value(answer).map_err(|_| script::unexpected())
     }
 }
@@ -57,7 +58,7 @@ impl Inventory for RedisStore {
     async fn bytes(&self) -> Result<u64, StoreError> {
         // A node of a cluster has several parts.
         let mut nodes = BTreeMap::new();
-        for part in self.0.groups() {
+        for part in self.masters.groups() {
             let info: String = self.query(part, &redis::cmd("INFO")).await?;
             let used = policy::field(&info, "used_memory").and_then(|it| it.parse::<u64>().ok());
             nodes.insert(policy::field(&info, "run_id").map(str::to_owned), used);

@@ -41,6 +41,13 @@ impl<K: Clone + Eq + Hash> Links<K> {
         self.links.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
+    /// Takes over the connections of `fresh`. Requests under way end on the old ones.
+    pub(super) fn replace(&self, fresh: &Self) {
+        let fresh =
+            std::mem::take(&mut *fresh.links.lock().unwrap_or_else(PoisonError::into_inner));
+        *self.links.lock().unwrap_or_else(PoisonError::into_inner) = fresh;
+    }
+
     /// The connections that work.
     pub(super) fn open(&self) -> Vec<Arc<Connection>> {
         let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);

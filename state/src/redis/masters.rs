@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use redis::{RedisResult, Value};
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -13,6 +14,7 @@ use super::script::Call;
 use super::sentinels::Sentinels;
 use super::settings::{Address, Settings, Topology};
 use super::{locate, policy};
+use crate::link::{TimeLimit, keep_renewing};
 use crate::{Name, StoreError};
 
 /// How often Sentinels are asked, and how long they may take. Twice this is when an old master is left.
@@ -26,7 +28,7 @@ pub(super) struct Masters(Arc<Inner>);
 
 struct Inner {
     settings: Arc<Settings>,
-    sentinels: Sentinels,
+    sentinels: Arc<Sentinels>,
     servers: Links<Address>,
     masters: Links<usize>,
 }
@@ -34,12 +36,38 @@ struct Inner {
 impl Masters {
     pub(super) fn new(settings: Settings) -> Self {
         let settings = Arc::new(settings);
-        let sentinels = Sentinels::new(Arc::clone(&settings));
+        let sentinels = Arc::new(Sentinels::new(Arc::clone(&settings)));
         Self(Arc::new(Inner { settings, sentinels, servers: Links::new(), masters: Links::new() }))
+    }
+
+    /// The same masters, over other connections.
+    pub(super) fn another(&self) -> Self {
+        let (settings, sentinels) = (Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels));
+        Self(Arc::new(Inner { settings, sentinels, servers: Links::new(), masters: Links::new() }))
+    }
+
+    pub(super) fn time_limit(&self) -> &TimeLimit {
+        &self.0.settings.timeout
+    }
+
+    /// Connects to all masters.
+    pub(super) async fn connect(&self) -> Result<(), StoreError> {
+        try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
+    }
+
+    /// Replaces all connections at once, when the new ones work.
+    async fn renew(self) -> Result<(), StoreError> {
+        let fresh = self.another();
+        fresh.connect().await?;
+        self.0.servers.replace(&fresh.0.servers);
+        self.0.masters.replace(&fresh.0.masters);
+        Ok(())
     }
 
     /// Keeps checking what was true when the connections were made, until the store is closed.
     pub(super) fn supervise(&self) {
+        let this = Arc::downgrade(&self.0);
+        keep_renewing(self.0.settings.hosts.clone(), move || Some(Self(this.upgrade()?).renew()));
         self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
             let Topology::Sentinel(name) = &this.settings.topology else { return };
             let Ok(master) = this.sentinels.master(name, deadline).await else { return };
@@ -48,6 +76,9 @@ impl Masters {
                 old.fail();
             }
         });
+    }
+
+    pub(super) fn watch_policy(&self) {
         self.repeat(POLICY_INTERVAL, |this, deadline| async move {
             for server in this.servers.open() {
                 let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;
@@ -90,7 +121,7 @@ impl Masters {
         group: usize,
         talk: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<Value, StoreError> {
-        let deadline = Instant::now() + self.0.settings.timeout;
+        let deadline = Instant::now() + self.0.settings.timeout.get();
         let answer = async {
             let master = timeout_at(deadline, self.master(group)).await.map_err(|_| late())??;
             let talk = async { talk(Arc::clone(&master)).await.map_err(|it| master.give_up(&it)) };
@@ -150,13 +181,12 @@ impl Masters {
         let (this, key) = (self.clone(), address.clone());
         let connect = async move {
             let settings = &this.0.settings;
-            let server =
-                Connection::open(settings, &address, &settings.login()?, settings.database).await?;
-            policy::check(&server, settings).await?;
+            let login = settings.login()?;
+            let open = Connection::open(settings, &address, &login, settings.database);
+            let server = timeout_at(this.deadline(), open).await.map_err(|_| late())??;
+            server.until(this.deadline(), policy::check(&server, settings)).await?;
             Ok(Arc::new(server))
         };
-        let connect = timeout_at(self.deadline(), connect);
-        let connect = async { connect.await.unwrap_or_else(|_| Err(late())) };
         self.0.servers.get(key, connect).await
     }
 

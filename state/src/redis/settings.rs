@@ -1,17 +1,15 @@
 //! Where Redis is, as its URL says.
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_rustls::TlsConnector;
 
+pub(super) use crate::link::Address;
+use crate::link::TimeLimit;
 use crate::url::Login;
 use crate::{StoreError, StoreUrl, tls};
-
-/// Less than the 500 ms that gateways wait, so that they get the error.
-const TIMEOUT_MS: &str = "400";
 
 /// What a URL says.
 pub(super) struct Settings {
@@ -22,7 +20,7 @@ pub(super) struct Settings {
     pub(super) database: i64,
     encrypted: bool,
     /// How long a request may take.
-    pub(super) timeout: Duration,
+    pub(super) timeout: TimeLimit,
 }
 
 /// How to find a master.
@@ -36,13 +34,6 @@ pub(super) enum Topology {
     Cluster,
 }
 
-/// Where a server listens.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Address {
-    Tcp(String, u16),
-    Unix(PathBuf),
-}
-
 impl Settings {
     pub(super) fn read(url: &StoreUrl) -> Result<Self, StoreError> {
         let unfit = |why: &str| StoreError::Unfit(format!("invalid URL {url}: {why}"));
@@ -54,7 +45,8 @@ impl Settings {
         };
         let path = Some(&*url.path).filter(|path| kind.is_empty() && !path.is_empty());
         let database = path.or(url.option("db")).unwrap_or("0");
-        let timeout_ms = url.option("timeout_ms").unwrap_or(TIMEOUT_MS);
+        let timeout_ms =
+            url.option("timeout_ms").map(|it| number(it, "`timeout_ms`")).transpose()?;
         Ok(Self {
             topology,
             hosts,
@@ -65,13 +57,13 @@ impl Settings {
                 "rediss" | "valkeys" => true,
                 _ => return Err(unfit("use redis:// or rediss://")),
             },
-            timeout: Duration::from_millis(number(timeout_ms, "`timeout_ms`")?.into()),
+            timeout: TimeLimit::new(timeout_ms.map(u64::from)),
         })
     }
 
     /// How long connecting may take. Requests do not wait for all of it.
     pub(super) fn connect_timeout(&self) -> Duration {
-        self.timeout.max(Duration::from_secs(1))
+        self.timeout.get().max(Duration::from_secs(1))
     }
 
     /// Read for each connection, since administrators replace the files.
@@ -103,14 +95,5 @@ fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'st
         ("cluster", _, "") => Ok((Topology::Cluster, tcp(6379))),
         ("cluster", ..) => Err("clusters have no databases"),
         _ => Err("use +sentinel, +cluster or +unix after the scheme"),
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Tcp(host, port) => write!(f, "{host}:{port}"),
-            Self::Unix(path) => write!(f, "{}", path.display()),
-        }
     }
 }

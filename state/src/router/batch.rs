@@ -1,7 +1,7 @@
 //! From a request's bytes to operations, and from results to a reply's bytes.
 
 use axum::body::Bytes;
-use latchkey_core::operation::{Event, FilterEvent, Operation, Reply};
+use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, Gateway, Sighting, Unreadable, result,
@@ -117,7 +117,13 @@ impl Pending {
         for (at, pending) in self.0.into_iter().enumerate() {
             let (kind, note, (result_kind, message)) = match pending {
                 Ok((kind, counted)) => {
-                    let result = applied_results.next();
+                    let mut result = applied_results.next();
+                    // A renewal has no use for the response, which may be too large for the link.
+                    if let (OperationKind::Renew, Some(Ok(Reply::Fenced(Verdict::Completed(it))))) =
+                        (kind, &mut result)
+                    {
+                        it.text = Vec::new();
+                    }
                     let reply = result.as_ref().and_then(|result| result.as_ref().ok());
                     (kind, reply.map(|reply| Note::new(counted, reply)), encode_result(result))
                 }
@@ -129,7 +135,7 @@ impl Pending {
             let kept = (count - at) * FRAME_BYTES;
             let length = FRAME_BYTES + message.encoded_len();
             let (result_kind, message, note) = if used + length + kept > room {
-                let alone = message_of(result::Kind::Alone(Alone {}));
+                let alone = message_of(result::Kind::Alone(Alone::default()));
                 (ResultKind::Alone, alone, note.map(Note::unanswered))
             } else {
                 (result_kind, message, note)

@@ -33,6 +33,7 @@ struct Worker {
     configuration_hash: Vec<u8>,
     namespace: String,
     executions_in_flight: u32,
+    timeout_ms: u32,
     last_seen: Instant,
 }
 
@@ -80,6 +81,7 @@ impl Gateways {
             unkeyed: _,
             state_failures: _,
             sighting: _,
+            timeout_ms,
         } = gateway;
         let texts = [node.len(), filter_version.len(), namespace.len()];
         let ids = [worker.len(), configuration_hash.len()];
@@ -100,9 +102,18 @@ impl Gateways {
                 configuration_hash,
                 namespace,
                 executions_in_flight,
+                timeout_ms,
                 last_seen: now,
             },
         );
+    }
+
+    /// The `state.timeout_ms` of those that are live. Older filters do not send theirs.
+    #[must_use]
+    pub fn timeouts_ms(&self) -> BTreeSet<u32> {
+        let workers = self.workers();
+        let live = workers.values().filter(|it| it.last_seen.elapsed() <= GATEWAY_LIVE);
+        live.map(|it| it.timeout_ms).filter(|ms| *ms > 0).collect()
     }
 
     /// Their namespaces.

@@ -59,7 +59,7 @@ counted! {
         Unreadable = "unreadable",
         /// Stored under another configuration.
         RuleChanged = "rule_changed",
-        /// Stored under a previous name, or another spelling of the host.
+        /// The gateway asks again, in another way.
         ClaimAgain = "claim_again",
         /// Too large for its reply.
         Alone = "alone",
@@ -183,12 +183,12 @@ impl ResultKind {
                 Verdict::OverBudget { .. } => Self::OverBudget,
             },
             Reply::Renewed { .. } => Self::Renewed,
-            Reply::ClaimAgain(_) => Self::ClaimAgain,
+            Reply::ClaimAgain(_) | Reply::Unpaid => Self::ClaimAgain,
             Reply::Settled => Self::Settled,
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,
             Reply::Void => Self::Void,
-            Reply::Unpaid | Reply::Suspended | Reply::Operator(_) => Self::Failed,
+            Reply::Suspended | Reply::Operator(_) => Self::Failed,
         }
     }
 }

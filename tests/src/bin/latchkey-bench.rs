@@ -66,6 +66,8 @@ enum Other {
     Outage(Outage),
     /// Pays while strangers attack each listener of the server, and a client the gateway.
     Hostile(Hostile),
+    /// Pays over long, shaky and slow links. Fails if a payment gets an error.
+    Network(bench::NetworkPlan),
     /// Measures what many gateways cost servers and their store.
     Scale(Scale),
     /// Measures how long operators wait for the admin API, with few and with many keys, and what
@@ -154,6 +156,10 @@ async fn main() -> ExitCode {
             None => measure(cost).await,
             Some(Other::Outage(arguments)) => outage(arguments).await,
             Some(Other::Hostile(arguments)) => hostile(arguments).await,
+            Some(Other::Network(plan)) => {
+                let errors = bench::network(&plan, |row| println!("{row}")).await?;
+                Ok(if errors == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
             Some(Other::Scale(arguments)) => scale(arguments).await,
             Some(Other::Store(arguments)) => store(arguments).await,
         }

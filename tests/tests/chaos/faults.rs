@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use latchkey_tests::chaos::ChaosProxy;
+use latchkey_tests::chaos::{ChaosProxy, Line};
 use latchkey_tests::stage::{Service, Setup, StoreKind};
 use latchkey_tests::wait::until;
 use tokio::time::sleep;
@@ -183,13 +183,35 @@ async fn run(store: &str, seed: u64, seconds: u64, change: fn(&mut Setup)) -> an
     fleet.verdict().await
 }
 
+/// Side B is 90 ms from the store, with its gateway alone or with its server too. The link is cut for a
+/// few seconds, and then for half of the run.
+async fn two_regions(store: &str, seed: u64, seconds: u64, far: Part) -> anyhow::Result<u64> {
+    let (mut fleet, mut parts) = start(store, seed, |_| ()).await?;
+    let link = if far == Part::Link(1) { &fleet.sides[1].link } else { &parts.links[1] };
+    link.set_line(Line { round_trip_ms: 90, jitter_percent: 50, mbit_per_s: Some(10) });
+    let mut faults = [Fault::Dies, Fault::Freezes];
+    fastrand::Rng::with_seed(seed).shuffle(&mut faults);
+    for (fault, length_s) in faults.into_iter().zip([2, seconds / 2]) {
+        println!("{store}: {far:?} {fault:?} for {length_s} s");
+        for (begins, pause_s) in [(true, 3), (false, length_s)] {
+            sleep(Duration::from_secs(pause_s)).await;
+            parts.set(&mut fleet, (far, fault), begins).await?;
+        }
+    }
+    fleet.verdict().await
+}
+
+/// The seed and the seconds of `cargo xtask chaos`, or else this seed and a short time.
+fn given(seed: u64) -> (u64, u64) {
+    let given = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
+    (given("LATCHKEY_CHAOS_SEED").unwrap_or(seed), given("LATCHKEY_CHAOS_SECONDS").unwrap_or(12))
+}
+
 macro_rules! on {
     ($($store:ident: $seed:literal),*) => {$(
         #[tokio::test(flavor = "multi_thread")]
         async fn $store() {
-            let given = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
-            let seed = given("LATCHKEY_CHAOS_SEED").unwrap_or($seed);
-            let seconds = given("LATCHKEY_CHAOS_SECONDS").unwrap_or(12);
+            let (seed, seconds) = super::given($seed);
             super::run(stringify!($store), seed, seconds, |_| ()).await.unwrap();
         }
     )*};
@@ -197,6 +219,17 @@ macro_rules! on {
 
 mod promises_hold_on {
     on!(sqlite: 1, redis: 2, sentinel: 3, cluster: 4, postgres: 5);
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn regions() {
+        let (seed, seconds) = super::given(6);
+        println!("cargo xtask chaos --store regions --seconds {seconds} --seed {seed}");
+        for (store, far) in
+            [("redis", super::Part::Link(1)), ("postgres", super::Part::StoreLink(1))]
+        {
+            super::two_regions(store, seed, seconds, far).await.unwrap();
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

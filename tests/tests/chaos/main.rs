@@ -6,6 +6,8 @@ mod cluster;
 mod faults;
 mod fleet;
 mod history;
+mod links;
+mod moves;
 mod partitions;
 #[path = "../../../state/tests/stores/support/postgres/server.rs"]
 mod postgres;

@@ -120,7 +120,7 @@ impl Fixture {
         for command in commands {
             match command {
                 Command::CallState { batch, body, timeout_ms } => {
-                    assert_eq!(u64::from(timeout_ms), TIMEOUT / MS);
+                    assert!([TIMEOUT, 2 * TIMEOUT].contains(&(u64::from(timeout_ms) * MS)));
                     self.calls.push_back(StateCall::read(batch, &body));
                 }
                 Command::CallUpstream { execution, call } => self.sent.push_back((execution, call)),

@@ -93,7 +93,7 @@ pub(super) fn gone() -> wire::Result {
 }
 
 pub(super) fn alone() -> wire::Result {
-    wire::Result { kind: Some(wire::result::Kind::Alone(wire::Alone {})) }
+    wire::Result { kind: Some(wire::result::Kind::Alone(wire::Alone::default())) }
 }
 
 pub(super) fn failed() -> wire::Result {

@@ -1,0 +1,40 @@
+//! How long a link is, and what time limit fits it.
+
+pub use crate::config::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
+
+/// The default of `state.timeout_ms`.
+pub const TIMEOUT_MS: u32 = 500;
+
+/// A larger value travels apart from others. This takes 26 ms at 10 Mbit/s.
+pub const LARGE_BYTES: usize = 32 * 1024;
+
+/// The round trip of a link without its queues: it falls at once, and rises slowly.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RoundTrip(Option<u64>);
+
+impl RoundTrip {
+    /// A call was answered after so many µs.
+    pub fn observe(&mut self, took_us: u64) {
+        let risen = self.0.map(|us| us + took_us.saturating_sub(us) / 32);
+        self.0 = Some(risen.map_or(took_us, |us| us.min(took_us)));
+    }
+
+    /// In µs. 0 before the first answer.
+    #[must_use]
+    pub fn us(self) -> u64 {
+        self.0.unwrap_or(0)
+    }
+}
+
+/// The shortest `state.timeout_ms` for a round trip from gateway to store, and the time that the largest
+/// response needs on the slowest link. A call can take two round trips.
+#[must_use]
+pub const fn timeout_needed_ms(round_trip_ms: u64, transfer_ms: u64) -> u64 {
+    round_trip_ms.saturating_mul(9).saturating_add(transfer_ms.saturating_mul(6)).div_ceil(4)
+}
+
+/// The store's part of a gateway's timeout. It is shorter, so that the gateway gets the store's error.
+#[must_use]
+pub const fn store_timeout_ms(gateway_ms: u64) -> u64 {
+    gateway_ms / 5 * 4
+}

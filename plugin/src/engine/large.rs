@@ -1,0 +1,68 @@
+//! A large outcome that does not get through gives way, and is stored by its status at last.
+//!
+//! After each failure, the execution renews its lease before it tries again. So an outage counts as one
+//! failure, however long it lasts.
+
+use latchkey_core::link::LARGE_BYTES;
+use latchkey_core::record::Outcome;
+
+use super::execution::{Execution, Op, Settlement, Stage, Stored};
+use super::{Command, Engine};
+use crate::responses;
+
+/// The pauses before the next tries, in µs. The first is for a client that still waits. The others
+/// outlast the time that Envoy needs to leave a dead server.
+const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
+
+/// For how long after a failure large outcomes go out one at a time, in µs.
+const NARROW_US: u64 = 10_000_000;
+
+/// The failures of a large outcome.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    count: usize,
+    pub(super) pause_until_us: u64,
+}
+
+impl Failures {
+    pub(super) const fn are_too_many(&self) -> bool {
+        self.count > PAUSES_US.len()
+    }
+}
+
+impl Execution {
+    pub(super) fn is_large(&self) -> bool {
+        let Stage::Settling { settlement, .. } = &self.stage else { return false };
+        matches!(settlement, Settlement::Complete(Outcome::Response(it)) if it.body.len() > LARGE_BYTES)
+    }
+
+    /// Its outcome did not get through. Returns until when the link counts as narrow.
+    pub(super) fn gives_way(&mut self, now_us: u64) -> u64 {
+        let Failures { count, pause_until_us } = &mut self.failures;
+        *pause_until_us = now_us.saturating_add(PAUSES_US.get(*count).copied().unwrap_or(0));
+        *count = count.saturating_add(1);
+        self.renew_at_us = now_us;
+        now_us.saturating_add(NARROW_US)
+    }
+}
+
+impl Engine {
+    /// A renewal was answered, so the state is there.
+    pub(super) fn drop_body_at_last(&mut self, id: u64, out: &mut Vec<Command>) {
+        let is_due = |it: &&mut Execution| it.failures.are_too_many() && it.op == Op::Idle;
+        let Some(execution) = self.executions.get_mut(&id).filter(is_due) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        execution.tell_fresh(Stored::NotInTime, out);
+        if let Stage::Settling { settlement: Settlement::Complete(outcome), .. } =
+            &mut execution.stage
+            && let Outcome::Response(response) = outcome
+        {
+            out.push(Command::Warn(format!(
+                "a response of {} bytes does not reach the store in time, so only its status is stored. \
+                 Increase `state.timeout_ms`",
+                response.body.len()
+            )));
+            *outcome = responses::outcome(response.status, &response.headers, None, &rule.store);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Slow operations give way, and long links have more calls.
+
+use latchkey_core::operation::{FilterEvent, Reply};
+use latchkey_core::record::Outcome;
+use latchkey_core::wire::encode_reply;
+
+use super::fixture::{Fixture, MS, StateCall, answered};
+use super::replies::*;
+use crate::engine::Input;
+
+fn with_a_large_outcome() -> Fixture {
+    let mut it = Fixture::greeted_with(|json| {
+        json["rules"][0]["store"]["response_body_max_bytes"] = 100_000.into()
+    });
+    let execution = it.running("k1").execution;
+    it.upstream(execution, answered(201, &vec![b'a'; 100_000]));
+    it
+}
+
+/// For half a minute, only the calls that pass get an answer. Returns those with operations.
+fn serve(it: &mut Fixture, passes: impl Fn(&StateCall) -> bool) -> Vec<StateCall> {
+    let mut all = Vec::new();
+    for _ in 0..300 {
+        for call in it.calls() {
+            match call.operations.len() {
+                1.. if !passes(&call) => it.end(&call, timed_out()),
+                1 if call.is_renewal() => it.reply(&call, vec![renewed()]),
+                count => it.reply(&call, vec![settled(); count]),
+            }
+            all.push(call);
+        }
+        it.pass(100 * MS);
+    }
+    all.retain(|call| !call.operations.is_empty());
+    all
+}
+
+fn has_body(call: &StateCall) -> bool {
+    call.is_completion() && matches!(call.outcome(), Outcome::Response(_))
+}
+
+#[test]
+fn a_large_outcome_that_never_arrives_is_stored_by_its_status_with_another_salt() {
+    let mut it = with_a_large_outcome();
+    let calls = serve(&mut it, |call| !has_body(call));
+    assert_eq!(calls.iter().filter(|call| has_body(call)).count(), 4);
+    assert_eq!(calls.last().unwrap().outcome(), Outcome::Tombstone { status: 201, location: None });
+    let salt = |call: &StateCall| {
+        let FilterEvent::Complete { outcome, .. } = call.event() else { panic!("no outcome") };
+        outcome.salt
+    };
+    assert_ne!(calls.first().map(salt), calls.last().map(salt));
+    assert_eq!((it.response(1).body.len(), it.engine.executions_in_flight()), (100_000, 0));
+}
+
+#[test]
+fn a_large_outcome_keeps_its_body_through_an_outage() {
+    let mut it = with_a_large_outcome();
+    serve(&mut it, |_| false);
+    assert!(has_body(serve(&mut it, |_| true).last().unwrap()));
+}
+
+#[test]
+fn what_an_outage_leaves_gives_way_and_needs_few_calls() {
+    let mut it = Fixture::greeted();
+    let inputs = (0..200).map(|at| it.submission(&format!("k{at}"), b"")).collect();
+    it.feed_all(inputs);
+    serve(&mut it, |_| false);
+    it.pass(3_000 * MS);
+    it.submit("new");
+    let [leftover, new] = &it.calls()[..] else { panic!("not two calls") };
+    assert_eq!(new.keys(), ["new"]);
+    it.reply(new, vec![unreadable()]);
+    it.reply(leftover, vec![settled(); leftover.operations.len()]);
+    assert_eq!((serve(&mut it, |_| true).len(), it.engine.executions_in_flight()), (1, 0));
+}
+
+#[test]
+fn retries_that_a_far_server_sends_back_share_a_call_of_their_own() {
+    let mut it = Fixture::greeted();
+    let inputs = ["k1", "k2"].map(|key| it.submission(key, b""));
+    it.feed_all(inputs.into());
+    let call = it.call();
+    it.submit("other");
+    it.reply(&call, vec![encode_reply(Reply::Unpaid); 2]);
+    assert_eq!(it.call().keys(), ["other"]);
+    assert_eq!(it.call().keys(), ["k1", "k2"]);
+}
+
+#[test]
+fn on_a_long_link_no_claim_waits_for_an_earlier_answer() {
+    let mut it = Fixture::new(|_| {});
+    it.feed(Input::Tick);
+    let greeting = it.call();
+    it.pass(200 * MS);
+    it.reply(&greeting, vec![]);
+    for at in 0..8 {
+        it.submit(&format!("k{at}"));
+        it.pass(25 * MS);
+    }
+    assert_eq!(it.calls().len(), 8);
+}

@@ -1,0 +1,122 @@
+//! Which connection a request takes. Next to Postgres, each has one request at a time. On a long link
+//! requests follow each other, since they spend their time on the way.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use super::connection::Connection;
+
+/// A connection takes one more request for each such part of a round trip, in µs.
+const SPACING_US: u64 = 5_000;
+const DEPTH_MAX: u64 = 64;
+
+/// Older connections end at the next renewal.
+const LIFETIME: Duration = Duration::from_secs(60);
+
+/// How much of a connection a request takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Weight {
+    Swap,
+    /// Other statements can take long, so swaps prefer other connections.
+    Query,
+    /// Nothing follows it.
+    Large,
+}
+
+#[derive(Default)]
+pub(super) struct Pool {
+    /// The oldest first.
+    open: VecDeque<Arc<Pooled>>,
+    /// Which running Postgres they lead to.
+    instance: String,
+    /// The quickest answer since the last connection was made. Swaps also wait for the disk.
+    round_trip: Duration,
+}
+
+struct Pooled {
+    connection: Connection,
+    since: Instant,
+    load: AtomicU64,
+}
+
+/// A request's place on a connection.
+pub(super) struct Place {
+    on: Arc<Pooled>,
+    load: u64,
+    /// Whether no request is before it.
+    pub(super) is_first: bool,
+}
+
+impl Pool {
+    pub(super) fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    /// If it leads to another Postgres than the others, the store has moved, and they end.
+    pub(super) fn add(&mut self, connection: Connection, instance: String, round_trip: Duration) {
+        self.round_trip = round_trip;
+        if self.instance != instance {
+            self.open.clear();
+            self.instance = instance;
+        }
+        self.open.push_back(Arc::new(Pooled {
+            connection,
+            since: Instant::now(),
+            load: AtomicU64::new(0),
+        }));
+    }
+
+    pub(super) fn answered(&mut self, took: Duration) {
+        self.round_trip = self.round_trip.min(took);
+    }
+
+    /// Ends the oldest connection, and all that are too old, but not the newest.
+    pub(super) fn retire(&mut self) {
+        let old = self.open.iter().filter(|it| it.since.elapsed() > LIFETIME).count();
+        self.open.drain(..old.max(1).min(self.open.len().saturating_sub(1)));
+    }
+
+    /// A place on the connection with the least to do.
+    pub(super) fn take(&mut self, timeline: u32, weight: Weight) -> Option<Place> {
+        self.open
+            .retain(|it| !it.connection.client.is_closed() && it.connection.timeline == timeline);
+        let depth = (1 + self.round_trip.as_micros() as u64 / SPACING_US).min(DEPTH_MAX);
+        let loads = self.open.iter().rev().map(|it| (it.load.load(Ordering::Relaxed), it));
+        let (before, on) = loads.min_by_key(|(load, _)| *load).filter(|(load, _)| *load < depth)?;
+        let load = match weight {
+            Weight::Swap => 1,
+            Weight::Query => depth.div_ceil(4),
+            Weight::Large => DEPTH_MAX,
+        };
+        on.load.fetch_add(load, Ordering::Relaxed);
+        Some(Place { on: Arc::clone(on), load, is_first: before == 0 })
+    }
+
+    /// Its connection takes no more requests.
+    pub(super) fn close(&mut self, place: &Place) {
+        self.open.retain(|it| !Arc::ptr_eq(it, &place.on));
+    }
+
+    /// The same for all that were made before `time`.
+    pub(super) fn close_older(&mut self, time: Instant) {
+        self.open.retain(|it| it.since > time);
+    }
+}
+
+impl Place {
+    pub(super) fn connection(&self) -> &Connection {
+        &self.on.connection
+    }
+
+    pub(super) fn is_alone(&self) -> bool {
+        self.is_first && self.on.load.load(Ordering::Relaxed) == self.load
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.on.load.fetch_sub(self.load, Ordering::Relaxed);
+    }
+}
