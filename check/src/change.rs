@@ -13,7 +13,7 @@ mod version;
 use crate::finding::Findings;
 use crate::gateway::Gateway;
 use crate::input::{Document, InputError};
-use crate::lint::Lint;
+use crate::lint::{Lint, Severity};
 use crate::yaml::Yaml;
 use remedy::Remedies;
 use report::Report;
@@ -29,6 +29,8 @@ pub(crate) fn check(
     old: &Document,
     found: &mut Findings,
 ) -> Result<(), InputError> {
+    let risks = |it: &Findings| it.count(Severity::Error) + it.count(Severity::Warning);
+    let risks_before = risks(found);
     let old_yaml = as_envoy(old)?;
     let old_gateway = old_yaml.as_ref().map(|it| Gateway::new(&old.name, it));
     let olds = match &old_gateway {
@@ -71,6 +73,7 @@ pub(crate) fn check(
         }
     }
     remedies.into_iter().for_each(|it| it.finish(found));
+    found.keeps_keys = risks(found) == risks_before;
     Ok(())
 }
 

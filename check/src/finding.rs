@@ -28,6 +28,8 @@ pub struct Finding {
     pub place: Place,
     /// What is wrong.
     pub what: String,
+    /// The stored keys that a change affects, and how long they last.
+    pub keys: Option<String>,
     /// What to write instead.
     pub instead: String,
     /// The same for scripts, if one field prevents the mistake.
@@ -45,7 +47,11 @@ pub struct Fix {
 
 /// All findings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Findings(Vec<Finding>);
+pub struct Findings {
+    all: Vec<Finding>,
+    /// Whether a change was compared, and puts no stored key at risk.
+    pub(crate) keeps_keys: bool,
+}
 
 impl Findings {
     /// Adds a finding, unless the same one exists at this place.
@@ -56,40 +62,40 @@ impl Findings {
         what: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        if !self.0.iter().any(|it| it.lint == lint && it.place == place) {
+        if !self.all.iter().any(|it| it.lint == lint && it.place == place) {
             let (what, instead) = (what.into(), instead.into());
-            self.0.push(Finding { lint, place, what, instead, fix: None });
+            self.all.push(Finding { lint, place, what, keys: None, instead, fix: None });
         }
     }
 
     /// Adds a finding, unless an equal one exists. One place can concern the keys of several rules.
     pub(crate) fn push(&mut self, finding: Finding) {
-        if !self.0.contains(&finding) {
-            self.0.push(finding);
+        if !self.all.contains(&finding) {
+            self.all.push(finding);
         }
     }
 
     /// Puts errors first.
     pub(crate) fn sort(&mut self) {
-        self.0.sort_by_key(|it| it.lint.severity());
+        self.all.sort_by_key(|it| it.lint.severity());
     }
 
     /// All findings.
     #[must_use]
     pub fn all(&self) -> &[Finding] {
-        &self.0
+        &self.all
     }
 
     /// The number of findings with this severity.
     #[must_use]
     pub fn count(&self, severity: Severity) -> usize {
-        self.0.iter().filter(|it| it.lint.severity() == severity).count()
+        self.all.iter().filter(|it| it.lint.severity() == severity).count()
     }
 
     /// 1 if there are errors, or warnings in `strict` mode.
     pub(crate) fn exit_code(&self, strict: bool) -> u8 {
         let limit = if strict { Severity::Warning } else { Severity::Error };
-        u8::from(self.0.iter().any(|it| it.lint.severity() <= limit))
+        u8::from(self.all.iter().any(|it| it.lint.severity() <= limit))
     }
 }
 

@@ -34,12 +34,17 @@ impl Output {
 #[must_use]
 pub fn human(findings: &Findings) -> String {
     let mut text = String::new();
-    for Finding { lint, place, what, instead, .. } in findings.all() {
+    for Finding { lint, place, what, keys, instead, fix } in findings.all() {
         let (severity, id, why) = (lint.severity().name(), lint.id(), lint.why());
+        let keys = keys.as_ref().map(|it| format!("  keys: {it}\n")).unwrap_or_default();
+        let label = if fix.is_some() { "fix" } else { "instead" };
         let _infallible = writeln!(
             text,
-            "{severity}[{id}]: {what}\n  at: {place}\n  why: {why}\n  instead: {instead}\n"
+            "{severity}[{id}]: {what}\n  at: {place}\n{keys}  why: {why}\n  {label}: {instead}\n"
         );
+    }
+    if findings.keeps_keys {
+        text += "Stored keys are kept, as far as the configurations show.\n";
     }
     let counts = [Severity::Error, Severity::Warning, Severity::Note].map(|severity| {
         let count = findings.count(severity);
@@ -63,6 +68,8 @@ struct FindingJson<'a> {
     #[serde(flatten)]
     place: &'a Place,
     what: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keys: Option<&'a str>,
     why: &'static str,
     instead: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -72,16 +79,18 @@ struct FindingJson<'a> {
 /// The findings as JSON.
 #[must_use]
 pub fn json(findings: &Findings) -> String {
-    let all =
-        findings.all().iter().map(|Finding { lint, place, what, instead, fix }| FindingJson {
+    let all = findings.all().iter().map(|Finding { lint, place, what, keys, instead, fix }| {
+        FindingJson {
             id: lint.id(),
             severity: lint.severity(),
             place,
             what,
+            keys: keys.as_deref(),
             why: lint.why(),
             instead,
             fix: fix.as_ref(),
-        });
+        }
+    });
     pretty(&FindingsJson {
         findings: all.collect(),
         errors: findings.count(Severity::Error),

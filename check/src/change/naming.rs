@@ -76,22 +76,22 @@ impl Retry<'_> {
         if same.is_empty() {
             let fields = self.changes(present, key.as_ref());
             let retries = match fields[..] {
-                ["client"] => "Retries run again, unless each client keeps its name",
-                ["client.missing"] => "Retries of clients without a name run again",
+                ["client"] => "retries run again, unless each client keeps its name",
+                ["client.missing"] => "retries of clients without a name run again",
                 ["key.body"] => {
-                    "Retries run again or get 400, unless both places have the same key"
+                    "retries run again or get 400, unless both places have the same key"
                 }
-                ["key.syntax"] => "Retries with keys in quotes run again",
-                _ => "Retries run again",
+                ["key.syntax"] => "retries with keys in quotes run again",
+                _ => "retries run again",
             };
-            let what = format!("You change `{}`. {retries}", fields.join("` and `"));
+            let what = format!("{retries}. You change `{}`", fields.join("` and `"));
             return Some((Lint::KeysForgotten, fields.first()?, what));
         }
         if key.is_none() {
             return Some(self.unread(&stored, &present.key));
         }
-        let is_known = same.iter().flat_map(|it| &it.fingerprints).any(|it| is_same(it, recipe));
-        let what = "You change `fingerprint`. Retries get 503";
+        let is_known = same.iter().any(|it| knows(it, recipe));
+        let what = "retries get 503. You change `fingerprint`";
         (!is_known).then(|| (Lint::KeysRefused, "fingerprint", what.to_owned()))
     }
 
@@ -104,14 +104,24 @@ impl Retry<'_> {
                 }
                 false => (Lint::KeysForgotten, "pass unguarded and run again"),
             };
-            return (lint, "key.header", format!("`{header}` is no longer read. Retries {result}"));
+            return (lint, "key.header", format!("retries {result}. `{header}` is no longer read"));
         }
         if stored.as_str().len() > new.length_max {
-            let what = format!("Retries with keys of more than {} bytes get 400", new.length_max);
+            let what = format!("retries with keys of more than {} bytes get 400", new.length_max);
             return (Lint::KeysRefused, "key.length_max", what);
         }
-        (Lint::KeysRefused, "key.syntax", "Retries with keys without quotes get 400".to_owned())
+        (Lint::KeysRefused, "key.syntax", "retries with keys without quotes get 400".to_owned())
     }
+}
+
+/// Whether `new` goes back to a name in `previous`, under which the old rule has left marks.
+pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
+    let is_found = |old, recipe| loss(old, recipe, new).is_none_or(|it| it.1 == "fingerprint");
+    previous.iter().any(|old| old.fingerprints.iter().any(|it| is_found(old, it)))
+}
+
+pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
+    naming.fingerprints.iter().any(|it| is_same(it, recipe))
 }
 
 fn is_same(one: &Recipe, other: &Recipe) -> bool {

@@ -11,6 +11,7 @@ const FIELDS: [&str; 5] = ["profile", "source", "key", "client", "fingerprint"];
 
 /// Findings wait here until all fixes are known: a rule that replaces several needs an entry for each.
 pub(super) struct Remedies {
+    written: Value,
     /// The new configuration with all fixes so far.
     fixed: Value,
     /// Each with its rule, or `None` for `previous_namespace`.
@@ -19,10 +20,11 @@ pub(super) struct Remedies {
 
 impl Remedies {
     pub(super) fn new(new: &Version<'_>) -> Self {
-        Self { fixed: new.written.clone(), findings: Vec::new() }
+        Self { written: new.written.clone(), fixed: new.written.clone(), findings: Vec::new() }
     }
 
-    /// Makes the new rule `to` find the keys of the old rule `from`.
+    /// Makes the new rule `to` find the keys of the old rule `from`. The fix goes in front of the
+    /// finding's `instead`.
     pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, from: usize, to: usize) {
         let (before, after) = (&old.written["rules"][from], &self.fixed["rules"][to]);
         let changed = FIELDS.into_iter().filter(|it| before[it] != after[it]);
@@ -51,17 +53,20 @@ impl Remedies {
     pub(super) fn finish(self, found: &mut Findings) {
         let error = Config::from_json(self.fixed.to_string().as_bytes()).err();
         for (mut finding, rule) in self.findings {
-            let (pointer, field) = match rule {
-                Some(at) => {
-                    (format!("/rules/{at}/previous"), format!("in rules[{at}], \"previous\""))
-                }
-                None => ("/previous_namespace".to_owned(), "\"previous_namespace\"".to_owned()),
+            let (pointer, parent, field) = match rule {
+                Some(at) => (format!("/rules/{at}/previous"), format!("rules[{at}]"), "previous"),
+                None => (
+                    "/previous_namespace".to_owned(),
+                    "the configuration".to_owned(),
+                    "previous_namespace",
+                ),
             };
             if let Some(error) = &error {
                 finding.instead =
                     format!("change less at a time. `previous` would be invalid: {error}");
             } else if let Some(value) = self.fixed.pointer(&pointer).cloned() {
-                finding.instead = format!("{field}: {value}");
+                let verb = if self.written.pointer(&pointer).is_some() { "set" } else { "add" };
+                finding.instead.insert_str(0, &format!("in {parent}, {verb} \"{field}\": {value}"));
                 finding.fix = Some(Fix { pointer, value });
             }
             found.push(finding);

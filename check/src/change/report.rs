@@ -19,6 +19,7 @@ impl Report<'_> {
             lint,
             place: (self.new.place)(field),
             what,
+            keys: None,
             instead: instead.to_owned(),
             fix: None,
         }
@@ -26,6 +27,18 @@ impl Report<'_> {
 
     pub(super) fn add(&mut self, lint: Lint, field: &str, what: impl Into<String>, instead: &str) {
         self.found.push(self.finding(lint, field, what.into(), instead));
+    }
+
+    pub(super) fn add_for(
+        &mut self,
+        keys: &str,
+        lint: Lint,
+        field: &str,
+        what: String,
+        instead: &str,
+    ) {
+        let keys = Some(keys.to_owned());
+        self.found.push(Finding { keys, ..self.finding(lint, field, what, instead) });
     }
 }
 

@@ -76,8 +76,15 @@ pub(super) fn moves(report: &mut Report<'_>) -> Vec<Move> {
     moves.collect()
 }
 
+/// Each method once. The first that fits becomes the example.
+fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a String> {
+    let mut methods = Vec::from_iter(BTreeSet::from_iter(methods));
+    methods.sort_by_key(|it| *it != "POST");
+    methods
+}
+
 fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
-    for method in &rule.matches.methods {
+    for method in post_first(&rule.matches.methods) {
         let target = Target::new(vec![method.as_bytes()], b"", b"/");
         let pair = configs.map(|it| handling(it, Some(&rule.name), &target));
         examples.entry(pair).or_insert_with(|| format!("`{method}` on a route of this rule"));
@@ -89,7 +96,7 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
     let choices = || routings.iter().flatten().flat_map(|it| &it.choices);
     let of_routes = choices().filter_map(|it| Some(it.path.as_ref()?.to_string()));
     let paths = paths::examples(&matches().filter_map(paths::pattern).chain(of_routes).collect())?;
-    let methods: BTreeSet<_> = matches().flat_map(|it| &it.methods).collect();
+    let methods = post_first(matches().flat_map(|it| &it.methods));
     // A wildcard is its own example: no exact name has a `*`.
     let hosts = matches().flat_map(|it| &it.hosts).map(|host| match host {
         Host::Exact(name) => name.clone(),

@@ -6,9 +6,16 @@ use super::report::retention;
 use super::requests::{Handling, Move};
 use super::{Lint, Report, naming};
 
+const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
+
 pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
-    let keys = format!("keys of the rule `{}`, such as for {}", old.name, moved.example);
+    let keys = format!(
+        "of the rule `{}`, such as for {}. They last {}",
+        old.name,
+        moved.example,
+        retention(&[old])
+    );
     let mut change = RuleChange { old, from: moved.from, keys, report };
     let keep = "keep a rule for these requests until their keys expire";
     match moved.to {
@@ -18,15 +25,15 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
             change.add(
                 Lint::UnguardedNow,
                 "rules",
-                "No rule guards them now. Retries run again",
+                "retries run again. No rule guards them now",
                 keep,
             );
         }
         Handling::Reject => {
-            change.add(Lint::KeysRefused, "rules", "No rule matches now. Retries get 403", keep);
+            change.add(Lint::KeysRefused, "rules", "retries get 403. No rule matches now", keep);
         }
         Handling::UnknownRule => {
-            let what = "Their route names a rule that does not exist. Retries get 500";
+            let what = "retries get 500. Their route names a rule that does not exist";
             let instead = "keep the rule's name. If the routes change too, pass Envoy's configurations to \
                            `--envoy` and `--against`";
             change.add(Lint::KeysRefused, "rules", what, instead);
@@ -43,12 +50,8 @@ struct RuleChange<'a, 'r> {
 }
 
 impl RuleChange<'_, '_> {
-    fn text(&self, what: &str) -> String {
-        format!("{}: {what}. The keys last {}", self.keys, retention(&[self.old]))
-    }
-
     fn add(&mut self, lint: Lint, field: &str, what: &str, instead: &str) {
-        self.report.add(lint, field, self.text(what), instead);
+        self.report.add_for(&self.keys, lint, field, what.to_owned(), instead);
     }
 
     fn compare(&mut self, to: usize) {
@@ -57,12 +60,12 @@ impl RuleChange<'_, '_> {
         match (self.old.mode, new.mode) {
             (RuleMode::Observe, RuleMode::Observe) => {}
             (RuleMode::Observe, RuleMode::Enforce) => {
-                let what = "The rule now enforces. Retries of requests that finished while it observed get 409";
+                let what = "retries of observed requests get 409. The rule now enforces";
                 let instead = "switch all gateways quickly, and keep `namespace`, `client` and `key` in this step";
                 self.add(Lint::EnforcedNow, &mode, what, instead);
             }
             (RuleMode::Enforce, RuleMode::Observe) => {
-                let what = "The rule now only observes. Retries run again";
+                let what = "retries run again. The rule now only observes";
                 self.add(Lint::KeysForgotten, &mode, what, "\"mode\": \"enforce\"");
             }
             (RuleMode::Enforce, RuleMode::Enforce) => {
@@ -78,7 +81,7 @@ impl RuleChange<'_, '_> {
         if new.client.missing == MissingClient::Reject {
             if self.old.client.missing == MissingClient::Anonymous {
                 let field = format!("rules[{to}].client.missing");
-                let what = "Retries of clients without a name get 400";
+                let what = "retries of clients without a name get 400";
                 self.add(
                     Lint::KeysRefused,
                     &field,
@@ -92,17 +95,23 @@ impl RuleChange<'_, '_> {
         let stored =
             olds.iter().flat_map(|it| it.fingerprints.iter().map(move |recipe| (it, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
-        if let Some((lint, field, what)) = losses.next().flatten() {
+        if let Some((lint, field, mut what)) = losses.next().flatten() {
+            if field != "key.header" && naming::finds_marks(&self.old.previous, &news) {
+                what = what.replace("run again", "get 503 at first, and later run again");
+            }
             let field = if field == "namespace" {
                 field.to_owned()
             } else {
                 format!("rules[{to}].{field}")
             };
-            let finding = self.report.finding(lint, &field, self.text(&what), "add `previous`");
+            let is_known = |recipe| olds.iter().any(|it| naming::knows(it, recipe));
+            let remark = if new.fingerprints.first().is_none_or(is_known) { "" } else { ROLLOUT };
+            let mut finding = self.report.finding(lint, &field, what, remark);
+            finding.keys = Some(self.keys.clone());
             self.report.remedies.add(finding, self.report.old, self.from, to);
         }
         if let Some((_, field, _)) = losses.flatten().next() {
-            let what = format!("Keys with an earlier `{field}` are no longer recognised");
+            let what = format!("keys with an earlier `{field}` are no longer recognised");
             let instead = "keep `previous`, `previous_namespace` and `fingerprint.previous` until their keys \
                            expire. If you change another field, add its old value to each entry of `previous`";
             self.add(Lint::PreviousRemoved, &format!("rules[{to}].previous"), &what, instead);
@@ -112,7 +121,7 @@ impl RuleChange<'_, '_> {
     fn terms(&mut self, new: &Rule, to: usize) {
         let limit = new.request_body_max_bytes;
         if limit < self.old.request_body_max_bytes {
-            let what = format!("Retries with bodies of more than {limit} bytes get 413");
+            let what = format!("retries with bodies of more than {limit} bytes get 413");
             let instead = "lower the limit only after the keys of larger requests have expired";
             self.add(
                 Lint::KeysRefused,
@@ -130,7 +139,7 @@ impl RuleChange<'_, '_> {
             ("key.upstream", self.old.key.upstream != new.key.upstream, "old"),
         ];
         for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {
-            let what = format!("The {which} `{field}` applies to them");
+            let what = format!("the {which} `{field}` applies to stored keys");
             let instead = "no change. Rely on the new value only for new keys";
             self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].{field}"), &what, instead);
         }

@@ -153,9 +153,27 @@ fn a_fix_keeps_earlier_entries_and_is_never_invalid() {
 #[test]
 fn a_finding_has_an_example_the_retention_and_the_remedy() {
     let text = human(&compare(&config(""), &config("client: {header: x-b}")));
-    for part in [" /pay`", "24 h (`ttl_s`)", r#""previous": [{"client":{"header":"x-a"}}]"#] {
+    for part in
+        ["`POST /pay`", "24 h (`ttl_s`)", r#"add "previous": [{"client":{"header":"x-a"}}]"#]
+    {
         assert!(text.contains(part), "{text}");
     }
+}
+
+#[test]
+fn the_text_starts_with_what_happens() {
+    let text = |old, new| human(&compare(&config(old), &config(new)));
+    for (old, new, lints) in CASES {
+        let text = text(old, new);
+        assert!(text.lines().next().unwrap().len() <= 140, "{text}");
+        let is_safe = lints.iter().all(|it| [TERMS, ENFORCED].contains(it));
+        assert_eq!(text.contains("Stored keys are kept"), is_safe, "{text}");
+    }
+    let renamed = "namespace: b, previous_namespace: a";
+    assert!(text(renamed, "").contains("]: retries get 503 at first"));
+    assert!(text(renamed, "namespace: c").contains("]: retries run again"));
+    assert!(text("", "fingerprint: {headers: [x-b]}").contains("During the rollout"));
+    assert!(!text("fingerprint: {headers: [x-b], previous: [{}]}", "").contains("rollout"));
 }
 
 #[test]
