@@ -1,6 +1,7 @@
 //! The command line.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::builder::ArgPredicate::IsPresent;
@@ -84,6 +85,7 @@ Examples:
   latchkey check --envoy http://127.0.0.1:9901
   latchkey check new.json --against old.json
   latchkey check new.json --against http://127.0.0.1:9901
+  latchkey check --envoy envoy.yaml --round-trip-ms 90 --mbit-per-s 100
   istioctl proxy-config all POD -o json | latchkey check --envoy -";
 
 const AFTER_ENVOY_CONFIG: &str = "\
@@ -163,6 +165,14 @@ pub struct CheckArguments {
     /// Reports what the change does to stored keys, and how to keep them.
     #[arg(long, value_name = "OLD")]
     pub against: Option<PathBuf>,
+
+    /// Check the timeouts for this round trip from the gateway, through the server, to the store
+    #[arg(long, value_name = "N")]
+    pub round_trip_ms: Option<u32>,
+
+    /// Also check that the largest response passes the slowest link, which has this speed
+    #[arg(long, value_name = "N", requires = "round_trip_ms")]
+    pub mbit_per_s: Option<NonZeroU32>,
 
     /// Exit with 1 if there are warnings
     #[arg(long)]

@@ -12,7 +12,9 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use latchkey_check::{Manifests, Output, Values, check_files_against, envoy_config, manifests};
+use latchkey_check::{
+    Link, Manifests, Output, Values, check_files_against, envoy_config, manifests,
+};
 
 pub mod admin;
 pub mod cli;
@@ -33,9 +35,12 @@ use cli::{CheckArguments, Cli, Command, EnvoyConfigArguments};
 pub fn main() -> ExitCode {
     match Cli::parse().command {
         Command::Serve(arguments) => serve::main(&arguments),
-        Command::Check(CheckArguments { filter, envoy, against, strict, json }) => {
+        Command::Check(arguments) => {
+            let CheckArguments { filter, envoy, against, strict, json, .. } = arguments;
+            let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
+            let link = Link { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
             let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
-            print(&check_files_against(filter, envoy, old, strict, json))
+            print(&check_files_against(filter, envoy, old, link, strict, json))
         }
         Command::EnvoyConfig(arguments) => {
             let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;

@@ -19,8 +19,10 @@ use latchkey_core::config::{Config, Execute, Rule};
 use crate::finding::{Findings, Place};
 use crate::gateway::{Case, Gateway, Guard, Inner, Manager};
 use crate::input::{Document, InputError};
+use crate::link::Link;
 use crate::lint::Lint;
 use crate::rules::{self, execute_cluster};
+pub(crate) use clusters::has_tls;
 
 /// A configuration of the filter, embedded in Envoy's.
 pub(crate) struct Embedded {
@@ -39,6 +41,7 @@ pub(crate) fn check(
     gateway: &Gateway<'_>,
     document: &Document,
     file: Option<&Config>,
+    link: Link,
     found: &mut Findings,
 ) -> Result<(), InputError> {
     let guards = gateway.guards();
@@ -80,6 +83,7 @@ pub(crate) fn check(
             let listener = guard.manager.listener_name();
             let place = |field: &str| gateway.place_within(at, text, field, listener);
             rules::check(config, &place, found);
+            link.check_filter(config, &place, found);
         }
         plugin::check(&case, embedded.as_ref(), found);
         order::check(&case, found);
@@ -92,6 +96,7 @@ pub(crate) fn check(
         timeouts::check(&case, found);
         paths::check(&case, found);
         clusters::check(&case, found);
+        link.check_cluster(&case, found);
         cors::check(&case, found);
     }
     Ok(())

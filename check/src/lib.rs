@@ -14,6 +14,7 @@ mod envoy_config;
 mod finding;
 mod gateway;
 mod input;
+mod link;
 mod lint;
 mod node;
 mod output;
@@ -26,6 +27,7 @@ pub use envoy_config::{
 };
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
+pub use link::Link;
 pub use lint::{Lint, Severity};
 pub use output::{Output, human, json};
 
@@ -37,15 +39,16 @@ pub fn check_files(
     strict: bool,
     as_json: bool,
 ) -> Output {
-    check_files_against(filter, envoy, None, strict, as_json)
+    check_files_against(filter, envoy, None, Link::default(), strict, as_json)
 }
 
-/// Like [`check_files`], and compares them with the configuration in `old`.
+/// Like [`check_files`], and compares them with the configuration in `old` and with `link`.
 #[must_use]
 pub fn check_files_against(
     filter: Option<&Path>,
     envoy: Option<&Path>,
     old: Option<&Path>,
+    link: Link,
     strict: bool,
     as_json: bool,
 ) -> Output {
@@ -55,12 +58,8 @@ pub fn check_files_against(
     }
     let checked = filter.map(Document::read).transpose().and_then(|filter| {
         let envoy = envoy.map(Document::read_envoy).transpose()?;
-        match old {
-            Some(old) => {
-                check_against(filter.as_ref(), envoy.as_ref(), &Document::read_envoy(old)?)
-            }
-            None => check(filter.as_ref(), envoy.as_ref()),
-        }
+        let old = old.map(Document::read_envoy).transpose()?;
+        check_against(filter.as_ref(), envoy.as_ref(), old.as_ref(), link)
     });
     match checked {
         Ok(findings) => {
@@ -77,32 +76,34 @@ pub fn check_files_against(
 /// # Errors
 /// If one of them is invalid.
 pub fn check(filter: Option<&Document>, envoy: Option<&Document>) -> Result<Findings, InputError> {
-    let mut found = Findings::default();
-    let config = filter.map(Document::config).transpose()?;
-    if let (Some(document), Some(config)) = (filter, &config) {
-        rules::check(config, &document.places(), &mut found);
-    }
-    if let Some(document) = envoy {
-        let yaml = document.yaml()?;
-        let gateway = gateway::Gateway::new(&document.name, &yaml);
-        envoy::check(&gateway, document, config.as_ref(), &mut found)?;
-    }
-    found.sort();
-    Ok(found)
+    check_against(filter, envoy, None, Link::default())
 }
 
 /// Like [`check`], and finds what happens to the keys that were stored under `old`, which is a
-/// configuration of the filter or of Envoy.
+/// configuration of the filter or of Envoy. It also finds timeouts that are too short for `link`.
 ///
 /// # Errors
 /// If one of them is invalid.
 pub fn check_against(
     filter: Option<&Document>,
     envoy: Option<&Document>,
-    old: &Document,
+    old: Option<&Document>,
+    link: Link,
 ) -> Result<Findings, InputError> {
-    let mut found = check(filter, envoy)?;
-    change::check(filter, envoy, old, &mut found)?;
+    let mut found = Findings::default();
+    let config = filter.map(Document::config).transpose()?;
+    if let (Some(document), Some(config)) = (filter, &config) {
+        rules::check(config, &document.places(), &mut found);
+        link.check_filter(config, &document.places(), &mut found);
+    }
+    if let Some(document) = envoy {
+        let yaml = document.yaml()?;
+        let gateway = gateway::Gateway::new(&document.name, &yaml);
+        envoy::check(&gateway, document, config.as_ref(), link, &mut found)?;
+    }
+    if let Some(old) = old {
+        change::check(filter, envoy, old, &mut found)?;
+    }
     found.sort();
     Ok(found)
 }

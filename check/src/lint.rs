@@ -176,6 +176,10 @@ lints! {
          responses, and answer payments that never ran.";
     StateWithoutHealthChecks = ("state-without-health-checks", Note):
         "Envoy goes on calling a server that is down, so some requests get 503.";
+    StateTimeoutTooShort = ("state-timeout-too-short", Error):
+        "Calls to the state time out on this link. Requests get 503, or large responses are not stored.";
+    WriteTooSlow = ("write-too-slow", Warning):
+        "If this link is between server and store, the store rejects such a write with any timeout.";
     ClusterNotInternal = ("cluster-not-internal", Error):
         "Executions through a cluster need an internal listener, which adds two headers to every \
          response. Without them, every outcome is unknown.";

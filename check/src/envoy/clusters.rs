@@ -66,18 +66,23 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
+    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
+    cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
+        || cluster.get("transport_socket_matches").is_some()
+}
+
 /// Checks that connections to the state on other machines are encrypted.
 fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
-    let has_tls = cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
-        || cluster.get("transport_socket_matches").is_some();
     let localities = cluster.items("load_assignment.endpoints");
     let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
     let mut remote = endpoints.filter_map(|it| {
         let address = it.text("endpoint.address.socket_address.address")?;
         (!is_local(address)).then_some(address)
     });
-    if !has_tls && let Some(address) = remote.next() {
+    if !has_tls(cluster)
+        && let Some(address) = remote.next()
+    {
         let place = case.gateway.place(&cluster.path_of("transport_socket"), None);
         let what = format!("the connection to the state at {address} is not encrypted");
         let instead = "a transport_socket, as `latchkey envoy-config --state-tls` adds it";

@@ -272,7 +272,12 @@ fn each_change_causes_one_finding() {
 fn every_lint_has_a_change() {
     // It takes a file beside the document: see `told`.
     let apart = [Lint::ConfigurationDiffers];
-    let made: Vec<&str> = CASES.iter().map(|(id, _)| *id).chain(crate::changes::LINTS).collect();
+    let made: Vec<&str> = CASES
+        .iter()
+        .map(|(id, _)| *id)
+        .chain(crate::changes::LINTS)
+        .chain(crate::links::LINTS)
+        .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);
 }

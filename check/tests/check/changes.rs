@@ -1,6 +1,6 @@
 //! `latchkey check --against`.
 
-use latchkey_check::{Findings, check_against, human};
+use latchkey_check::{Findings, Link, check_against, human};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, cors, document, ids};
@@ -32,7 +32,13 @@ fn config(rules: &str) -> Value {
 fn compare(old: &Value, new: &Value) -> Findings {
     let is_filter = new.get("rules").is_some();
     let (old, new) = (document("old", &old.to_string()), document("new", &new.to_string()));
-    check_against(is_filter.then_some(&new), (!is_filter).then_some(&new), &old).unwrap()
+    check_against(
+        is_filter.then_some(&new),
+        (!is_filter).then_some(&new),
+        Some(&old),
+        Link::default(),
+    )
+    .unwrap()
 }
 
 fn changes(old: &Value, new: &Value) -> Vec<&'static str> {

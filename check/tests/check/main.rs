@@ -5,6 +5,7 @@ mod cases;
 mod changes;
 mod control_planes;
 mod documentation;
+mod links;
 mod manifests;
 mod near;
 mod output;
