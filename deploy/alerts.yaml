@@ -8,6 +8,9 @@
 # Alerts are grouped by `job`. Give each store with its servers its own job, and keep the job's name
 # when you replace instances. The comments give the reason for each threshold. Change those marked
 # CHANGE if the reason does not fit your traffic.
+#
+# With several regions, give servers and gateways a `region` label. Otherwise a healthy region hides
+# one that has lost the store. With one region, you need no label.
 groups:
 # Counted by the store. All its servers return the same number, so use max, never sum.
 - name: latchkey-outcomes
@@ -157,13 +160,14 @@ groups:
   # A store counts as down after 3 s without a response. The alert waits 1 minute more, because a
   # failover can take half of it.
   - alert: LatchkeyStoreDown
-    expr: max by (job) (latchkey_store_up) == 0
+    expr: max by (job, region) (latchkey_store_up) == 0
     for: 1m
     labels: { severity: page }
     annotations:
       summary: The store is down
       description: >-
-        No server of {{ $labels.job }} can reach the store. Requests with keys get 503 and do not
+        No server of {{ $labels.job }}{{ with $labels.region }} in {{ . }}{{ end }}
+        can reach the store. Requests with keys get 503 and do not
         run. If a rule says `on_state_failure: pass`, they run without protection. Why: the store or
         the network to it is down, or its disk is full. `/readyz` and the server's log say which. A
         Redis with full memory still responds: in that case LatchkeyStateFailures fires. What to do: bring
@@ -174,7 +178,7 @@ groups:
   - alert: LatchkeyServerNotReady
     expr: |
       latchkey_store_up == 0
-      unless on (job) max by (job) (latchkey_store_up) == 0
+      unless on (job, region) max by (job, region) (latchkey_store_up) == 0
     for: 5m
     labels: { severity: ticket }
     annotations:
@@ -188,14 +192,15 @@ groups:
   # 1 in 100: gateways retry, so clients do not notice single failures.
   - alert: LatchkeyBatchesUnavailable
     expr: |
-      sum by (job) (rate(latchkey_batches_total{result="unavailable"}[5m]))
-        / sum by (job) (rate(latchkey_batches_total[5m])) > 0.01
+      sum by (job, region) (rate(latchkey_batches_total{result="unavailable"}[5m]))
+        / sum by (job, region) (rate(latchkey_batches_total[5m])) > 0.01
     for: 10m
     labels: { severity: ticket }
     annotations:
       summary: Servers are too slow for the gateways
       description: >-
-        {{ $value | humanizePercentage }} of the batches of {{ $labels.job }} got 503. Why: the
+        {{ $value | humanizePercentage }} of the batches of {{ $labels.job }}{{ with $labels.region }} in {{ . }}{{ end }}
+        got 503. Why: the
         store is slow or fails sometimes, or more than 256 batches wait at one server. What to do:
         if LatchkeyStateFailures is firing too, clients get errors: continue with LatchkeyStoreDown.
         Otherwise check the store's latency, its disk (SQLite flushes with every transaction) or the
@@ -254,21 +259,22 @@ groups:
   # Failures that end within two minutes do not page.
   - alert: LatchkeyStateFailures
     expr: |
-      sum by (job) (rate(latchkey_state_failures[2m]))
+      sum by (job, region) (rate(latchkey_state_failures[2m]))
         / (
-          sum by (job) (rate(latchkey_state_failures[2m]))
-          + sum by (job) (rate(latchkey_first_executions[2m]))
-          + sum by (job) (rate(latchkey_reexecutions[2m]))
-          + sum by (job) (rate(latchkey_replays[2m]))
-          + sum by (job) (rate(latchkey_conflicts[2m]))
+          sum by (job, region) (rate(latchkey_state_failures[2m]))
+          + sum by (job, region) (rate(latchkey_first_executions[2m]))
+          + sum by (job, region) (rate(latchkey_reexecutions[2m]))
+          + sum by (job, region) (rate(latchkey_replays[2m]))
+          + sum by (job, region) (rate(latchkey_conflicts[2m]))
         ) > 0.05
-      and sum by (job) (rate(latchkey_state_failures[2m])) > 0.05
+      and sum by (job, region) (rate(latchkey_state_failures[2m])) > 0.05
     for: 2m
     labels: { severity: page }
     annotations:
       summary: Gateways cannot reach the state, and reject requests
       description: >-
-        {{ $value | humanizePercentage }} of the requests with keys of {{ $labels.job }} could not
+        {{ $value | humanizePercentage }} of the requests with keys of {{ $labels.job }}{{ with $labels.region }} in {{ . }}{{ end }}
+        could not
         claim their key. They got 503, or ran without protection if the rule allows it. Why: the
         servers or the store are down or slower than `state.timeout_ms`, the network is broken, or
         the token is wrong. What to do: if LatchkeyStoreDown or LatchkeyServersAbsent is firing,
@@ -295,7 +301,7 @@ groups:
   # Any for 10 minutes: after a short failure of the store, gateways store the outcomes a moment
   # later.
   - alert: LatchkeyAnswersUnstored
-    expr: sum by (job) (rate(latchkey_unstored[5m])) > 0
+    expr: sum by (job, region) (rate(latchkey_unstored[5m])) > 0
     for: 10m
     labels: { severity: ticket }
     annotations:

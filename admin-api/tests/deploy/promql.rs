@@ -7,8 +7,8 @@ use promql_parser::util::{ExprVisitor, walk_expr};
 
 use crate::PAGE;
 
-/// Prometheus adds these to all metrics.
-const LABELS: [&str; 2] = ["job", "instance"];
+/// Prometheus adds these to all metrics, and `region` if its targets have one.
+const LABELS: [&str; 3] = ["job", "instance", "region"];
 
 pub(crate) struct Metric {
     pub(crate) kind: &'static str,
