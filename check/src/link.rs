@@ -3,17 +3,13 @@
 use std::num::NonZeroU32;
 
 use latchkey_core::config::{Config, Rule};
-use latchkey_core::link::{TIMEOUT_MAX_MS, store_timeout_ms, timeout_needed_ms};
+use latchkey_core::link::{
+    LEASE_MIN_STATE_TIMEOUTS, TIMEOUT_MAX_MS, WRITE_LIVES_US, store_timeout_ms, timeout_needed_ms,
+};
 
 use crate::finding::{Findings, Place};
 use crate::gateway::Case;
 use crate::lint::Lint;
-
-/// As in the filter's validation.
-const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
-
-/// As in the server's driver.
-const WRITE_LIVES_US: u64 = 1_000_000;
 
 /// Envoy's default.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;

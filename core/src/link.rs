@@ -5,6 +5,13 @@ pub use crate::config::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 /// The default of `state.timeout_ms`.
 pub const TIMEOUT_MS: u32 = 500;
 
+/// A lease is renewed after a third of it. The rest must outlast two lost calls, and a third one.
+pub const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
+
+/// How long a write may be under way, in µs of the store's clock. Less than what servers take for an
+/// outage, so that no write from before one appears after it.
+pub const WRITE_LIVES_US: u64 = 1_000_000;
+
 /// A larger value travels apart from others. This takes 26 ms at 10 Mbit/s.
 pub const LARGE_BYTES: usize = 32 * 1024;
 

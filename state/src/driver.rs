@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
+use latchkey_core::link::WRITE_LIVES_US;
 use latchkey_core::operation::Reply;
 use latchkey_core::time::StoreTime;
 
@@ -45,10 +46,6 @@ use stamps::Stamps;
 
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
-
-/// How long a write may be under way, in µs of the store's clock. Less than [`SILENCE_US`], so that no
-/// write from before an outage appears after it.
-const WRITE_LIVES_US: u64 = 1_000_000;
 
 /// How often a swap is tried before the entry is reported as busy. Other servers have succeeded each
 /// time.

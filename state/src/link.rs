@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use latchkey_core::link::{TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms};
 use tokio::net::lookup_host;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// How often the store's name is resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -59,17 +59,24 @@ impl std::fmt::Display for Address {
     }
 }
 
-/// Calls `renew` from time to time, and at once if `hosts` lead elsewhere, until it returns `None`.
-pub(crate) fn keep_renewing<F>(hosts: Vec<Address>, renew: impl Fn() -> Option<F> + Send + 'static)
-where
+/// Calls `renew` from time to time, and at once if `hosts` lead elsewhere, until it returns `None`. Its
+/// argument says that the name has none of its old addresses: then old connections end in any case.
+pub(crate) fn keep_renewing<F>(
+    hosts: Vec<Address>,
+    renew: impl Fn(bool) -> Option<F> + Send + 'static,
+) where
     F: Future<Output = Result<(), crate::StoreError>> + Send,
 {
     tokio::spawn(async move {
         let (mut known, mut last, mut failures) = (resolve(&hosts).await, Instant::now(), 0_u64);
         loop {
             sleep(LOOKUP_INTERVAL).await;
-            let found = resolve(&hosts).await;
-            let Some(renewal) = renew() else { return };
+            let found =
+                timeout(RENEWAL_INTERVAL, resolve(&hosts)).await.ok().filter(|it| !it.is_empty());
+            let found = found.unwrap_or_else(|| known.clone());
+            let Some(renewal) = renew(!known.is_empty() && found.is_disjoint(&known)) else {
+                return;
+            };
             if found == known && last.elapsed() < RENEWAL_INTERVAL {
                 continue;
             }

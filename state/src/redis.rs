@@ -50,6 +50,7 @@ impl RedisStore {
         masters.supervise();
         masters.watch_policy();
         bulk.supervise();
+        Masters::keep_renewing([&masters, &bulk]);
         Ok(Self { masters, bulk })
     }
 

@@ -7,12 +7,9 @@ use super::bounds::{
     BYTES_MAX, EXECUTIONS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS, STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
 };
 use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
+use crate::link::LEASE_MIN_STATE_TIMEOUTS;
 use crate::wire::{CANDIDATES_MAX, PREVIOUS_MAX};
 use checks::{at_most, count, name, range, unique};
-
-/// A lease is renewed after a third of it; what is left then must outlast two calls that are
-/// lost and a third that is answered.
-const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
 
 type Checked<T> = Result<T, ConfigError>;
 

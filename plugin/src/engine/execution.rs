@@ -222,6 +222,11 @@ impl Execution {
         }
     }
 
+    /// Whether its operation has failed before, and no client waits for it.
+    pub(super) const fn is_left_over(&self) -> bool {
+        self.stream.is_none() && self.tries > 0
+    }
+
     /// What to ask now.
     pub(super) fn needs(&self, now_us: u64) -> Need {
         match &self.stage {
@@ -231,7 +236,8 @@ impl Execution {
             Stage::Executing => Need::Nothing,
             // An outcome that the state will not take must not cost the lease.
             Stage::Settling { .. }
-                if (self.tries >= STATE_TRIES || self.is_large()) && now_us >= self.renew_at_us =>
+                if (self.tries >= STATE_TRIES || self.is_large() || self.is_left_over())
+                    && now_us >= self.renew_at_us =>
             {
                 Need::Renew
             }
@@ -481,7 +487,7 @@ impl Execution {
         let doublings = self.tries.min(10);
         let has_time = matches!(self.stage, Stage::Abandoning);
         let longest = if has_time {
-            (self.claim.terms.lease_us / 5).min(ABANDONED_PAUSE_MAX_US)
+            (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
         } else {
             PAUSE_MAX_US
         };

@@ -45,9 +45,7 @@ impl Lane {
         match need {
             Need::Claim if execution.is_unpaid => Self::Retries,
             Need::Settle if execution.is_large() => Self::Large,
-            Need::Settle | Need::Abandon if execution.stream.is_none() && execution.tries > 0 => {
-                Self::Leftovers
-            }
+            Need::Settle | Need::Abandon if execution.is_left_over() => Self::Leftovers,
             Need::Claim | Need::Renew | Need::Settle | Need::Abandon | Need::Nothing => Self::Usual,
         }
     }

@@ -34,10 +34,11 @@ impl Engine {
             }
             OperationResult::Unreadable(why) => return self.unreadable(id, &why, now_us, out),
         };
-        if reply == Reply::Void && need == Need::Settle {
+        if reply == Reply::Void {
             return self.voided(id, now_us);
         }
         execution.op = Op::Idle;
+        execution.is_unpaid &= reply == Reply::Unpaid;
         match need {
             Need::Claim => self.claim_answered(id, reply, at_us, now_us, out),
             Need::Renew => {
@@ -45,19 +46,7 @@ impl Engine {
                 self.drop_body_at_last(id, out);
             }
             Need::Settle => self.settlement_answered(id, reply, now_us, out),
-            Need::Abandon => match reply {
-                Reply::Void => self.voided(id, now_us),
-                Reply::Settled
-                | Reply::Gone
-                | Reply::Fenced(_)
-                | Reply::Claimed(_)
-                | Reply::Refused(_)
-                | Reply::Unpaid
-                | Reply::Suspended
-                | Reply::ClaimAgain(_)
-                | Reply::Renewed { .. }
-                | Reply::Operator(_) => execution.stage = Stage::Gone,
-            },
+            Need::Abandon => execution.stage = Stage::Gone,
             Need::Nothing => {}
         }
         self.go_on(id, now_us);
@@ -116,9 +105,8 @@ impl Engine {
                 }
             }
             Reply::Unpaid if !execution.is_unpaid => execution.is_unpaid = true,
-            Reply::Unpaid => self.voided(id, now_us),
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
-            Reply::Void => self.voided(id, now_us),
+            Reply::Void | Reply::Unpaid => self.voided(id, now_us),
             // No answer to this claim: what became of it is as unknown as without one.
             Reply::Claimed(_)
             | Reply::Renewed { .. }

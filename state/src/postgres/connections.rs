@@ -87,7 +87,7 @@ impl Connections {
         };
         let inner = within(CONNECT_TIMEOUT, open).await?;
         let weak = Arc::downgrade(&inner);
-        keep_renewing(settings.hosts(), move || Some(weak.upgrade()?.renew()));
+        keep_renewing(settings.hosts(), move |has_moved| Some(weak.upgrade()?.renew(has_moved)));
         Ok(Self(inner))
     }
 
@@ -257,9 +257,12 @@ impl Inner {
         Ok(())
     }
 
-    async fn renew(self: Arc<Self>) -> Result<(), StoreError> {
+    async fn renew(self: Arc<Self>, has_moved: bool) -> Result<(), StoreError> {
         let connected = self.connect().await;
         let pool = &mut self.state().pool;
+        if has_moved && connected.is_err() {
+            pool.close_older(Instant::now());
+        }
         // Postgres may allow no connection more.
         if connected.is_ok() || pool.len() >= self.settings.connections {
             pool.retire();

@@ -55,19 +55,27 @@ impl Masters {
         try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
     }
 
-    /// Replaces all connections at once, when the new ones work.
-    async fn renew(self) -> Result<(), StoreError> {
-        let fresh = self.another();
-        fresh.connect().await?;
-        self.0.servers.replace(&fresh.0.servers);
-        self.0.masters.replace(&fresh.0.masters);
-        Ok(())
+    /// Replaces the connections of `all` at once, when the new ones work. So they lead to one store.
+    pub(super) fn keep_renewing(all: [&Self; 2]) {
+        let weak = all.map(|it| Arc::downgrade(&it.0));
+        keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
+            let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
+            Some(async move {
+                let fresh = all.each_ref().map(Self::another);
+                let connected = try_join_all(fresh.iter().map(Self::connect)).await;
+                for (old, fresh) in
+                    all.iter().zip(&fresh).filter(|_| connected.is_ok() || has_moved)
+                {
+                    old.0.servers.replace(&fresh.0.servers);
+                    old.0.masters.replace(&fresh.0.masters);
+                }
+                connected.map(drop)
+            })
+        });
     }
 
     /// Keeps checking what was true when the connections were made, until the store is closed.
     pub(super) fn supervise(&self) {
-        let this = Arc::downgrade(&self.0);
-        keep_renewing(self.0.settings.hosts.clone(), move || Some(Self(this.upgrade()?).renew()));
         self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
             let Topology::Sentinel(name) = &this.settings.topology else { return };
             let Ok(master) = this.sentinels.master(name, deadline).await else { return };

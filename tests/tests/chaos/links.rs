@@ -70,8 +70,9 @@ async fn retries_run_and_do_not_hold_up_other_payments() -> anyhow::Result<()> {
 /// Makes payments with responses of 1 MB, and waits until their retries get this `problem` or none.
 async fn pay_large(far: &Far, count: u32, problem: Option<&str>) -> anyhow::Result<()> {
     let reference = fastrand::u64(..).to_string();
-    let large =
-        payments(&format!("/direct/answer?status=201&bytes=1000000&reference={reference}"), count);
+    let path = format!("/direct/answer?status=201&bytes=1000000&reference={reference}");
+    let large: Vec<_> =
+        (0..count).map(|n| Request::post(&path).key(&format!("{reference}-{n}"))).collect();
     let ends = async |request: &Request| {
         let ended = async || {
             let response = request.send(far.gateway).await?;
