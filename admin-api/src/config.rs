@@ -36,6 +36,8 @@ pub struct Config {
     pub metrics_listen: Option<SocketAddr>,
     /// The admin API, unless it is off.
     pub admin: Option<AdminConfig>,
+    /// The gateways' secrets, which a migration needs.
+    pub secrets: GatewaySecrets,
     /// How long the audit log is kept.
     pub audit_retention: Duration,
     /// Whether the server keeps statistics.
@@ -119,6 +121,7 @@ pub fn resolve(arguments: &ServeArguments, variables: &Variables) -> Result<Conf
         // With the default, two processes on one machine would use the same port.
         metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
         admin,
+        secrets: secrets(&settings, variables)?,
         audit_retention: settings.get("audit_retention_days").parse(value::days(1..=36_500))?,
         statistics: settings.get("statistics").parse(value::boolean)?,
         store: store(&settings, variables)?,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_state::open::{connect, drive};
+use latchkey_state::open::{connect, connect_migrated, drive};
 use latchkey_state::transfer::whole_stamp;
 use latchkey_state::{Collection, Driver, Inventory, StoreError, StoreUrl};
 use tokio::time::{sleep, timeout};
@@ -65,7 +65,9 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         if url.file().is_some_and(|path| !path.exists()) {
             forbid_new()?;
         }
-        let store = connect(url).await?;
+        let secrets = config.secrets.read().await.unwrap_or_default();
+        let store =
+            connect_migrated(url, secrets.split_whitespace().map(str::to_owned).collect()).await?;
         verify(&*store, false, |seconds| info!(seconds, "still checking the store")).await?;
         // Older versions wrote no stamp, and `latchkey token create` writes none.
         let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];

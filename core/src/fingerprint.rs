@@ -10,6 +10,7 @@
 //! A rule has several [`Recipe`]s. New keys use the first. The others are recognised, so that a
 //! rule can change while its keys are in use.
 
+mod first;
 mod json;
 mod query;
 
@@ -161,6 +162,7 @@ pub struct Framed {
     version: u32,
     bytes: Vec<u8>,
     host_at: Option<usize>,
+    body_at: usize,
 }
 
 // === impl Framed ===
@@ -176,6 +178,12 @@ impl Framed {
             }
         }
         RequestDigest { version: self.version, digest: hash.finalize().into() }
+    }
+
+    /// Drops the body, to save memory. Then it is only good for [`Self::as_at_first`].
+    pub fn drop_body(&mut self) {
+        self.bytes.truncate(self.body_at);
+        self.bytes.shrink_to_fit();
     }
 
     /// Its memory, in bytes.
@@ -231,7 +239,7 @@ impl Recipe {
                 None => self.raw(request),
             },
             BodyMode::Ignore => {
-                Framed { version: VERSION_IGNORE, bytes: Vec::new(), host_at: None }
+                Framed { version: VERSION_IGNORE, bytes: Vec::new(), host_at: None, body_at: 0 }
             }
         }
     }
@@ -267,8 +275,8 @@ impl Recipe {
             framed(name.as_bytes());
             framed(value.as_bytes());
         }
-        framed(body);
-        Framed { version, bytes, host_at }
+        let body_at = framed(body) - body.len() - size_of::<u64>();
+        Framed { version, bytes, host_at, body_at }
     }
 }
 

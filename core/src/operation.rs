@@ -230,6 +230,8 @@ pub enum Detour {
     Name(usize),
     /// The record has this [`Subject::host`].
     Host(String),
+    /// The record may have a fingerprint as the first release made it.
+    FirstFraming,
 }
 
 /// Leave to execute.

@@ -5,6 +5,7 @@
 
 mod budgets;
 mod convert;
+mod first_format;
 mod stored;
 
 #[expect(missing_docs, reason = "generated from proto/record.proto, which has the comments")]
@@ -20,10 +21,14 @@ pub mod state_v1;
 
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
 pub(crate) use convert::{decode_outcome, encode_outcome};
+pub use first_format::FirstRecord;
 pub use prost::Message;
 pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
 
 use crate::operation::Reply;
+
+/// Where filters call. It changes with the messages, so that an older server does not ignore a part of them.
+pub const BATCH_PATH: &str = "/state/v2/batch";
 
 /// The longest text that a subject, a secret's id or a gateway's name may have, in bytes. Keys
 /// are the longest of them.
@@ -81,6 +86,9 @@ pub enum WireError {
     /// It has a format that this version does not know.
     #[error("format {0} is unknown; a newer version of Latchkey wrote it")]
     Format(u8),
+    /// Its sender could run requests, but not store their outcomes.
+    #[error("the filter is too old for this server. Upgrade it")]
+    OldFilter,
     /// A field that is needed is not there.
     #[error("`{0}` is missing")]
     Missing(&'static str),

@@ -416,7 +416,9 @@ impl Plan {
         let mut subjects = subjects.into_iter();
         let Some(subject) = subjects.next() else { return Ok(None) };
         let identity = Identity::of(&subject);
-        let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes));
+        let digests = self.with_parts(&body, |parts| {
+            Digests::new(parts, &recipes, rule.execute == Execute::Attached)
+        });
         let claim = Claim {
             execution,
             candidates: digests.candidates(&identity, secrets),

@@ -37,6 +37,7 @@ pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use sweep::Swept;
+pub(crate) use {entries::value as text_value, log::name as log_name, records::kept};
 
 use clocks::Clocks;
 use log::LastEntry;

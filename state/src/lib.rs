@@ -13,6 +13,7 @@ mod counted;
 pub mod driver;
 pub mod link;
 pub mod memory;
+mod migration;
 pub mod observations;
 pub mod open;
 pub mod postgres;

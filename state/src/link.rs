@@ -16,7 +16,8 @@ const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What to do about a store that is late.
-pub(crate) const IF_FAR: &str = "If it is far away, increase `timeout_ms` in its URL";
+pub(crate) const IF_FAR: &str =
+    "If it is far away, increase `state.timeout_ms`, or `timeout_ms` in its URL";
 
 /// How long a request to the store may take.
 #[derive(Debug)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crate::postgres::PostgresStore;
 use crate::redis::RedisStore;
-use crate::sqlite::SqliteStore;
-use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl};
+use crate::sqlite::{SqliteStore, first_format};
+use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migration};
 
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or redis://<host>:<port>";
@@ -61,8 +61,47 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
             Arc::new(opened.map_err(|error| StoreError::Unavailable(error.to_string()))??)
         }
         "postgres" | "postgresql" => Arc::new(PostgresStore::connect(url).await?),
-        _ => Arc::new(RedisStore::connect(url).await?),
+        _ => {
+            let store = RedisStore::connect(url).await?;
+            if store.has_first_format().await? && !store.is_in_use().await? {
+                return Err(migration::needed());
+            }
+            Arc::new(store)
+        }
     })
+}
+
+/// The same, after a migration from the first format if one is needed. That needs the gateways' `secrets`.
+///
+/// # Errors
+/// Those of [`open`].
+pub async fn connect_migrated(
+    url: &StoreUrl,
+    secrets: Vec<String>,
+) -> Result<Arc<dyn Inventory>, StoreError> {
+    if REDIS.contains(&url.scheme.as_str()) {
+        let store = RedisStore::connect(url).await?;
+        if store.has_first_format().await? {
+            match RedisStore::connect(&url.clone().patient()).await?.migrate(&secrets).await {
+                // A version that did not look for the first format has taken over since.
+                Err(error) if store.is_in_use().await? => {
+                    tracing::error!(%error, "retries of keys in the first format run again")
+                }
+                migrated => migrated?,
+            }
+        }
+        return Ok(Arc::new(store));
+    }
+    match (connect(url).await, url.file().map(std::path::Path::to_owned)) {
+        (Err(error), Some(path)) if error == migration::needed() => {
+            let migrated =
+                tokio::task::spawn_blocking(move || first_format::migrate(&path, &secrets)).await;
+            let failure = migrated.map_err(migration::failed)?.err();
+            // Another server may have migrated it meanwhile.
+            connect(url).await.map_err(|error| failure.unwrap_or(error))
+        }
+        (connected, _) => connected,
+    }
 }
 
 /// A driver that is in touch with `store`.

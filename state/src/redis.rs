@@ -6,6 +6,7 @@
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 
 mod connection;
+mod first_format;
 mod inventory;
 mod keys;
 mod links;

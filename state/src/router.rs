@@ -1,6 +1,6 @@
 //! The state endpoint, which filters call.
 //!
-//! `POST /state/v1/batch` gets a protobuf `BatchRequest` and returns a `BatchReply`
+//! `POST /state/v2/batch` gets a protobuf `BatchRequest` and returns a `BatchReply`
 //! (`core/proto/state.proto`). All state is in the store, so any number of servers can use one.
 //!
 //! * **Each operation stands alone.** If one fails, the others do not. A whole batch fails only if
@@ -51,8 +51,10 @@ use batch::Batch;
 pub(crate) use refusal::Refusal;
 use tokens::Access;
 
-/// Where filters call.
-pub const BATCH_PATH: &str = "/state/v1/batch";
+pub use latchkey_core::wire::BATCH_PATH;
+
+/// Where filters of 0.1.0 call. Their messages are a part of the present ones.
+const BATCH_PATH_V1: &str = "/state/v1/batch";
 
 /// Where filters report requests that they only observe.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
@@ -131,6 +133,7 @@ impl Endpoint {
     pub fn router(&self) -> Router {
         Router::new()
             .route(BATCH_PATH, post(answer))
+            .route(BATCH_PATH_V1, post(answer))
             .route(OBSERVATIONS_PATH, post(observe))
             .with_state(self.clone())
     }

@@ -4,6 +4,7 @@
 //! disk; none is answered before that. Lists are read on a second connection, so they hold nothing up.
 
 mod damage;
+pub(crate) mod first_format;
 mod schema;
 mod writer;
 

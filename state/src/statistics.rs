@@ -25,6 +25,7 @@ use latchkey_core::time::StoreTime;
 pub use clashes::{CLASH_KEPT_S, CLASHES_MAX, Clash};
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
 pub use incidents::{IncidentCounts, RULES_MAX};
+pub(crate) use kept::minute;
 pub use kept::{read, sweep};
 pub(crate) use note::{CountedOperation, Note};
 pub use statistic::{BOUNDS_MS, Statistic};

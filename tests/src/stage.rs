@@ -45,8 +45,8 @@ use store::Store;
 /// Keeps the folder with all logs when set, and says where it is.
 const KEEP_VARIABLE: &str = "LATCHKEY_KEEP";
 
-/// The deployment's secret. It guards nothing outside the stage's own folder.
-const SECRET: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
+/// The deployment's secret, also that of the stores in `tests/released`. It guards nothing else.
+pub const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 /// The shortest lease that a rule may have, since tests wait for its end.
 pub const LEASE_MS: u64 = 5_000;

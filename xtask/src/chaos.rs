@@ -8,6 +8,14 @@ use crate::{Outcome, fail, test};
 const STORES: [&str; 6] = ["sqlite", "redis", "sentinel", "cluster", "postgres", "regions"];
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
+    if let [flag, folder] = arguments
+        && flag == "--from"
+    {
+        let folder = std::fs::canonicalize(folder)
+            .map_err(|error| fail!("cannot read {folder}: {error}"))?;
+        let arguments = ["--test", "chaos", "upgrades::", "--", "--nocapture"].map(str::to_owned);
+        return test::run(&arguments, &[("LATCHKEY_CHAOS_FROM", folder.display().to_string())]);
+    }
     let (mut store, mut seconds, mut seed) = ("", 60, RandomState::new().hash_one(0) % 1_000_000);
     let mut words = arguments.iter().flat_map(|it| it.split('='));
     while let Some(flag) = words.next() {

@@ -31,6 +31,8 @@ Latchkey's commands
         Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
         key against the service's ledger. By default a minute on each store, with a new seed.
         `regions` cuts a long link instead, for half of that time.
+  cargo xtask chaos --from FOLDER
+        Upgrades a fleet under load from the server and the filter in FOLDER, and goes back.
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]

@@ -56,7 +56,7 @@ impl Signer {
 }
 
 impl GatewaySecrets {
-    async fn read(&self) -> std::io::Result<String> {
+    pub(crate) async fn read(&self) -> std::io::Result<String> {
         match self {
             Self::None => Ok(String::new()),
             Self::Text(text) => Ok(text.clone()),

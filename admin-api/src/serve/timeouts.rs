@@ -25,7 +25,7 @@ pub(super) async fn follow(driver: Arc<Driver>, endpoint: Endpoint) {
             && limit.get().as_millis() >= store_timeout_ms(needed_ms).into();
         misfits = if fits { 0 } else { misfits + 1 };
         if misfits == PINGS {
-            let advised_ms = (needed_ms + 50).next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
+            let advised_ms = needed_ms.next_multiple_of(100).min(TIMEOUT_MAX_MS.into());
             tracing::error!(
                 "the store is {round_trip_ms} ms away, so some requests will get 503. Put this server next to it, \
                  or set `state.timeout_ms` of the gateways to {advised_ms} or more. If the store's URL has \

@@ -7,6 +7,8 @@
 
 mod reader;
 
+use sha2::{Digest as _, Sha256};
+
 use super::Parts;
 use reader::Reader;
 
@@ -60,7 +62,30 @@ pub(super) fn media_type(content_type: &[u8]) -> Vec<u8> {
     media_type.trim_ascii().to_ascii_lowercase()
 }
 
+/// The value's digest in the first release.
+pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
+    Some(Reader::read(body)?.tree_digest())
+}
+
 impl Value<'_> {
+    fn tree_digest(&self) -> [u8; 32] {
+        let tagged = |tag: u8| Sha256::new_with_prefix([tag]);
+        let hash = match self {
+            Self::Plain([word @ (b't' | b'f' | b'n'), ..]) => tagged(*word),
+            Self::Plain(number) => tagged(b'0').chain_update(number),
+            Self::Text(text) => tagged(b's').chain_update(text),
+            Self::Array(items) => {
+                items.iter().map(Self::tree_digest).fold(tagged(b'['), Sha256::chain_update)
+            }
+            Self::Object(members) => members.iter().fold(tagged(b'{'), |hash, (name, value)| {
+                hash.chain_update((name.len() as u64).to_be_bytes())
+                    .chain_update(name)
+                    .chain_update(value.tree_digest())
+            }),
+        };
+        hash.finalize().into()
+    }
+
     /// Appends the canonical form. The reader has bounded the depth.
     fn write(&self, numbers: Numbers, out: &mut Vec<u8>) {
         match self {

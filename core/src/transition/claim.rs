@@ -24,6 +24,9 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 
 /// Different fingerprints prove a different request only if they were made in the same way.
 fn unequal(record: &Record, claim: &Claim) -> Reply {
+    if claim.candidates.iter().any(|it| it.has_replaced(&record.candidate)) {
+        return Reply::ClaimAgain(Detour::FirstFraming);
+    }
     match claim.candidates.iter().find(|it| it.is_comparable(&record.candidate)) {
         None => Reply::Refused(Verdict::RuleChanged),
         // Older filters send no recipe, and cannot claim again.

@@ -25,10 +25,7 @@ pub(super) type Decoded<T> = Result<T, WireError>;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
     let kind = match event {
-        FilterEvent::Claim(claim) if claim.previous.is_empty() => {
-            wire::operation::Kind::Claim(encode_claim(claim))
-        }
-        FilterEvent::Claim(claim) => wire::operation::Kind::RenamedClaim(encode_claim(claim)),
+        FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
         FilterEvent::Renew(ticket) => {
             wire::operation::Kind::Renew(wire::Renew { ticket: Some(encode_ticket(ticket)) })
         }
@@ -40,7 +37,7 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
         }
         FilterEvent::Fail(fail) => wire::operation::Kind::Fail(encode_fail(fail)),
     };
-    Some(wire::Operation { void_after_us: void_after.0, kind: Some(kind) })
+    Some(wire::Operation { void_after_us: void_after.0, identity: Vec::new(), kind: Some(kind) })
 }
 
 /// A message as a filter's operation.
@@ -48,10 +45,11 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 /// # Errors
 /// Where it is not one.
 pub fn decode_operation(message: wire::Operation) -> Decoded<Operation> {
+    if !message.identity.is_empty() {
+        return Err(WireError::OldFilter);
+    }
     let event = match message.kind.ok_or(WireError::Missing("kind"))? {
-        wire::operation::Kind::Claim(claim) | wire::operation::Kind::RenamedClaim(claim) => {
-            FilterEvent::Claim(decode_claim(claim)?)
-        }
+        wire::operation::Kind::Claim(claim) => FilterEvent::Claim(decode_claim(claim)?),
         wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
         wire::operation::Kind::Complete(complete) => FilterEvent::Complete {
             ticket: decode_ticket(complete.ticket)?,
@@ -364,6 +362,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             })
         }
         Reply::ClaimAgain(Detour::Name(at)) => wire::result::Kind::OtherName(at as u32),
+        Reply::ClaimAgain(Detour::FirstFraming) => wire::result::Kind::FirstFraming(true),
         Reply::ClaimAgain(Detour::Host(host)) => wire::result::Kind::OtherHost(host),
         Reply::Refused(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
         Reply::Renewed { lease_left_us } => {
@@ -401,6 +400,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             candidate: decode_candidate(claimed.candidate)?,
             terms: decode_terms(claimed.terms)?,
         }),
+        wire::result::Kind::FirstFraming(_) => Reply::ClaimAgain(Detour::FirstFraming),
         wire::result::Kind::OtherName(at) => Reply::ClaimAgain(Detour::Name(at as usize)),
         wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),
         wire::result::Kind::Refused(verdict) => Reply::Refused(decode_verdict(verdict)?),

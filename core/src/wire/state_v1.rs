@@ -110,7 +110,10 @@ pub struct Operation {
     /// What arrives after this does nothing and is answered `void`.
     #[prost(uint64, tag = "1")]
     pub void_after_us: u64,
-    #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6, 7")]
+    /// Only filters that do not encrypt outcomes send this. The server rejects their operations.
+    #[prost(bytes = "vec", tag = "2")]
+    pub identity: ::prost::alloc::vec::Vec<u8>,
+    #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
 /// Nested message and enum types in `Operation`.
@@ -125,9 +128,6 @@ pub mod operation {
         Complete(super::Complete),
         #[prost(message, tag = "6")]
         Fail(super::Fail),
-        /// A claim with `previous`. Older servers reject it, instead of ignoring these names.
-        #[prost(message, tag = "7")]
-        RenamedClaim(super::Claim),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -344,7 +344,7 @@ pub struct Tombstone {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
-    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub kind: ::core::option::Option<result::Kind>,
 }
 /// Nested message and enum types in `Result`.
@@ -377,6 +377,9 @@ pub mod result {
         /// Claim again, with the host spelled like this.
         #[prost(string, tag = "12")]
         OtherHost(::prost::alloc::string::String),
+        /// Claim again, with the fingerprints of the first release.
+        #[prost(bool, tag = "13")]
+        FirstFraming(bool),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

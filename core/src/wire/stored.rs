@@ -89,8 +89,11 @@ pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };
-    let record =
-        wire::Record::decode(message).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let record = wire::Record::decode(message);
+    check_record(record.map_err(|error| WireError::Undecodable(error.to_string()))?)
+}
+
+pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
     if record.fence == 0 {
         return Err(WireError::Missing("fence"));
     }

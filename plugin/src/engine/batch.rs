@@ -275,6 +275,10 @@ fn read(answer: CallResult) -> Result<RawReply, (Lost, String)> {
         CallResult::Ended { status: Some(401), .. } => {
             Err((lost, "the server rejected the token. Check `state.token_env`".to_owned()))
         }
+        CallResult::Ended { status: Some(404), .. } => Err((
+            Lost::NeverSent,
+            "status 404. Upgrade the server first, and check `state.cluster`".to_owned(),
+        )),
         CallResult::Ended { status: Some(504), .. } => Err((
             lost,
             "status 504, no answer within `state.timeout_ms`. Long or slow links need more"

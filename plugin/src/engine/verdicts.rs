@@ -105,7 +105,7 @@ impl Engine {
                 }
             }
             Reply::Unpaid if !execution.is_unpaid => execution.is_unpaid = true,
-            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, out),
             Reply::Void | Reply::Unpaid => self.voided(id, now_us),
             // No answer to this claim: what became of it is as unknown as without one.
             Reply::Claimed(_)
@@ -121,16 +121,22 @@ impl Engine {
     }
 
     /// The next call has the changed claim. The client's patience limits how often.
-    fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
+    fn claim_again(&mut self, id: u64, detour: Detour, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
         match &mut execution.stage {
             Stage::Claiming { request, .. } => {
                 execution
                     .first_client
                     .get_or_insert_with(|| execution.claim.subject.client.clone());
-                match request.digests.follow(detour, &mut execution.claim, &self.secrets) {
+                match request.digests.follow(
+                    detour,
+                    &mut execution.claim,
+                    &request.send,
+                    &self.secrets,
+                ) {
                     Some(identity) => execution.identity = identity,
-                    None => self.failed(id, now_us),
+                    None => execution.tell_verdict(Verdict::RuleChanged, rule, out),
                 }
             }
             // The record that they wait for is no longer there.

@@ -232,7 +232,7 @@ impl Running {
     fn run(&mut self, command: Command) -> Option<Input> {
         match command {
             Command::CallState { batch, body, timeout_ms } => {
-                let token = self.call_state("/state/v1/batch", &body, timeout_ms);
+                let token = self.call_state(latchkey_core::wire::BATCH_PATH, &body, timeout_ms);
                 self.expect(token, Pending::State { batch })
             }
             Command::CallUpstream { execution, call } => {

@@ -5,22 +5,37 @@ use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
 
+use super::Send;
+
 /// The most that is hashed again for another spelling of the host. One turn does that for a whole batch.
 const FRAMED_BYTES_MAX: usize = 16 * 1024;
+
+/// The largest body of an attached request that is copied.
+const COPIED_BYTES_MAX: usize = 64 * 1024;
 
 /// The digests of a request.
 #[derive(Debug)]
 pub struct Digests {
-    /// One for each recipe, with its checksum.
-    digests: Vec<(u32, RequestDigest, Option<Framed>)>,
+    /// One for each recipe.
+    digests: Vec<Digest>,
     /// The indexes of the digests for each name, in the claim's order.
     by_name: Vec<Vec<usize>>,
     host: Vec<u8>,
+    /// A copy, if only Envoy has the body and a key of the first release would need it.
+    body: Option<Vec<u8>>,
+}
+
+#[derive(Debug)]
+struct Digest {
+    recipe: u32,
+    value: RequestDigest,
+    framed: Framed,
+    has_body: bool,
 }
 
 impl Digests {
     /// `names` has the recipes for each name.
-    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>]) -> Self {
+    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], is_attached: bool) -> Self {
         let (mut recipes, mut by_name) = (Vec::new(), Vec::new());
         for name in names {
             let mut indexes = Vec::new();
@@ -35,36 +50,38 @@ impl Digests {
             by_name.push(indexes);
         }
         let digest = |recipe: &Recipe| {
-            let framed = recipe.frame(request);
-            (
-                recipe.checksum(),
-                framed.digest(request.authority),
-                Some(framed).filter(|it| it.size() <= FRAMED_BYTES_MAX),
-            )
+            let mut framed = recipe.frame(request);
+            let (value, has_body) =
+                (framed.digest(request.authority), framed.size() <= FRAMED_BYTES_MAX);
+            if !has_body {
+                framed.drop_body();
+            }
+            Digest { recipe: recipe.checksum(), value, framed, has_body }
         };
-        Self {
-            digests: recipes.into_iter().map(digest).collect(),
-            by_name,
-            host: plain_host(request.authority),
-        }
+        let digests: Vec<_> = recipes.into_iter().map(digest).collect();
+        let needs_body = is_attached && digests.iter().any(|it| it.framed.has_changed());
+        let body =
+            (needs_body && request.body.len() <= COPIED_BYTES_MAX).then(|| request.body.to_vec());
+        Self { digests, by_name, host: plain_host(request.authority), body }
     }
 
     /// For the claim's first name.
     pub(super) fn candidates(&self, identity: &Identity, secrets: &[Secret]) -> Vec<Candidate> {
         let digests = self.by_name.iter().take(1).flatten().filter_map(|at| self.digests.get(*at));
-        let candidates = digests.flat_map(|(recipe, digest, _)| {
+        let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
             secrets
                 .iter()
-                .map(|secret| Candidate { recipe: *recipe, ..secret.candidate(identity, digest) })
+                .map(|secret| Candidate { recipe: *recipe, ..secret.candidate(identity, value) })
         });
         candidates.collect()
     }
 
-    /// Changes `claim` as the state asks, and returns its name. `None` if it has no such name.
+    /// Changes `claim` as the state asks, and returns its name. `None` if it cannot.
     pub(crate) fn follow(
         &mut self,
         detour: Detour,
         claim: &mut Claim,
+        send: &Send,
         secrets: &[Secret],
     ) -> Option<Identity> {
         match detour {
@@ -75,12 +92,26 @@ impl Digests {
                 other.host.clone_from(&claim.subject.host);
                 std::mem::swap(&mut claim.subject, other);
             }
+            Detour::FirstFraming => {
+                let body = if let Send::Detached { body, .. } = send {
+                    body
+                } else {
+                    self.body.as_ref()?
+                };
+                let spelled =
+                    Some(claim.subject.host.as_bytes()).filter(|it| plain_host(it) == self.host);
+                for digest in self.digests.iter_mut().filter(|it| it.framed.has_changed()) {
+                    digest.value =
+                        digest.framed.as_at_first(body)?.digest(spelled.unwrap_or(&self.host));
+                    (digest.recipe, digest.has_body) = (0, false);
+                }
+            }
             Detour::Host(host) => {
                 let spelled = if host.is_empty() { &self.host } else { host.as_bytes() };
                 // Another host is another request, whatever the state says.
                 if plain_host(spelled) == self.host {
-                    for (_, digest, framed) in &mut self.digests {
-                        *digest = framed.as_ref().map_or(*digest, |it| it.digest(spelled));
+                    for digest in self.digests.iter_mut().filter(|it| it.has_body) {
+                        digest.value = digest.framed.digest(spelled);
                     }
                 }
                 claim.subject.host = host;
@@ -95,8 +126,7 @@ impl Digests {
     pub(super) fn size(&self) -> usize {
         self.digests
             .iter()
-            .flat_map(|(.., framed)| framed)
-            .map(Framed::size)
-            .fold(0, usize::saturating_add)
+            .map(|it| it.framed.size())
+            .fold(self.body.as_ref().map_or(0, Vec::len), usize::saturating_add)
     }
 }

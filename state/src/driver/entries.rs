@@ -248,7 +248,7 @@ impl Text {
     }
 }
 
-pub(super) fn value(text: &str) -> Value {
+pub(crate) fn value(text: &str) -> Value {
     Value::new([&[FORMAT], text.as_bytes()].concat())
 }
 

@@ -94,7 +94,7 @@ impl Driver {
 }
 
 /// Stores list entries by name, so the latest one has the first name.
-fn name(number: u64) -> Name {
+pub(crate) fn name(number: u64) -> Name {
     let mut name = [0; 32];
     name[..8].copy_from_slice(&(!number).to_be_bytes());
     Name(name)

@@ -418,6 +418,6 @@ fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Inciden
 }
 
 /// Open records are listed and have no end of their own: the sweep drops and counts them.
-pub(super) fn kept(record: &Record) -> Kept {
+pub(crate) fn kept(record: &Record) -> Kept {
     if record.unresolved() { Kept::Listed } else { Kept::Until(record.expires_at()) }
 }

@@ -21,7 +21,11 @@ const READ: &str = "
     return found";
 
 impl RedisStore {
-    async fn query<T: FromRedisValue>(&self, part: usize, command: &Cmd) -> Result<T, StoreError> {
+    pub(super) async fn query<T: FromRedisValue>(
+        &self,
+        part: usize,
+        command: &Cmd,
+    ) -> Result<T, StoreError> {
         let answer =
             self.masters.ask(part, |redis| async move { redis.send(command).await }).await?;
         redis::from_redis_value(answer).map_err(|_| script::unexpected())

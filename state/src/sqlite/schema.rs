@@ -14,7 +14,10 @@ use crate::StoreError;
 const APPLICATION_ID: i32 = 0x4c4b_4559;
 
 /// The version of the schema below.
-const SCHEMA_VERSION: i32 = 4;
+pub(super) const SCHEMA_VERSION: i32 = 4;
+
+/// That of the first release.
+pub(super) const FIRST_VERSION: i32 = 3;
 
 /// How long to wait for another server that writes to the file. Longer than any transaction takes, and
 /// no longer than gateways wait.
@@ -24,7 +27,7 @@ const RIGHTS: &str = "This user has to be able to write to the file and to its f
 
 /// `entries` is an ordinary table, because its rows may hold a response each: a search walks the small
 /// index of names and not the large rows. Entries without an end are listed.
-const SCHEMA: &str = "
+pub(super) const SCHEMA: &str = "
     CREATE TABLE entries (
         id INTEGER PRIMARY KEY,
         collection INTEGER NOT NULL,
@@ -36,7 +39,7 @@ const SCHEMA: &str = "
     ) STRICT;
     CREATE INDEX entries_listed ON entries (collection, name) WHERE ends_at_us IS NULL;
     CREATE INDEX entries_ending ON entries (ends_at_us) WHERE ends_at_us IS NOT NULL;
-    CREATE TABLE counts (name TEXT PRIMARY KEY, n INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS counts (name TEXT PRIMARY KEY, n INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 ";
 
 /// A connection to the file at `path`.
@@ -137,6 +140,7 @@ fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
     let tables = number("SELECT count(*) FROM sqlite_schema")?;
     match (number("PRAGMA application_id")?, number("PRAGMA user_version")?) {
         (APPLICATION_ID, SCHEMA_VERSION) => Ok(false),
+        (APPLICATION_ID, FIRST_VERSION) => Err(crate::migration::needed()),
         (0, 0) if tables == 0 => Ok(true),
         (APPLICATION_ID, version) => Err(StoreError::Unfit(format!(
             "{} was written by another version of Latchkey (schema {version}, not \

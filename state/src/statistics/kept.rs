@@ -39,6 +39,17 @@ pub(super) async fn write(
     driver.update(Collection::Statistics, name(start_s, server), put).await
 }
 
+/// The entry with the `rows` of one minute, as if one server had counted them in its first part.
+pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
+    let mut pairs = BTreeMap::<_, Vec<_>>::new();
+    for Row { rule, client, what, n, .. } in rows {
+        pairs.entry((rule, client)).or_default().push((0, what as u8, n));
+    }
+    let pairs: Vec<_> =
+        pairs.into_iter().map(|((rule, client), it)| Pair(rule, client, it)).collect();
+    (name(start_s, 0), text(&pairs))
+}
+
 /// Entries are in the order of their minutes.
 fn name(start_s: u64, server: u64) -> Name {
     let mut name = [0; 32];

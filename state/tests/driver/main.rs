@@ -8,6 +8,7 @@ mod budgets;
 mod claims;
 mod concurrency;
 mod entries;
+mod formats;
 mod histories;
 mod listing;
 mod losses;

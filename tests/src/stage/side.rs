@@ -19,7 +19,8 @@ pub struct Side {
 }
 
 impl Side {
-    /// Starts one in front of the payments of `stage`, with the store at `url`.
+    /// Starts one in front of the payments of `stage`, with the store at `url`. It prefers a server and a
+    /// filter in the stage's folder `name`.
     ///
     /// # Errors
     /// As [`Stage::start_with`].
@@ -29,7 +30,9 @@ impl Side {
         url: &str,
         change: impl Fn(&mut Setup) -> anyhow::Result<()>,
     ) -> anyhow::Result<Self> {
-        let (tools, folder, watchdog) = (&Tools::find()?, &stage.folder, &stage.watchdog);
+        let mut tools = Tools::find()?;
+        tools.prefer(&stage.folder.join(name));
+        let (tools, folder, watchdog) = (&tools, &stage.folder, &stage.watchdog);
         let (metrics, admin, flags) = (ports::free()?, ports::free()?, [format!("--store={url}")]);
         let (own, unused) = (format!("latchkey-{name}"), Store::Sqlite(folder.clone()));
         let server =

@@ -11,6 +11,7 @@ mod postgres;
 #[expect(dead_code, reason = "these tests need a part of it")]
 #[path = "../../../state/tests/stores/support/redis/server.rs"]
 mod redis_server;
+mod released;
 mod signs;
 mod site;
 mod upkeep;

@@ -37,12 +37,20 @@ pub(crate) struct Paid {
 }
 
 pub(crate) async fn on(url: &str, proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>) {
+    with(url, "reject", proof).await;
+}
+
+pub(crate) async fn with(
+    url: &str,
+    on_store_loss: &str,
+    proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>,
+) {
     let file = tempfile::NamedTempFile::new().unwrap();
     let config = file.path().to_owned();
     std::fs::write(&config, format!("store = {url:?}")).unwrap();
     let flags = Box::leak(Box::new(["--config", &*config.display().to_string().leak()]));
     let rules = |setup: &mut Setup| {
-        setup.rule("payments")["on_store_loss"] = "reject".into();
+        setup.rule("payments")["on_store_loss"] = on_store_loss.into();
         Ok(())
     };
     let options = Options { flags, ..Options::on(StoreKind::Sqlite) };

@@ -15,3 +15,4 @@ mod sentinels;
 #[expect(dead_code, reason = "these tests need a part of it")]
 #[path = "../../../state/tests/stores/support/redis/server.rs"]
 mod server;
+mod upgrades;

@@ -12,7 +12,7 @@ use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
 /// The token that the stage gives to Envoy, and the one that replaces it.
-const OLD_TOKEN: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
+const OLD_TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const NEW_TOKEN: &str = "ffeeddccbbaa99887766554433221100";
 
 /// Where the filter is in the listeners of Envoy Gateway.

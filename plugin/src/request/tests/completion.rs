@@ -200,7 +200,7 @@ fn an_attached_request_is_rid_of_what_is_not_the_clients_to_say_and_keeps_no_bod
         ("x-envoy-external-address", b"10.0.0.1"),
     ];
     let guarded = complete(&config, &request(&lines), b"pay 1");
-    assert!(complete(&config, &request(&lines), &[0; 10_000]).bytes() < 200);
+    assert!(complete(&config, &request(&lines), &vec![0; 100_000]).bytes() < 200);
     let Send::Attached { remove } = guarded.send else { panic!("it is attached") };
     let removed = [
         "idempotency-key",
@@ -251,4 +251,64 @@ fn a_key_in_the_body_is_read_when_the_body_is_here() {
     assert_eq!(complete(true, b"{}"), Err(Kind::KeyMissing));
     assert_eq!(complete(false, b"{}"), Ok(None));
     assert_eq!(complete(false, br#"{"idempotency_key": 1}"#), Err(Kind::KeyInvalid));
+}
+
+#[test]
+fn keys_of_the_first_release_are_recognised_with_large_bodies_and_json() {
+    use latchkey_core::identity::Identity;
+    use latchkey_core::operation::{Event, FilterEvent, Reply, Verdict};
+    use latchkey_core::transition::{Env, apply};
+    let large = format!("\"{}\"", "a".repeat(20_000));
+    // Computed by the code of ee00a7c.
+    let stored = [
+        (&*large, "raw", 1, "4ecc6105e7093e15d19bf0d5c1bd88459e5e6bb091765134ebfcb4b2d4935084"),
+        (&*large, "json", 2, "1d20adf3894946dffc152e4c0a95a305f5b142f25e206f5376c5a1092262e9ab"),
+        (
+            r#"{"b":[1.0,null,true,false,{}],"a":"\u00e9"}"#,
+            "json",
+            2,
+            "14993e83aa6b943690b73e0b86fceb5ec733ff9e23780d3c04cb924651cc1557",
+        ),
+    ];
+    let (secrets, env) = ([Secret::new("s".to_owned(), b"secret")], Env::default());
+    let ask = |record, it: &Guarded| {
+        apply(
+            record,
+            &Event::Filter { void_after: env.now, event: FilterEvent::Claim(it.claim.clone()) },
+            &env,
+        )
+    };
+    for execute in [json!({"direct": true}), json!({"mode": "attached"})] {
+        for (body, mode, version, digest) in stored {
+            let config = config(&json!({"fingerprint": {"body": mode}, "execute": execute}));
+            let plan = plan(&config, &request(&[("content-type", b"application/json")]));
+            let mut retry = plan
+                .complete(&config, &secrets, ExecutionId([7; 16]), "", body.into())
+                .unwrap()
+                .unwrap();
+            let mut record = ask(None, &retry).record.unwrap();
+            (record.execution.0, record.candidate.recipe, record.candidate.fingerprint.version) =
+                ([1; 16], 0, version);
+            record.candidate.fingerprint.digest = Identity::from_hex(digest).unwrap().0;
+            let Reply::ClaimAgain(detour) = ask(Some(record.clone()), &retry).reply else {
+                panic!("{mode}")
+            };
+            retry.digests.follow(detour, &mut retry.claim, &retry.send, &secrets).unwrap();
+            assert!(matches!(
+                ask(Some(record), &retry).reply,
+                Reply::Refused(Verdict::InProgress { .. })
+            ));
+        }
+    }
+}
+
+#[test]
+fn what_a_scope_adds_to_the_name_of_a_key_never_changes() {
+    use sha2::{Digest as _, Sha256};
+    for (scope, text) in [("endpoint", "post /payments"), ("url", "post /payments api.example a=1")]
+    {
+        let config = config(&json!({"key": {"scope": scope}}));
+        let guarded = complete(&config, &request(&[(":path", b"/payments?a=1")]), b"");
+        assert_eq!(guarded.claim.subject.scope, Some(Sha256::digest(text).into()));
+    }
 }

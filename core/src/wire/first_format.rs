@@ -1,0 +1,95 @@
+//! Records of the first release, which have their outcomes in the clear.
+
+use prost::Message;
+
+use super::convert::{decode_outcome, encode_sealed};
+use super::stored::check_record;
+use super::{record_v1, state_v1};
+use crate::fingerprint::Secret;
+use crate::headers::is_valid;
+use crate::identity::Identity;
+use crate::record::{Outcome, Record, State};
+use crate::seal::{Lock, Sealed};
+use crate::time::StoreTime;
+
+/// A record of the first release.
+#[derive(Debug)]
+pub struct FirstRecord {
+    record: Record,
+    outcome: Option<Outcome>,
+}
+
+/// The fields that lead to the outcome.
+#[derive(PartialEq, Message)]
+struct Clear {
+    #[prost(message, optional, tag = "13")]
+    completed: Option<Completed>,
+}
+
+#[derive(PartialEq, Message)]
+struct Completed {
+    #[prost(bytes = "vec", tag = "1")]
+    outcome: Vec<u8>,
+}
+
+impl FirstRecord {
+    /// Reads it as SQLite has it. `None` if it is damaged.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let outcome = Clear::decode(bytes).ok()?.completed.unwrap_or_default().outcome;
+        Self::new(record_v1::Record::decode(bytes).ok()?, &outcome)
+    }
+
+    /// From a record, and the message of its outcome. `None` if it is damaged.
+    #[must_use]
+    pub fn new(mut record: record_v1::Record, outcome: &[u8]) -> Option<Self> {
+        let Some(record_v1::record::State::Completed(completed)) = &mut record.state else {
+            return Some(Self { record: check_record(record).ok()?, outcome: None });
+        };
+        let mut outcome = state_v1::Outcome::decode(outcome).ok()?;
+        if let Some(state_v1::outcome::Kind::Response(response)) = &mut outcome.kind {
+            response.headers.retain(|it| is_valid(&it.name, &it.value));
+        }
+        let outcome = decode_outcome(outcome).ok()?;
+        completed.outcome =
+            Some(encode_sealed(Sealed { status: outcome.status(), ..Sealed::default() }));
+        Some(Self { record: check_record(record).ok()?, outcome: Some(outcome) })
+    }
+
+    /// The key's name, which has not changed.
+    #[must_use]
+    pub fn identity(&self) -> Identity {
+        Identity::of(&self.record.subject)
+    }
+
+    /// When its retention ends.
+    #[must_use]
+    pub fn expires_at(&self) -> StoreTime {
+        self.record.expires_at()
+    }
+
+    /// The record with its outcome encrypted, as a gateway would have stored it.
+    ///
+    /// # Errors
+    /// The id of the gateway's secret, if its value is not among `secrets`.
+    pub fn seal(self, secrets: &[String]) -> Result<Record, String> {
+        let (identity, Self { mut record, outcome }) = (&self.identity(), self);
+        if let (State::Completed { outcome: sealed, .. }, Some(outcome)) =
+            (&mut record.state, outcome)
+        {
+            let (key, fingerprint) =
+                (&std::mem::take(&mut record.subject.key), &record.candidate.fingerprint);
+            let mut secrets =
+                secrets.iter().map(|it| Secret::new(fingerprint.secret.clone(), it.as_bytes()));
+            let secret =
+                secrets.find(|it| it.derived_key(identity) == record.candidate.derived_key);
+            let encrypted = Lock { identity, key, fingerprint }.seal(
+                secret.as_slice(),
+                record.execution.0,
+                outcome,
+            );
+            *sealed = encrypted.ok_or_else(|| fingerprint.secret.clone())?;
+        }
+        Ok(record)
+    }
+}
