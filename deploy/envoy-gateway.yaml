@@ -46,7 +46,7 @@ spec:
   - name: latchkey
     rootID: latchkey
     failOpen: false
-    code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.1.0" } } # CHANGE
+    code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.2.0" } } # CHANGE
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
     # CHANGE: docs/configuration.md explains each field.
     config:

@@ -37,7 +37,7 @@ spec:
             vm_config:
               vm_id: latchkey
               runtime: envoy.wasm.runtime.v8
-              code: { remote: { http_uri: { uri: "oci://ghcr.io/latchkey/filter:0.1.0", timeout: 30s } } } # CHANGE
+              code: { remote: { http_uri: { uri: "oci://ghcr.io/latchkey/filter:0.2.0", timeout: 30s } } } # CHANGE
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue

@@ -19,7 +19,7 @@ use operator::OperatorCommand;
 
 /// Makes unsafe HTTP requests safe to retry, at the gateway.
 #[derive(Debug, Parser)]
-#[command(name = "latchkey", version, propagate_version = true)]
+#[command(name = "latchkey", version = crate::VERSION, propagate_version = true)]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]

@@ -30,6 +30,12 @@ pub mod store;
 
 use cli::{CheckArguments, Cli, Command, EnvoyConfigArguments};
 
+/// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
+const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
 /// Runs this process's command.
 #[must_use]
 pub fn main() -> ExitCode {

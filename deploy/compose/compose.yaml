@@ -7,8 +7,8 @@ services:
     build:
       dockerfile_inline: |
         FROM envoyproxy/envoy:v1.40.0
-        COPY --from=ghcr.io/latchkey/latchkey:0.1.0 /usr/bin/latchkey /usr/bin/latchkey
-        COPY --from=ghcr.io/latchkey/filter:0.1.0 /plugin.wasm /etc/envoy/latchkey_plugin.wasm
+        COPY --from=ghcr.io/latchkey/latchkey:0.2.0 /usr/bin/latchkey /usr/bin/latchkey
+        COPY --from=ghcr.io/latchkey/filter:0.2.0 /plugin.wasm /etc/envoy/latchkey_plugin.wasm
     user: envoy
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
@@ -26,7 +26,7 @@ services:
       retries: 60
 
   latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
-    image: ghcr.io/latchkey/latchkey:0.1.0
+    image: ghcr.io/latchkey/latchkey:0.2.0
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070
       LATCHKEY_ADMIN_LISTEN: 0.0.0.0:7072

@@ -6,7 +6,7 @@ use std::process::{Command, ExitCode};
 use crate::command::{cargo, run as run_to_end, target, workspace};
 use crate::dashboard;
 use crate::tools::{FILTER_TARGET, wasm_target};
-use crate::{Outcome, fail};
+use crate::{Outcome, fail, version};
 
 /// How the native binaries are built. The filter is always optimised: its host is.
 #[derive(Clone, Copy)]
@@ -37,7 +37,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     if !arguments.is_empty() {
         return Err(fail!("`build` has no arguments"));
     }
-    let built = everything(Profile::Test)?;
+    let built = with_commit(Profile::Test)?;
     println!("filter  {}", built.filter.display());
     println!("server  {}", built.binaries.join("latchkey").display());
     Ok(ExitCode::SUCCESS)
@@ -45,10 +45,19 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
 
 /// Builds the filter, the dashboard, and the native binaries with the dashboard in them.
 pub(crate) fn everything(profile: Profile) -> Outcome<Built> {
-    let filter = filter(profile)?;
+    build(profile, None)
+}
+
+/// The same, with the commit in their version. Tests do without it, so a commit rebuilds nothing.
+pub(crate) fn with_commit(profile: Profile) -> Outcome<Built> {
+    build(profile, version::with_commit().as_deref())
+}
+
+fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
+    let filter = filter(profile, version)?;
     let dashboard = dashboard::build(profile)?;
     let mut native = profile.build()?;
-    native.env(DASHBOARD, &dashboard);
+    native.env(DASHBOARD, &dashboard).envs(version.map(|it| (version::VARIABLE, it)));
     native.arg("--bins");
     let shipped = ["-p", "latchkey-admin-api", "-p", "latchkey-dist"];
     let folder = match profile {
@@ -71,9 +80,10 @@ pub(crate) fn everything(profile: Profile) -> Outcome<Built> {
 }
 
 /// Builds the filter alone.
-fn filter(profile: Profile) -> Outcome<PathBuf> {
+fn filter(profile: Profile, version: Option<&str>) -> Outcome<PathBuf> {
     wasm_target(FILTER_TARGET, "the filter")?;
     let mut wasm = profile.build()?;
+    wasm.envs(version.map(|it| (version::VARIABLE, it)));
     wasm.args(["-p", "latchkey-plugin", "--target", FILTER_TARGET, "--profile", "wasm"]);
     run_to_end(&mut wasm, "build the filter")?;
     Ok(target()?.join(FILTER_TARGET).join("wasm/latchkey_plugin.wasm"))

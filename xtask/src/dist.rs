@@ -2,7 +2,7 @@
 
 use std::process::{Command, ExitCode};
 
-use crate::build::{Profile, everything};
+use crate::build::{Profile, with_commit};
 use crate::command::{output, run as run_to_end, target, workspace};
 use crate::{Outcome, fail};
 
@@ -19,7 +19,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         Err(_) => commit_time()?,
     };
     eprintln!("xtask: building the release, up to 20 minutes for the first time");
-    let built = everything(Profile::Shipped)?;
+    let built = with_commit(Profile::Shipped)?;
     let mut pack = Command::new(built.binaries.join("latchkey-dist"));
     pack.arg(built.binaries.join("latchkey")).arg(&built.filter).arg(target()?.join("dist"));
     run_to_end(pack.env(TIME, time.trim()), "pack the release")?;

@@ -13,6 +13,7 @@ mod dist;
 mod fuzz;
 mod test;
 mod tools;
+mod version;
 
 use std::process::ExitCode;
 
@@ -50,7 +51,7 @@ Latchkey's commands
 
   cargo xtask build
         Builds the filter (wasm), the server with its dashboard, and what tests run. Prints
-        where the filter and the server are.
+        where the filter and the server are. Their version names the commit, as with `dist`.
 
   cargo xtask dist
         Builds a release in target/dist: server, filter, images, Debian package, chart, man pages,
@@ -61,6 +62,7 @@ Latchkey's commands
         Prints the path of a tool that the commands use, after fetching it if it is missing.
 
 Environment
+  LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git
   LATCHKEY_ENVOY         an Envoy 1.40 binary to use instead of the one on the path
   LATCHKEY_REDIS_SERVER  a redis-server or valkey-server binary, likewise
   LATCHKEY_POSTGRES      the program `postgres`, with Postgres' other programs next to it, likewise

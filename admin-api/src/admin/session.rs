@@ -144,7 +144,7 @@ fn me_of(admin: &Admin, actor: Actor) -> Me {
         read_only: admin.settings.read_only,
         environment: admin.settings.environment.clone(),
         links: admin.settings.links.clone(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: crate::VERSION.to_owned(),
     }
 }
 

@@ -2,6 +2,6 @@ apiVersion: v2
 name: latchkey
 description: The Latchkey server, which makes unsafe HTTP requests safe to retry
 type: application
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.2.0
+appVersion: 0.2.0
 home: https://github.com/latchkey/latchkey

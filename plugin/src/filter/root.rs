@@ -29,6 +29,12 @@ use crate::engine::{Call, CallResult, Command, Engine, Forward, Input, Metric};
 use crate::request;
 use crate::responses::HttpResponse;
 
+/// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
+const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
+    Some(version) => version,
+    None => env!("CARGO_PKG_VERSION"),
+};
+
 /// How often the engine looks at the time: a tenth of the shortest useful state time-out.
 const TICK_MS: u32 = 50;
 
@@ -171,7 +177,7 @@ impl Running {
         let gateway = wire::Gateway {
             node: node.clone(),
             worker: worker.to_vec(),
-            filter_version: env!("CARGO_PKG_VERSION").to_owned(),
+            filter_version: VERSION.to_owned(),
             configuration_hash: Sha256::digest(json).to_vec(),
             namespace: config.namespace.clone(),
             ..wire::Gateway::default()

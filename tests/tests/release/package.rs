@@ -15,7 +15,8 @@ fn the_debian_package_has_a_service_that_systemd_understands() -> anyhow::Result
     assert!(fields.starts_with("Package: latchkey\n"), "{fields}");
     output(Command::new("dpkg-deb").arg("--extract").arg(package).arg(folder.path()))?;
     let version = output(Command::new(folder.path().join("usr/bin/latchkey")).arg("--version"))?;
-    assert_eq!(version, format!("latchkey {}\n", crate::VERSION));
+    let without_commit = version.trim_end().split('+').next().unwrap_or_default();
+    assert_eq!(without_commit, format!("latchkey {}", crate::VERSION));
     let symbols =
         output(Command::new("readelf").arg("-V").arg(folder.path().join("usr/bin/latchkey")))?;
     let minors = symbols.split_whitespace().filter_map(|it| it.strip_prefix("GLIBC_2."));
