@@ -28,6 +28,7 @@ mod body;
 mod budgets;
 mod cookie;
 mod dashboard;
+mod deprecated;
 mod events;
 mod extract;
 mod find;
@@ -148,7 +149,7 @@ impl AdminPlane {
             .route("/login", get(session::login))
             .route("/sso", get(sso::start))
             .route(sso::CALLBACK, get(sso::finish));
-        let routes = api.merge(login).with_state(Arc::clone(&self.0));
+        let routes = api.merge(login).merge(deprecated::routes()).with_state(Arc::clone(&self.0));
         let routes = if self.0.settings.base_path.is_empty() {
             routes
         } else {

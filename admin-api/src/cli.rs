@@ -10,6 +10,7 @@ use latchkey_check::{Endpoint, IMAGE, Platform, STATE_SERVICE, Target};
 
 use crate::config::Flags;
 
+pub mod deprecated;
 pub mod keys;
 pub mod operator;
 pub mod store;

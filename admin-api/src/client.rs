@@ -11,6 +11,7 @@ use std::process::ExitCode;
 mod address;
 mod certificates;
 mod change;
+mod deprecated;
 mod failure;
 mod find;
 mod http;

@@ -10,6 +10,7 @@ use latchkey_state::router::Tokens;
 use crate::admin::{AdminSettings, GatewaySecrets};
 use crate::cli::ServeArguments;
 
+mod deprecated;
 mod settings;
 mod sso;
 mod table;
@@ -124,7 +125,7 @@ pub fn resolve(arguments: &ServeArguments, variables: &Variables) -> Result<Conf
         secrets: secrets(&settings, variables)?,
         audit_retention: settings.get("audit_retention_days").parse(value::days(1..=36_500))?,
         statistics: settings.get("statistics").parse(value::boolean)?,
-        store: store(&settings, variables)?,
+        store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get("store_wait_s").parse(value::seconds(0..=3600))?,
         store_must_exist: settings.get("store_must_exist").parse(value::boolean)?,
         tokens,

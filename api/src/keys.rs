@@ -90,6 +90,10 @@ pub struct KeySummary {
     /// A number that increases with every change of the key, except renewals. Send it with a
     /// change, in `seen`.
     pub revision: u64,
+    /// Deprecated: use `key`. Its first characters.
+    #[serde(default)]
+    #[schema(deprecated, required)]
+    pub key_prefix: String,
 }
 
 /// A key with its history and its stored response.
@@ -110,6 +114,10 @@ pub struct KeyDetail {
     pub response: Option<StoredResponse>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
+    /// Deprecated: use `upstream_key`.
+    #[serde(default)]
+    #[schema(deprecated, required)]
+    pub derived_key: String,
 }
 
 /// An entry of a key's history.

@@ -38,6 +38,8 @@ pub struct Config {
     pub limits: Limits,
     /// What happens to an unsafe request that no rule matches.
     pub on_unmatched: OnUnmatched,
+    /// Whether first responses have `Idempotent-Replayed: false`.
+    pub mark_first_responses: bool,
     /// The first that matches holds.
     pub rules: Vec<Rule>,
 }

@@ -83,6 +83,14 @@ impl HttpResponse {
         if retries_in_vain(status) { answer.without_retry() } else { answer }
     }
 
+    /// Adds `Idempotent-Replayed: false` if this is the response of an execution.
+    pub fn mark_first(&mut self) {
+        if self.outcome == EXECUTED {
+            self.headers.retain(|(name, _)| name != ours::REPLAYED);
+            self.headers.push((ours::REPLAYED.to_owned(), b"false".to_vec()));
+        }
+    }
+
     /// Tells client libraries not to retry.
     #[must_use]
     pub fn without_retry(mut self) -> Self {

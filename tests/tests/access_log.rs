@@ -60,6 +60,8 @@ async fn is_logged(act: &Act<'_>, case: &str, expected: Expected<'_>) -> anyhow:
     ensure!(entry["status"] == status, "{case}: {entry}");
     ensure!(entry["details"] == details, "{case}: {entry} and not {details}");
     ensure!(logged == fields, "{case}: {entry} and not {fields:?}");
+    let replayed = fields[1].map(|outcome| (outcome == "replayed").to_string());
+    ensure!(entry["replayed"].as_str() == replayed.as_deref(), "{case}: {entry}");
     Ok(())
 }
 

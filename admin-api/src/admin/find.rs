@@ -15,6 +15,7 @@ use latchkey_core::record::Record;
 use latchkey_state::statistics::{Width, read};
 
 use super::Admin;
+use super::deprecated::find::{FindRequest, FindResponse, one};
 use super::extract::Viewer;
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
@@ -41,14 +42,21 @@ const ACTIVE_S: u64 = 24 * 60 * 60;
 /// identity, the key that the upstream gets, and the request id. Completed keys are found by the
 /// client's whole key or the whole identity.
 #[utoipa::path(
-    post, path = "/keys/find", tag = "keys", request_body = FindKeys,
-    responses((status = 200, body = FoundKeys), Refusal),
+    post, path = "/keys/find", tag = "keys", request_body = FindRequest,
+    responses((status = 200, body = FindResponse), Refusal),
 )]
 pub(super) async fn find(
     State(admin): State<Arc<Admin>>,
     _viewer: Viewer,
-    Body(query, _room): Body<FindKeys>,
-) -> ApiResult<Json<FoundKeys>> {
+    Body(request, _room): Body<FindRequest>,
+) -> ApiResult<Json<FindResponse>> {
+    Ok(Json(match request {
+        FindRequest::Text(query) => FindResponse::List(search(&admin, &query).await?),
+        FindRequest::Key(query) => FindResponse::One(one(&admin, &query).await?),
+    }))
+}
+
+async fn search(admin: &Admin, query: &FindKeys) -> ApiResult<FoundKeys> {
     let text = query.text.trim();
     let key = read_key(text).ok_or_else(|| {
         let why = format!("text: use 1 to {TEXT_MAX} printable ASCII characters.");
@@ -61,7 +69,7 @@ pub(super) async fn find(
         Some((rank, found.clone()))
     });
     let mut found: Vec<_> = ranked.collect();
-    for completed in completed(&admin, &query, &key, &open.keys).await? {
+    for completed in completed(admin, query, &key, &open.keys).await? {
         if found.iter().all(|(_, known)| known.identity != completed.identity) {
             found.push((Rank::Whole, completed));
         }
@@ -78,7 +86,7 @@ pub(super) async fn find(
     let exact = found.first().is_some_and(|(rank, _)| *rank == Rank::Whole);
     found.retain(|(rank, _)| !exact || *rank == Rank::Whole);
     let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key).collect();
-    Ok(Json(FoundKeys { keys, exact, now_us: open.now_us }))
+    Ok(FoundKeys { keys, exact, now_us: open.now_us })
 }
 
 /// How well a key fits, the best first.

@@ -35,7 +35,7 @@ impl Admin {
         self.driver.get(identity).await?.ok_or_else(|| Refusal::not_found("key"))
     }
 
-    async fn detail(&self, identity: Identity) -> ApiResult<KeyDetail> {
+    pub(super) async fn detail(&self, identity: Identity) -> ApiResult<KeyDetail> {
         let record = self.record(identity).await?;
         let acts = acts(self, &identity, record.created_at.0).await?;
         Ok(self.view().detail(&identity, &record, acts))

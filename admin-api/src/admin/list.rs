@@ -12,6 +12,7 @@ use latchkey_api::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
 use latchkey_api::problem::Code;
 
 use super::Admin;
+use super::deprecated::cursor;
 use super::extract::{QueryParams, Viewer};
 use super::open::OpenKeys;
 use super::problem::{ApiResult, Refusal};
@@ -45,12 +46,15 @@ pub(super) async fn list(
         let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
         if query.reverse == Some(true) { order.reverse() } else { order }
     });
+    let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
     Ok(Json(KeyPage {
         total: keys.len(),
         groups: groups(&open, &query),
-        keys: keys.iter().skip((page - 1) * limit).take(limit).copied().cloned().collect(),
+        keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
         now_us: open.now_us,
+        next: cursor::next(&keys, start + limit, &query),
+        scanned: open.keys.len(),
     }))
 }
 

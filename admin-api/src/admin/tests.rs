@@ -3,6 +3,7 @@
 mod access_log;
 mod bodies;
 mod contract;
+mod deprecated;
 mod failures;
 mod figures;
 mod operations;

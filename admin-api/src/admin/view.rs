@@ -94,6 +94,7 @@ impl View {
             lease_left_us: self.lease_left_us(record),
             fence: record.fence.0,
             revision: record.revision,
+            key_prefix: super::deprecated::key_prefix(&subject.key),
         }
     }
 
@@ -119,6 +120,7 @@ impl View {
             timeline,
             response: response(record),
             now_us: self.moment.now.0,
+            derived_key: record.candidate.derived_key.clone(),
         }
     }
 }

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use latchkey_api::keys::{Cause, HeaderLine, KeyState};
 use latchkey_api::list::SortBy;
 
+use super::deprecated::{KeyFlags, ListFlags};
 use super::operator::{AFTER, ServerArguments, named};
 
 /// What can be done with keys.
@@ -101,6 +102,10 @@ pub struct ListArguments {
     #[arg(long)]
     pub wide: bool,
 
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: ListFlags,
+
     /// Where.
     #[command(flatten)]
     pub server: ServerArguments,
@@ -111,8 +116,12 @@ pub struct ListArguments {
 pub struct ShowArguments {
     /// The client's key or a part of it, the first digits of an identity, the upstream's key, or a
     /// request id; - reads it from standard input
-    #[arg(value_name = "KEY")]
-    pub key: String,
+    #[arg(value_name = "KEY", required = true)]
+    pub key: Option<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
 
     /// Only keys of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
@@ -144,8 +153,12 @@ pub struct ChangeArguments {
 pub struct Which {
     /// Keys, each by a whole name: the client's key, 8 or more digits of an identity, the upstream's
     /// key, or a request id
-    #[arg(value_name = "KEY")]
+    #[arg(id = "key", value_name = "KEY")]
     pub keys: Vec<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
 
     /// Or stuck keys that match.
     #[command(flatten)]
@@ -200,8 +213,12 @@ pub struct ResolveArguments {
 #[derive(Args, Debug)]
 pub struct DeleteArguments {
     /// The key, by one of its names as in `keys show`
-    #[arg(value_name = "KEY")]
-    pub key: String,
+    #[arg(value_name = "KEY", required = true)]
+    pub key: Option<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
 
     /// Only a key of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]

@@ -15,6 +15,7 @@ use latchkey_api::operations::{
     SuppliedResponse,
 };
 
+use super::deprecated::Results;
 use super::failure::Failure;
 use super::http::Client;
 use super::keys::{short, table};
@@ -60,9 +61,10 @@ pub(super) fn resolve(arguments: &ResolveArguments) -> Result<(), Failure> {
 
 /// `keys delete`.
 pub(super) fn delete(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, change } = arguments;
+    let DeleteArguments { key, client, change, deprecated } = arguments;
     let filters = crate::cli::keys::Filters { client: client.clone(), ..Default::default() };
-    let which = Which { keys: vec![key.clone()], filters };
+    let which =
+        Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
     several(&which, change, KeyAction::Delete, false, "", |client, mut keys, reason| {
         // The API deletes one key at a time, and so does this command.
         let Some(Selected { identity, seen }) = keys.pop() else {
@@ -142,7 +144,7 @@ fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
 /// Prints the result of each key.
 fn report(results: &[Operated], as_json: bool) {
     if as_json {
-        let all = BulkOperated { results: results.to_vec() };
+        let all = Results::new(results);
         // Texts and numbers, which serialise.
         print_json(&serde_json::to_string(&all).unwrap_or_default());
     } else if let [one] = results {

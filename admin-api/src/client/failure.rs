@@ -114,6 +114,8 @@ const fn remedy(code: Code) -> Option<&'static str> {
         Code::WrongHost => Some("Or use one of those names in --server."),
         Code::StoreUnavailable => Some("`latchkey gateways` and `latchkey me` still work."),
         Code::BadRequest
+        | Code::BadCursor
+        | Code::Gone
         | Code::ReadOnly
         | Code::CrossOrigin
         | Code::MethodNotAllowed

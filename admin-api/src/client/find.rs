@@ -8,7 +8,7 @@ use latchkey_api::problem::Code;
 
 use super::failure::Failure;
 use super::http::{ApiResponse, Client};
-use super::{keys, terminal, text};
+use super::{deprecated, keys, terminal, text};
 use crate::cli::keys::{Filters, Which};
 
 /// Stands for standard input.
@@ -38,14 +38,7 @@ fn one(
     of_client: Option<&str>,
     whole: bool,
 ) -> Result<(KeySummary, u64), Failure> {
-    let text = if name == STANDARD_INPUT {
-        if terminal::is_there() {
-            crate::say_aside("Key: ");
-        }
-        terminal::line()?
-    } else {
-        name.to_owned()
-    };
+    let text = name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = client.post::<FoundKeys>("/keys/find", &query)?;
     match found.keys.as_slice() {
@@ -69,6 +62,17 @@ fn one(
     }
 }
 
+/// `name`, or a line of standard input if it is `-`.
+pub(super) fn name_or_input(name: &str) -> Result<String, Failure> {
+    if name != STANDARD_INPUT {
+        return Ok(name.to_owned());
+    }
+    if terminal::is_there() {
+        crate::say_aside("Key: ");
+    }
+    terminal::line()
+}
+
 /// Up to 10,000 keys that match: as many as the server looks at.
 pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPage>, Failure> {
     client.get("/keys", &KeyQuery { limit: Some(PAGE_MAX), ..query })
@@ -76,7 +80,9 @@ pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPag
 
 /// The keys of a change, and the store's time.
 pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary>, u64), Failure> {
-    let Which { keys, filters } = which;
+    let Which { keys, filters, deprecated } = which;
+    let identity = deprecated::identity(deprecated, filters.client.as_deref())?;
+    let keys: Vec<_> = keys.iter().chain(&identity).collect();
     let others = Filters { client: None, ..filters.clone() };
     match (keys.is_empty(), *filters == Filters::default()) {
         (true, true) => {

@@ -6,7 +6,7 @@ use latchkey_api::list::{KeyPage, KeyQuery};
 use super::failure::Failure;
 use super::http::{ApiResponse, Client};
 use super::table::Table;
-use super::{find, print, print_json, show, text};
+use super::{deprecated, find, print, print_json, show, text};
 use crate::cli::keys::{ListArguments, ShowArguments};
 
 /// Digits of an identity in lists: enough to know it again.
@@ -21,13 +21,17 @@ const NAME_MAX: usize = 32;
 /// `keys list`.
 pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
+    let filters = find::query(&arguments.filters);
     let query = KeyQuery {
         stuck: arguments.stuck.then_some(true),
         sort: arguments.sort,
         reverse: arguments.reverse.then_some(true),
         page: arguments.page,
         limit: arguments.limit,
-        ..find::query(&arguments.filters)
+        age_min_s: arguments.deprecated.age_min_s.or(filters.age_min_s),
+        attempt_min: arguments.deprecated.attempt_min,
+        cursor: arguments.deprecated.cursor.clone(),
+        ..filters
     };
     let ApiResponse { text, body: page } =
         if arguments.all { find::all(&client, query)? } else { client.get("/keys", &query)? };
@@ -36,14 +40,21 @@ pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
     } else {
         table(&page.keys, page.now_us, arguments.wide).print("");
     }
-    crate::say_aside(&more(&page, arguments.page.unwrap_or(1), arguments.limit.unwrap_or(LIMIT)));
+    if arguments.deprecated.cursor.is_none() {
+        let (number, limit) = (arguments.page.unwrap_or(1), arguments.limit.unwrap_or(LIMIT));
+        crate::say_aside(&more(&page, number, limit));
+    } else if let Some(next) = &page.next {
+        crate::say_aside(&format!("More: --cursor {}\n", text::shown(next)));
+    }
     Ok(())
 }
 
 /// `keys show`.
 pub(super) fn show(arguments: &ShowArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
-    let response = find::detail(&client, &arguments.key, arguments.client.as_deref())?;
+    let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
+    let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
+    let response = find::detail(&client, &name, arguments.client.as_deref())?;
     if arguments.server.json {
         print_json(&response.text);
     } else {

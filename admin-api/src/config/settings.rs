@@ -8,6 +8,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use toml::Spanned;
 
 use super::ConfigError;
+use super::deprecated::DEPRECATED;
 use super::table::SETTINGS;
 
 /// Variables of the environment.
@@ -26,7 +27,7 @@ pub struct Flags(pub BTreeMap<&'static str, String>);
 
 impl FromArgMatches for Flags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let names = SETTINGS.iter().map(|(name, ..)| *name);
+        let names = SETTINGS.iter().chain(&DEPRECATED).map(|(name, ..)| *name);
         let flag = |name| Some((name, matches.get_one::<String>(name)?.clone()));
         Ok(Self(names.filter_map(flag).collect()))
     }
@@ -39,11 +40,11 @@ impl FromArgMatches for Flags {
 
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        command.args(SETTINGS.map(|(name, kind, default, help)| {
+        command.args(SETTINGS.into_iter().chain(DEPRECATED).map(|(name, kind, default, help)| {
             let default =
                 if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
             let arg = Arg::new(name).long(name.replace('_', "-")).value_name(kind);
-            let arg = arg.help(format!("{help}{default}"));
+            let arg = arg.help(format!("{help}{default}")).hide(help.is_empty());
             if kind == "BOOLEAN" { arg.num_args(0..=1).default_missing_value("true") } else { arg }
         }))
     }
@@ -82,7 +83,7 @@ impl Settings {
             let (text, origin) = set.unwrap_or_else(|| (default.to_owned(), DEFAULT.to_owned()));
             (name, Setting { name, text, origin })
         };
-        Ok(Self(SETTINGS.into_iter().map(setting).collect()))
+        Ok(Self(SETTINGS.into_iter().chain(DEPRECATED).map(setting).collect()))
     }
 
     pub(super) fn get(&self, name: &str) -> &Setting {
@@ -133,7 +134,9 @@ fn read_file(path: &Path) -> Result<BTreeMap<String, (String, String)>, ConfigEr
         })?;
     let field = |(name, value): (String, Spanned<toml::Value>)| {
         let place = place(value.span().start);
-        let Some((_, kind, ..)) = SETTINGS.iter().find(|(known, ..)| *known == name) else {
+        let Some((_, kind, ..)) =
+            SETTINGS.iter().chain(&DEPRECATED).find(|(known, ..)| *known == name)
+        else {
             let known = SETTINGS.map(|(known, ..)| known).join(", ");
             return Err(ConfigError(format!("{place}: unknown field `{name}`. Use {known}.")));
         };

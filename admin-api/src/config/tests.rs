@@ -405,3 +405,20 @@ fn every_setting_is_documented_with_its_flag_and_variable() {
     let rows = server.lines().filter(|line| line.starts_with("| `")).count();
     assert_eq!(rows, fields().len(), "docs/configuration.md has an unknown field");
 }
+
+#[test]
+fn sqlite_synchronous_sets_the_option_of_the_url() {
+    let name = "sqlite_synchronous";
+    let url = "sqlite:/home/ada/.local/share/latchkey/state.sqlite?synchronous=normal";
+    for config in [
+        config(&[&flag(name), "normal"], &[], None),
+        config(&[], &[(&variable(name), "normal")], None),
+        config(&[], &[], Some("sqlite_synchronous = \"normal\"")),
+        config(&[&flag(name), "full", "--store", url], &[], None),
+    ] {
+        assert_eq!(config.unwrap().store, url.parse().unwrap());
+    }
+    let redis = config(&[&flag(name), "normal", "--store", "redis://127.0.0.1"], &[], None);
+    assert_eq!(redis.unwrap().store.scheme, "redis");
+    assert!(error(&[&flag(name), "off"], &[], None).contains("Write full or normal"));
+}

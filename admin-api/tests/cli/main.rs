@@ -1,5 +1,6 @@
 //! The commands for operators, as processes beside a server with a SQLite store.
 
+mod deprecated;
 mod process;
 mod refusals;
 mod tokens;

@@ -17,6 +17,8 @@ pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 /// store's clock can be behind when it grants a lease. So an outage too short to be noticed is too short
 /// to lose a lease.
 pub(crate) const LEASE_MIN_MS: u64 = 5_000;
+/// 0.1.0 allowed this. Such a lease is raised to [`LEASE_MIN_MS`].
+pub(crate) const LEASE_ACCEPTED_MIN_MS: u64 = 4_000;
 /// An hour: longer ones would keep a dead gateway's keys from their owners for as long.
 pub(crate) const LEASE_MAX_MS: u64 = 60 * 60 * 1_000;
 /// 90 days: twice the longest that a provider documents.

@@ -49,6 +49,10 @@ pub(super) struct Config {
     /// What happens if no rule matches a request that may change something.
     #[serde(default)]
     pub(super) on_unmatched: OnUnmatched,
+    /// Whether first responses have `Idempotent-Replayed: false`. Some client libraries take this
+    /// for a replay.
+    #[serde(default)]
+    pub(super) mark_first_responses: bool,
     /// 1 to 256 rules. The first one that matches applies.
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = RULES_MAX)))]
     pub(super) rules: Vec<Rule>,

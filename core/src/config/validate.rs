@@ -39,6 +39,7 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
         state,
         limits,
         on_unmatched: raw.on_unmatched,
+        mark_first_responses: raw.mark_first_responses,
         rules,
     })
 }

@@ -48,6 +48,7 @@ mod tests {
     #[test]
     fn filters_come_back_from_the_address() {
         let query = KeyQuery {
+            cursor: None,
             state: Some(KeyState::Held),
             stuck: Some(true),
             cause: Some(Cause::GatewayLost),

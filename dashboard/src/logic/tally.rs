@@ -48,6 +48,7 @@ pub(crate) mod tests {
             rule: "payments".to_owned(),
             client: "anna".to_owned(),
             key: "order-17".to_owned(),
+            key_prefix: String::new(),
             upstream_key: "3a0c8916".to_owned(),
             request: "POST /payments".to_owned(),
             request_id: "4f961c32".to_owned(),

@@ -107,7 +107,7 @@ impl Drop for Copied {
 impl Stream {
     pub(super) fn observe(&mut self, plan: Box<Plan>, end_of_stream: bool) -> Turn {
         let Some(shared) = &self.shared else { return Turn::Continue };
-        self.host.set_property(log::OUTCOME, b"observed");
+        log::answered(self.host.as_ref(), "observed", None);
         self.state = StreamState::Observing { plan, body: shared.observations.copy() };
         if end_of_stream { self.read_along(0, true) } else { Turn::Continue }
     }

@@ -290,6 +290,9 @@ impl Running {
     }
 
     fn answer(&self, stream: u32, answer: &mut HttpResponse, attempt: Option<u32>) {
+        if self.shared.config.mark_first_responses {
+            answer.mark_first();
+        }
         answer.draw(self.shared.lot());
         self.on_stream(stream, &[RequestState::Waiting, RequestState::Held], |host| {
             self.shared.forget(stream);
@@ -324,7 +327,7 @@ impl Running {
         self.on_stream(stream, &[RequestState::Held], |host| {
             self.shared.forget(stream);
             log::executed(host);
-            mark_fresh(host, unstored, expose);
+            mark_fresh(host, &self.shared.config, unstored, expose);
             for (name, value) in should_retry(false).filter(|_| in_vain) {
                 host.set_header(Map::ResponseHeaders, &name, &value);
             }

@@ -175,7 +175,7 @@ impl Stream {
         if rule.is_some_and(request::strips_retries) {
             send_once(self.host.as_ref());
         }
-        self.host.set_property(log::OUTCOME, outcome.as_bytes());
+        log::answered(self.host.as_ref(), outcome, None);
         self.state = state;
         Turn::Continue
     }
@@ -254,7 +254,7 @@ impl Stream {
         let mut answer = HttpResponse::problem(problem, like).exposed();
         answer.repeat(|| self.host.map(Map::RequestHeaders));
         answer.draw(self.shared.as_ref().map_or(0, |shared| shared.lot()));
-        self.host.set_property(log::OUTCOME, answer.outcome.as_bytes());
+        log::answered(self.host.as_ref(), answer.outcome, None);
         self.state = StreamState::Answered(Some(answer.status));
         self.host.answer(&answer);
         Turn::Pause
@@ -458,7 +458,7 @@ impl Stream {
         let execution = sent.execution;
         shared.forget(self.id);
         log::executed(self.host.as_ref());
-        mark_fresh(self.host.as_ref(), true, true);
+        mark_fresh(self.host.as_ref(), &shared.config, true, true);
         let Response { status, headers, .. } = answer;
         let answer = CallResult::Ended { status, headers, body: Vec::new() };
         let note = Note::Responded { execution, answer, whole: false, held: false };

@@ -11,3 +11,4 @@ access_log:
         rule: "%FILTER_STATE(wasm.latchkey_rule:PLAIN)%"
         outcome: "%FILTER_STATE(wasm.latchkey_outcome:PLAIN)%"
         attempt: "%FILTER_STATE(wasm.latchkey_attempt:PLAIN)%"
+        replayed: "%FILTER_STATE(wasm.latchkey_replayed:PLAIN)%"

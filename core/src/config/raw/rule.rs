@@ -53,9 +53,9 @@ pub(in crate::config) struct Rule {
     /// How the upstream is called.
     pub(in crate::config) execute: Execute,
     /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least
-    /// six times `state.timeout_ms`.
+    /// six times `state.timeout_ms`. 4,000 to 4,999 count as 5,000.
     #[serde(default = "Rule::lease_ms")]
-    #[cfg_attr(feature = "schema", schemars(range(min = LEASE_MIN_MS, max = LEASE_MAX_MS)))]
+    #[cfg_attr(feature = "schema", schemars(range(min = LEASE_ACCEPTED_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
     /// How long an outcome is kept, in s, up to 90 days.
     #[serde(default = "Rule::ttl_s")]

@@ -38,7 +38,7 @@ fn an_error_names_the_field_and_says_what_would_be_right() {
         with("/namespace", json!("")),
     ];
     insta::assert_snapshot!(cases.join("\n"), @r#"
-rules[0].lease_ms: 0 is out of range; it must be from 5000 to 3600000
+rules[0].lease_ms: 0 is out of range; it must be from 4000 to 3600000
 rules[0].lease_ms: invalid value: integer `-1`, expected u64 at line 1 column 136
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the state would end the lease. Use at least 18000 ms, six times state.timeout_ms

@@ -160,3 +160,11 @@ fn re_executions_have_a_budget_unless_the_rule_says_otherwise() {
         assert_eq!(read, limits(permille, 1, 10));
     }
 }
+
+#[test]
+fn a_lease_of_four_seconds_is_raised_to_five() {
+    for (written_ms, used_ms) in [(4_000, 5_000), (4_999, 5_000), (5_001, 5_001)] {
+        assert_eq!(rule("lease_ms", json!(written_ms)).terms.lease_us, used_ms * 1_000);
+    }
+    assert!(changed("/rules/0/lease_ms", json!(3_999)).is_err());
+}

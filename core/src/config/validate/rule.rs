@@ -7,9 +7,9 @@ use super::Checked;
 use super::checks::{at_most, error, header, name, range};
 use crate::classify::Statuses;
 use crate::config::bounds::{
-    ATTEMPTS_MAX, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX, LEASE_MAX_MS, LEASE_MIN_MS,
-    MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S,
-    STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
+    ATTEMPTS_MAX, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS,
+    LEASE_MIN_MS, MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES,
+    RETRY_AFTER_MAX_S, STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
 };
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
@@ -93,7 +93,7 @@ fn previous(path: At<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Checked<V
 }
 
 fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
-    range(&path("lease_ms"), raw.lease_ms, LEASE_MIN_MS, LEASE_MAX_MS)?;
+    range(&path("lease_ms"), raw.lease_ms, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS)?;
     range(&path("ttl_s"), raw.ttl_s, 1, TTL_MAX_S)?;
     range(&path("held_ttl_s"), raw.held_ttl_s, 1, TTL_MAX_S)?;
     range(&path("retry.attempts_max"), raw.retry.attempts_max, 1, ATTEMPTS_MAX)?;
@@ -111,12 +111,14 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         );
         return error(path("held_ttl_s"), reason);
     }
+    let lease_us = raw.lease_ms.max(LEASE_MIN_MS) * 1_000;
     Ok(Terms {
         on_ambiguous: raw.on_ambiguous,
         attempts_max: raw.retry.attempts_max,
-        lease_us: raw.lease_ms * 1_000,
-        ttl_us: raw.ttl_s * 1_000_000,
-        held_ttl_us: raw.held_ttl_s * 1_000_000,
+        lease_us,
+        // A key must not expire before its raised lease.
+        ttl_us: lease_us.max(raw.ttl_s * 1_000_000),
+        held_ttl_us: lease_us.max(raw.held_ttl_s * 1_000_000),
         derives_key: Some(raw.key.upstream == UpstreamKey::Derived),
     })
 }

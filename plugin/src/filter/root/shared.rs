@@ -201,7 +201,15 @@ pub(in crate::filter) fn send_once(host: &dyn Host) {
 }
 
 /// Marks the upstream's answer, which Envoy holds, as the outcome of this very request.
-pub(in crate::filter) fn mark_fresh(host: &dyn Host, unstored: bool, expose: bool) {
+pub(in crate::filter) fn mark_fresh(
+    host: &dyn Host,
+    config: &Config,
+    unstored: bool,
+    expose: bool,
+) {
+    if config.mark_first_responses {
+        host.set_header(Map::ResponseHeaders, ours::REPLAYED, b"false");
+    }
     if unstored {
         host.set_header(Map::ResponseHeaders, ours::STATUS, b"unstored");
     }
@@ -213,17 +221,20 @@ pub(in crate::filter) fn mark_fresh(host: &dyn Host, unstored: bool, expose: boo
 /// Filter state for the access log: `%FILTER_STATE(wasm.latchkey_outcome:PLAIN)%`.
 pub(in crate::filter) mod log {
     use super::Host;
-    use crate::responses::EXECUTED;
+    use crate::responses::{EXECUTED, REPLAYED};
 
     /// The rule's name.
     pub(in crate::filter) const RULE: &str = "latchkey_rule";
     /// What became of the request.
-    pub(in crate::filter) const OUTCOME: &str = "latchkey_outcome";
+    const OUTCOME: &str = "latchkey_outcome";
+    /// `true` or `false`.
+    const IS_REPLAY: &str = "latchkey_replayed";
     /// The number of the execution that this request caused.
     const ATTEMPT: &str = "latchkey_attempt";
 
     pub(in crate::filter) fn answered(host: &dyn Host, outcome: &str, attempt: Option<u32>) {
         host.set_property(OUTCOME, outcome.as_bytes());
+        host.set_property(IS_REPLAY, if outcome == REPLAYED { b"true" } else { b"false" });
         if let Some(number) = attempt {
             self::attempt(host, number);
         }
