@@ -1,0 +1,54 @@
+//! Compares two versions. A fact is a line such as `latchkey keys list --wide`.
+
+use std::collections::BTreeSet;
+
+pub(crate) type Facts = BTreeSet<String>;
+
+/// The fact that `names` are all that you must pass to `place`.
+pub(crate) fn needs(place: &str, names: impl Iterator<Item = impl AsRef<str>>) -> String {
+    names.fold(format!("{place} needs:"), |fact, name| fact + " " + name.as_ref())
+}
+
+/// The facts of `released` that are no longer true.
+pub(crate) fn missing(released: &Facts, today: &Facts) -> Facts {
+    released.difference(today).filter(|fact| !is_relaxed(fact, today)).cloned().collect()
+}
+
+/// Whether `fact` is a limit, and this version accepts more.
+fn is_relaxed(fact: &str, today: &Facts) -> bool {
+    let Some((subject, old)) = fact.split_once(':') else { return false };
+    let start = format!("{subject}:");
+    let new: Vec<_> =
+        today.range(start.clone()..).map_while(|it| it.strip_prefix(&start)).collect();
+    let number = |text: &str| text.trim().parse::<f64>().unwrap();
+    let was_needed = |name| old.split_whitespace().any(|it| it == name);
+    match subject.rsplit(' ').next().unwrap() {
+        "needs" => new.iter().any(|it| it.split_whitespace().all(was_needed)),
+        "minimum" | "minLength" | "minItems" => new.iter().all(|it| number(it) <= number(old)),
+        "maximum" | "maxLength" | "maxItems" => new.iter().all(|it| number(it) >= number(old)),
+        _ => false,
+    }
+}
+
+/// What is `lost` without an exception that the `manual` names.
+///
+/// An exception is a part of a fact, with backticks around the name that the manual must have.
+pub(crate) fn unexplained(mut lost: Facts, exceptions: &str, manual: &str) -> Facts {
+    for exception in exceptions.lines().filter(|line| !line.is_empty()) {
+        let name = exception.split('`').nth(1).expect("an exception has a name in backticks");
+        if manual.contains(&format!("`{name}`")) {
+            let (part, before) = (exception.replace('`', ""), lost.len());
+            lost.retain(|fact| !fact.contains(&part));
+            assert!(lost.len() < before, "remove the unused exception {exception}");
+        }
+    }
+    lost
+}
+
+#[test]
+fn an_exception_counts_only_if_the_manual_names_it() {
+    let lost = || Facts::from(["latchkey keys list --wide".to_owned()]);
+    assert_eq!(unexplained(lost(), "list `--wide`", ""), lost());
+    assert_eq!(unexplained(lost(), "", "`--wide` is gone"), lost());
+    assert!(unexplained(lost(), "list `--wide`", "`--wide` is gone").is_empty());
+}
