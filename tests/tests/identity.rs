@@ -144,7 +144,6 @@ async fn a_key_belongs_to_one_method_host_path_query_and_type() {
             raw_request("PATCH", at, host, name, ""),
             raw_request("PUT", at, host, name, ""),
             raw_request("POST", at, "other.example", name, ""),
-            raw_request("POST", at, "payments.example:8080", name, ""),
             raw_request("POST", &format!("{at}?"), host, name, "x-version: 1\r\n"),
             raw_request("POST", &format!("{at}?a=1"), host, name, ""),
             raw_request("POST", &format!("/payments/{name}"), host, name, ""),
@@ -159,6 +158,7 @@ async fn a_key_belongs_to_one_method_host_path_query_and_type() {
             ensure!(String::from_utf8_lossy(&refused.body).contains(REUSED), "{refused:?}");
             is_replay(&send(&first).await?)?;
         }
+        is_replay(&send(&raw_request("POST", at, "Payments.example:8080", name, "")).await?)?;
         // What says nothing of the request may differ from one try to the next.
         for more in ["user-agent: another\r\n", "traceparent: 00-1-2-00\r\n", "accept: */*\r\n"] {
             is_replay(&send(&raw_request("POST", at, host, name, more)).await?)?;

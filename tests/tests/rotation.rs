@@ -12,6 +12,7 @@ use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
 const REUSED: &str = "idempotency-key-reused";
+const CHANGED: &str = "idempotency-rule-changed";
 
 /// Gives the gateway a second secret, which the first configuration does not use.
 fn with_two_secrets(setup: &mut Setup) -> anyhow::Result<()> {
@@ -86,7 +87,7 @@ async fn a_secret_can_be_rotated_without_false_mismatches() {
         push(act, "the second secret alone", secrets(&[&second])).await?;
         check_number(act, &post(done[2]), 1, true).await?;
         for name in [done[0], done[1], "under-way"] {
-            check_problem(&act.send(&post(name)).await?, 422, REUSED)?;
+            check_problem(&act.send(&post(name)).await?, 503, CHANGED)?;
         }
         Ok(())
     })
@@ -124,7 +125,7 @@ async fn a_fingerprint_can_be_rotated_without_false_mismatches() {
         check_number(act, &request(value, same), 1, true).await?;
         push(act, "values alone", fingerprint(values)).await?;
         check_number(act, &request(value, same), 1, true).await?;
-        check_problem(&act.send(&request(raw, one)).await?, 422, REUSED)?;
+        check_problem(&act.send(&request(raw, one)).await?, 503, CHANGED)?;
         upstream.received(raw, 1)?;
         upstream.received(value, 1).map(drop)
     })

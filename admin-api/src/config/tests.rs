@@ -82,6 +82,7 @@ fn defaults_use_a_file_in_the_home_directory() {
                 },
             },
         ),
+        secrets: no secrets,
         audit_retention: 34560000s,
         statistics: true,
         store: /home/ada/.local/share/latchkey/state.sqlite,

@@ -6,7 +6,7 @@ use crate::counter::{Counter, Counts};
 use crate::identity::Identity;
 use crate::mark::MarkKind;
 use crate::operation::{Claim, Claimed, Detour, Reply, Verdict};
-use crate::record::{ExecutionId, Fence, History, Record, State, Terms};
+use crate::record::{ExecutionId, Fence, History, Record, State, Subject, Terms};
 use crate::time::StoreTime;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
@@ -28,6 +28,9 @@ fn unequal(record: &Record, claim: &Claim) -> Reply {
         return Reply::ClaimAgain(Detour::FirstFraming);
     }
     match claim.candidates.iter().find(|it| it.is_comparable(&record.candidate)) {
+        None if is_another_endpoint(&record.subject, &claim.subject) => {
+            Reply::Refused(Verdict::Mismatch)
+        }
         None => Reply::Refused(Verdict::RuleChanged),
         // Older filters send no recipe, and cannot claim again.
         Some(it) if it.recipe != 0 && record.subject.host != claim.subject.host => {
@@ -35,6 +38,12 @@ fn unequal(record: &Record, claim: &Claim) -> Reply {
         }
         Some(_) => Reply::Refused(Verdict::Mismatch),
     }
+}
+
+/// Two rules can have different fingerprints without any change. Some do not store method and path.
+fn is_another_endpoint(one: &Subject, other: &Subject) -> bool {
+    let are_known = !one.request.is_empty() && !other.request.is_empty();
+    if are_known { one.request != other.request } else { one.rule != other.rule }
 }
 
 pub(super) fn marked(mark: &MarkKind, claim: &Claim, env: &Env) -> Step {

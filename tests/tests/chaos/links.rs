@@ -67,18 +67,16 @@ async fn retries_run_and_do_not_hold_up_other_payments() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Makes payments with responses of 1 MB, and waits until their retries get this `problem` or none.
-async fn pay_large(far: &Far, count: u32, problem: Option<&str>) -> anyhow::Result<()> {
+/// Makes five payments with responses of 1 MB, and waits until their statuses are stored.
+async fn pay_large(far: &Far) -> anyhow::Result<()> {
     let reference = fastrand::u64(..).to_string();
     let path = format!("/direct/answer?status=201&bytes=1000000&reference={reference}");
     let large: Vec<_> =
-        (0..count).map(|n| Request::post(&path).key(&format!("{reference}-{n}"))).collect();
+        (0..5).map(|n| Request::post(&path).key(&format!("{reference}-{n}"))).collect();
     let ends = async |request: &Request| {
         let ended = async || {
             let response = request.send(far.gateway).await?;
-            Ok(problem
-                .map_or(response.is_replayed(), |it| response.problem().as_deref() == Some(it))
-                .then_some(()))
+            Ok(response.problem().filter(|it| it == "idempotency-replay-unavailable"))
         };
         until("the outcome is stored", ended).await
     };
@@ -93,7 +91,7 @@ async fn large_responses_give_way_on_a_slow_line_and_are_stored_by_their_status(
     let far = start(StoreKind::Redis, 0, |_| ()).await?;
     for link in [&far.side.link, &far.store_link] {
         link.set_line(SLOW);
-        pay_large(&far, 5, Some("idempotency-replay-unavailable")).await?;
+        pay_large(&far).await?;
         link.set_line(Line::default());
     }
     Ok(())
@@ -107,8 +105,8 @@ async fn the_gateways_timeout_also_counts_for_the_store() -> anyhow::Result<()> 
         setup.filter["rules"] = vec![setup.rule("direct").take()].into();
     };
     let far = start(StoreKind::Redis, 0, patient).await?;
-    far.store_link.set_line(Line { mbit_per_s: Some(16), ..SLOW });
-    pay_large(&far, 1, None).await
+    far.store_link.set_line(Line { round_trip_ms: 450, ..Line::default() });
+    payments_pass(&far).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
