@@ -1,7 +1,11 @@
 # An Envoy that enforces Idempotency-Key in front of a payments service, through Latchkey.
 #
-#   LATCHKEY_SECRET=$(openssl rand -hex 32) envoy -c envoy.yaml
+#   latchkey envoy-config > envoy.yaml   # also writes the filter, and the secret in latchkey.env
+#   set -a; . ./latchkey.env; set +a
+#   latchkey serve &
+#   envoy -c envoy.yaml
 #
+# Keep latchkey.env, and keep it private. With another secret, retries of earlier requests get 503.
 # You can run it unchanged with Envoy 1.36 or later. Adapt the lines marked CHANGE.
 #
 #   client ── ingress ── authentication ── latchkey ── payments
@@ -112,7 +116,7 @@ static_resources:
                     {
                       "namespace": "demo",
                       "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
-                      "state": { "cluster": "latchkey" },
+                      "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN", "token_optional": true },
                       "rules": [
                         {
                           "name": "payments",

@@ -1,97 +1,176 @@
-//! The `latchkey` binary.
+//! The admin plane: what operators see and do.
 //!
-//! [`cli`] is the command line and [`config`] the server's configuration. [`serve`] is the server:
-//! the state endpoint for filters, health, metrics, and the [`admin`] API. [`client`] has the
-//! commands that call this API.
+//! REST under [`PREFIX`](latchkey_api::PREFIX), on a listener of its own. It reads and changes
+//! the same records as filters do, by the same transitions, and is never on the way of a claim.
+//!
+//! * **One guard** stands before everything (`guard`): it checks the host, the origin and the token.
+//!   A handler's first argument checks the role, and for changes also read-only mode and the rate.
+//! * **Every change is a compare-and-set** on what the operator saw, has a reason, and two entries
+//!   in the audit log: an intent before it, and its outcome after it (`operate`).
+//! * **What needs no store is served without one**: who asks is known from a copy of the tokens,
+//!   gateways from memory. Everything else is 503 with the reason until the store is back.
+//!
+//! Deliberately absent: accounts and passwords (tokens are made on the command line), and any way
+//! to change or drop an entry of the audit log.
 
 #![forbid(unsafe_code)]
-// They panic if the output is closed or the disk is full. Use `say` and `say_aside`.
+#![cfg_attr(not(feature = "sso"), allow(dead_code))]
+// They panic if the output is closed or the disk is full.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
-use std::io::Write as _;
-use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
 
-use clap::Parser as _;
-use latchkey_check::{
-    Link, Manifests, Output, Values, check_files_against, envoy_config, manifests,
-};
+use axum::Router;
+use axum::routing::get;
+use latchkey_state::Driver;
+use latchkey_state::endpoint::{BodyReader, Endpoint};
 
-pub mod admin;
-pub mod cli;
-pub mod client;
-pub mod config;
+mod access;
+mod access_log;
+mod audit;
+mod body;
+mod budgets;
+mod cookie;
+mod dashboard;
+mod deprecated;
+mod events;
+mod extract;
+mod find;
+mod gateways;
+mod guard;
+mod json;
+mod keys;
+mod list;
+pub mod namespaces;
+mod observations;
+mod open;
+mod openapi;
+mod operate;
+mod problem;
+mod rate;
+mod redact;
+mod secrets;
+mod session;
+mod settings;
+mod slots;
+#[cfg(feature = "sso")]
+mod sso;
+mod statistics;
+mod store;
+mod view;
+mod visitor;
+
 #[cfg(test)]
-mod faulty;
-pub mod logs;
-mod loss;
-mod namespaces;
-pub mod serve;
-pub mod store;
+mod tests;
 
-use cli::{CheckArguments, Cli, Command, EnvoyConfigArguments};
+pub use access::Actor;
+pub use access::tokens::{TokenError, create as create_token};
+pub use access::tokens::{parse as parse_token, remove as remove_token, texts as token_texts};
+pub use audit::{append as append_to_audit_log, entry as audit_entry};
+pub use dashboard::Dashboard;
+pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
+pub use openapi::document;
+pub use secrets::{GatewaySecrets, Signer};
+pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
+pub use store::{acknowledge as acknowledge_loss, loss_view, status as store_status};
+
+use access::Access;
+use access_log::AccessLog;
+use events::Events;
+use open::LastOpen;
+use rate::Rates;
+use slots::Slots;
+#[cfg(feature = "sso")]
+use sso::Provider;
 
 /// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
-const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
+pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
 };
 
-/// Runs this process's command.
-#[must_use]
-pub fn main() -> ExitCode {
-    match Cli::parse().command {
-        Command::Serve(arguments) => serve::main(&arguments),
-        Command::Check(arguments) => {
-            let CheckArguments { filter, envoy, against, strict, json, .. } = arguments;
-            let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
-            let link = Link { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
-            let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
-            print(&check_files_against(filter, envoy, old, link, strict, json))
-        }
-        Command::EnvoyConfig(arguments) => {
-            let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
-            let config = arguments.config.as_deref();
-            print(&match arguments.platform {
-                Some(platform) => {
-                    let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
-                    let values = Manifests {
-                        platform,
-                        target,
-                        xds_listener,
-                        xds_routes,
-                        state,
-                        state_tls,
-                        filter,
-                    };
-                    manifests(&values, config)
-                }
-                None => {
-                    envoy_config(&Values { listen, upstream, state, state_tls, filter }, config)
-                }
-            })
-        }
-        Command::Operator(command) => client::main(&command),
+/// A name of this machine that browsers know. Cookies ignore ports, so with `localhost` other local
+/// programs would get the session's cookie.
+pub const LOCAL_NAME: &str = "latchkey.localhost";
+
+/// How many bytes of request bodies the listener holds at once: eight of the longest.
+const BODIES_BYTES_MAX: usize = 32 << 20;
+
+/// How long a request's body may take.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A client's address, as its connection has it.
+#[derive(Clone, Copy, Debug)]
+pub struct Peer(pub Option<std::net::IpAddr>);
+
+/// What the handlers share.
+pub(crate) struct Admin {
+    driver: Arc<Driver>,
+    endpoint: Endpoint,
+    settings: AdminSettings,
+    access: Access,
+    access_log: AccessLog,
+    rates: Rates,
+    bodies: BodyReader,
+    open: LastOpen,
+    last_day: observations::LastDay,
+    events: Events,
+    exports: Slots,
+    #[cfg(feature = "sso")]
+    sso: Option<Provider>,
+}
+
+/// The admin plane of one server.
+#[derive(Clone)]
+pub struct AdminPlane(Arc<Admin>);
+
+// === impl AdminPlane ===
+
+impl AdminPlane {
+    /// The plane of the server behind `endpoint`.
+    #[must_use]
+    pub fn new(driver: Arc<Driver>, endpoint: Endpoint, settings: AdminSettings) -> Self {
+        #[cfg(feature = "sso")]
+        let sso = settings.sso.clone().map(Provider::new);
+        let access = Access::new(settings.secrets.clone());
+        Self(Arc::new(Admin {
+            driver,
+            endpoint,
+            settings,
+            access,
+            access_log: AccessLog::default(),
+            rates: Rates::default(),
+            bodies: BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT),
+            open: LastOpen::default(),
+            last_day: observations::LastDay::default(),
+            events: Events::default(),
+            exports: Slots::default(),
+            #[cfg(feature = "sso")]
+            sso,
+        }))
     }
-}
 
-fn print(output: &Output) -> ExitCode {
-    say(&output.stdout);
-    say_aside(&output.stderr);
-    ExitCode::from(output.code)
-}
+    /// The path and query of a link that signs one browser in, once. For servers that only their
+    /// own machine can reach, and that have no tokens.
+    #[must_use]
+    pub fn login_link(&self) -> String {
+        format!("{}/login?once={}", self.0.settings.base_path, self.0.access.once())
+    }
 
-/// Prints to standard output, which may be closed.
-fn say(text: &str) {
-    let mut stdout = std::io::stdout().lock();
-    let _closed = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
-}
-
-/// Prints to standard error, which may be closed.
-fn say_aside(text: &str) {
-    let _closed = std::io::stderr().write_all(text.as_bytes());
-}
-
-/// Prints an error to standard error.
-fn say_error(error: &dyn std::error::Error) {
-    let _closed = writeln!(std::io::stderr(), "latchkey: {error}");
+    /// The routes.
+    pub fn router(&self) -> Router {
+        let (api, _) = openapi::routes().split_for_parts();
+        let login = Router::new().route("/login", get(session::login));
+        #[cfg(feature = "sso")]
+        let login = login.route("/sso", get(sso::start)).route(sso::CALLBACK, get(sso::finish));
+        let routes = api.merge(login).merge(deprecated::routes()).with_state(Arc::clone(&self.0));
+        let routes = if self.0.settings.base_path.is_empty() {
+            routes
+        } else {
+            Router::new().nest(&self.0.settings.base_path, routes)
+        };
+        let routes = routes.merge(dashboard::routes(Arc::clone(&self.0)));
+        guard::around(routes, Arc::clone(&self.0))
+    }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use latchkey_state::router::Gateways;
+use latchkey_state::endpoint::Gateways;
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use sha2::{Digest as _, Sha256};
 
@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 const NAMESPACES_MAX: usize = 256;
 
 /// Adds the namespaces of `gateways` that are not in `known` to the store.
-pub(crate) async fn add(
+pub async fn add(
     driver: &Driver,
     gateways: &Gateways,
     known: &mut BTreeSet<String>,

@@ -73,6 +73,8 @@ pub struct StateEndpoint {
     pub cluster: String,
     /// The environment variable that holds the bearer token, if one is needed.
     pub token_env: Option<String>,
+    /// Whether the filter starts without that variable.
+    pub token_optional: bool,
     /// For one call, in ms.
     pub timeout_ms: u32,
 }

@@ -11,6 +11,9 @@ pub mod budgets;
 pub mod clock;
 mod counted;
 pub mod driver;
+pub mod endpoint;
+#[cfg(feature = "faulty")]
+pub mod faulty;
 pub mod link;
 pub mod memory;
 mod migration;
@@ -18,7 +21,6 @@ pub mod observations;
 pub mod open;
 pub mod postgres;
 pub mod redis;
-pub mod router;
 pub mod sqlite;
 pub mod statistics;
 pub mod store;

@@ -21,7 +21,7 @@ use sha2::{Digest as _, Sha256};
 pub use list::{LISTED_MAX, Listed, What};
 
 use crate::driver::Text;
-use crate::router::Refusal;
+use crate::endpoint::Refusal;
 use crate::statistics::{Statistic, Statistics, seconds};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 

@@ -14,6 +14,7 @@ pub mod manual;
 pub mod payments;
 pub mod ports;
 pub mod processes;
+pub mod savings;
 pub mod scenario;
 pub mod scripted;
 pub mod stage;

@@ -11,7 +11,7 @@ const GUARANTEES: &str = include_str!("../../docs/guarantees.md");
 const SITUATIONS: usize = 31;
 
 /// Where tests are.
-const FOLDERS: [&str; 6] = ["core", "state", "plugin", "admin-api", "tests", "fuzz"];
+const FOLDERS: [&str; 6] = ["core", "state", "plugin", "admin-api", "latchkey", "tests"];
 
 /// The text of all Rust files, by their names without an extension.
 fn files() -> BTreeMap<String, String> {

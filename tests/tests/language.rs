@@ -35,7 +35,7 @@ const PHRASES: &[(&str, &str)] = &[
 ];
 
 /// `clap` prints the comments in these files as `--help`.
-const HELP: [&str; 2] = ["admin-api/src/cli.rs", "admin-api/src/cli/"];
+const HELP: [&str; 2] = ["latchkey/src/cli.rs", "latchkey/src/cli/"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
@@ -133,10 +133,18 @@ fn users_read_plain_english() {
     // The JSON files there are generated from comments, so these are read too.
     texts.extend(files(&root.join("docs"), &["md", "json", "svg"]));
     texts.extend(files(&root.join("deploy"), &["yaml", "json"]));
-    let crates = fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().path().join("src"));
-    let sources = crates
-        .filter(|folder| folder.is_dir() && !folder.ends_with("fuzz/src"))
-        .flat_map(|folder| files(&folder, &["rs"]));
+    let folders = [
+        "admin-api",
+        "core",
+        "dashboard",
+        "latchkey",
+        "libraries",
+        "plugin",
+        "state",
+        "tests/src",
+        "xtask",
+    ];
+    let sources = folders.iter().flat_map(|folder| files(&root.join(folder), &["rs"]));
     let mut report = String::new();
     for path in texts.into_iter().chain(sources) {
         let name = path.strip_prefix(&root).unwrap().to_str().unwrap();

@@ -74,7 +74,10 @@ fn nothing_is_left_after(signal: Signal) -> ExitStatus {
     let mut demo = demo(&[], temporary.path());
     // After the first response, everything has started.
     let mut lines = BufReader::new(demo.stdout.take().unwrap()).lines();
-    assert!(lines.any(|line| line.unwrap().starts_with("    < ")), "the demo showed nothing");
+    assert!(
+        lines.any(|line| line.unwrap().starts_with("Latchkey prevented")),
+        "the demo showed nothing"
+    );
     let started = descendants(demo.id());
     assert!(started.len() >= 4, "Envoy, latchkey, payments and a watchdog: {started:?}");
     assert!(!is_empty(temporary.path()), "the demo keeps its files elsewhere");

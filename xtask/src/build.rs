@@ -1,17 +1,18 @@
 //! Building what the demo and the end-to-end tests run.
 
+use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
-use crate::command::{cargo, run as run_to_end, target, workspace};
-use crate::dashboard;
-use crate::tools::{FILTER_TARGET, wasm_target};
-use crate::{Outcome, fail, version};
+use crate::command::{target, workspace};
+use crate::{Failure, Outcome, fail, progress, version, wasm};
 
 /// How the native binaries are built. The filter is always optimised: its host is.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// To be tried and tested. `cargo test` uses the same dependencies, with the same features.
+    /// As soon as possible, with the libraries of [`Self::Test`].
+    Demo,
+    /// To be tested. `cargo test` uses the same dependencies, with the same features.
     Test,
     /// To be measured.
     Release,
@@ -19,17 +20,12 @@ pub(crate) enum Profile {
     Shipped,
 }
 
-/// Where the dashboard is that goes into the server, when that is built.
-const DASHBOARD: &str = "LATCHKEY_DASHBOARD_DIR";
-
 /// What was built.
 pub(crate) struct Built {
     /// The folder of the native binaries.
     pub(crate) binaries: PathBuf,
     /// The filter.
     pub(crate) filter: PathBuf,
-    /// The folder of the dashboard's files.
-    dashboard: PathBuf,
 }
 
 /// `cargo xtask build`
@@ -54,72 +50,79 @@ pub(crate) fn with_commit(profile: Profile) -> Outcome<Built> {
 }
 
 fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
-    let filter = filter(profile, version)?;
-    let dashboard = dashboard::build(profile)?;
-    let mut native = profile.build()?;
-    native.env(DASHBOARD, &dashboard).envs(version.map(|it| (version::VARIABLE, it)));
-    native.arg("--bins");
-    let shipped = ["-p", "latchkey-admin-api", "-p", "latchkey-dist"];
-    let folder = match profile {
-        Profile::Test => {
-            // With a test among the targets, Cargo adds the features that only tests need.
-            native.args(["--workspace", "--test", "language"]);
-            "debug"
+    let (workspace, target, flags) = (workspace()?, target()?, profile.flags()?);
+    // With a test among the targets, Cargo adds the features that only tests need.
+    let (folder, arguments) = match profile {
+        Profile::Demo => {
+            ("debug", "--workspace --test help --bin latchkey --bin latchkey-demo --bin payments")
         }
-        Profile::Release => {
-            native.args(shipped).args(["-p", "latchkey-tests", "--release"]);
-            "release"
-        }
-        Profile::Shipped => {
-            native.args(shipped).args(["--profile", "shipped"]);
-            "shipped"
-        }
+        Profile::Test => ("debug", "--workspace --test help --bins"),
+        Profile::Release => ("release", "--bins -p latchkey -p latchkey-tests --release"),
+        Profile::Shipped => ("shipped", "--bins -p latchkey -p latchkey-dist --profile shipped"),
     };
-    run_to_end(&mut native, "build the server")?;
-    Ok(Built { binaries: target()?.join(folder), filter, dashboard })
-}
-
-/// Builds the filter alone.
-fn filter(profile: Profile, version: Option<&str>) -> Outcome<PathBuf> {
-    wasm_target(FILTER_TARGET, "the filter")?;
-    let mut wasm = profile.build()?;
-    wasm.envs(version.map(|it| (version::VARIABLE, it)));
-    wasm.args(["-p", "latchkey-plugin", "--target", FILTER_TARGET, "--profile", "wasm"]);
-    run_to_end(&mut wasm, "build the filter")?;
-    Ok(target()?.join(FILTER_TARGET).join("wasm/latchkey_plugin.wasm"))
+    let mut native = wasm::build(&workspace, &flags);
+    native.args(arguments.split(' '));
+    if let Profile::Demo = profile {
+        // These only change our own crates.
+        native.args([
+            "--no-default-features",
+            "--config",
+            "profile.dev.package.latchkey-core.opt-level=0",
+        ]);
+        native.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    }
+    if let Profile::Shipped = profile {
+        // C libraries contain the time of their build.
+        native.env("SOURCE_DATE_EPOCH", "0");
+    }
+    // The server's build would start the other two late, and in silence.
+    let mut builds = Vec::new();
+    for module in [wasm::FILTER, wasm::DASHBOARD] {
+        builds.push((module.name, module.command(&workspace, &target, &flags).map_err(Failure)?));
+    }
+    builds.push(("the server", native));
+    for (_, command) in &mut builds {
+        command.envs(version.map(|it| (version::VARIABLE, it)));
+    }
+    progress::build_together(builds)?;
+    Ok(Built { binaries: target.join(folder), filter: wasm::FILTER.file(&target) })
 }
 
 // === impl Profile ===
 
 impl Profile {
-    /// `cargo build`. For users, without the paths and the time of this machine in what it builds.
-    pub(crate) fn build(self) -> Outcome<Command> {
-        let mut command = cargo()?;
-        command.arg("build");
-        if let Self::Shipped = self {
-            let cargo_home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
-            let cargo_home = cargo_home.or_else(|| Some(std::env::home_dir()?.join(".cargo")));
-            let folders = [(cargo_home.unwrap_or_default(), "/cargo"), (workspace()?, "/latchkey")];
-            let flags =
-                folders.map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
-            // Cargo adds these to the flags in `.cargo/config.toml`. RUSTFLAGS would replace them.
-            command.arg("--config").arg(format!("target.'cfg(all())'.rustflags = {flags:?}"));
-            // C libraries contain the time of their build.
-            command.env("SOURCE_DATE_EPOCH", "0");
-        }
-        Ok(command)
+    /// The compiler's flags. What users get has no paths of this machine in it.
+    fn flags(self) -> Outcome<Vec<String>> {
+        let Self::Shipped = self else { return Ok(Vec::new()) };
+        let cargo_home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+        let cargo_home = cargo_home.or_else(|| Some(std::env::home_dir()?.join(".cargo")));
+        let folders = [(cargo_home.unwrap_or_default(), "/cargo"), (workspace()?, "/latchkey")];
+        Ok(folders.map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display())).into())
     }
 }
 
 // === impl Built ===
 
 impl Built {
+    /// Links the programs into a folder of their own, where another build does not replace them.
+    pub(crate) fn set_aside(self, name: &str) -> Outcome<Self> {
+        let binaries = target()?.join(name);
+        let link = |program| {
+            let _missing = fs::remove_file(binaries.join(program));
+            fs::hard_link(self.binaries.join(program), binaries.join(program))
+        };
+        let programs = ["latchkey", "latchkey-bench", "latchkey-demo", "latchkey-dist", "payments"];
+        let linked =
+            fs::create_dir_all(&binaries).and_then(|()| programs.into_iter().try_for_each(link));
+        linked.map_err(|error| fail!("cannot write to {}: {error}", binaries.display()))?;
+        Ok(Self { binaries, ..self })
+    }
+
     /// Tells `command` where everything is.
     pub(crate) fn tell<'a>(&self, command: &'a mut Command, envoy: &PathBuf) -> &'a mut Command {
         command
             .env("LATCHKEY_BINARIES", &self.binaries)
             .env("LATCHKEY_FILTER", &self.filter)
-            .env(DASHBOARD, &self.dashboard)
             .env("LATCHKEY_ENVOY", envoy)
     }
 }

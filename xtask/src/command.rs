@@ -29,9 +29,7 @@ pub(crate) fn target() -> Outcome<PathBuf> {
 
 /// The cargo that runs us.
 pub(crate) fn cargo() -> Outcome<Command> {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.current_dir(workspace()?);
-    Ok(command)
+    Ok(crate::wasm::cargo(&workspace()?))
 }
 
 /// Runs `command` to its end, its output being ours; a failure names `what`.

@@ -17,8 +17,10 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         "postgres" => Some((POSTGRES_PROGRAM, postgres()?)),
         _ => None,
     };
-    let envoy = envoy()?;
-    let built = everything(Profile::Test)?;
+    eprintln!("xtask: building the demo, about 5 minutes on two cores for the first time");
+    let envoy = std::thread::spawn(envoy);
+    let built = everything(Profile::Demo);
+    let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);
     let mut demo = Command::new(built.binaries.join("latchkey-demo"));
     demo.args(arguments).envs(server);
     let error = built.tell(&mut demo, &envoy).exec();

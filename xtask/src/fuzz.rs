@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     let (name, seconds) = read(arguments)?;
     let folder = target()?.join("fuzz");
     let program = build(name, &folder)?;
-    let corpus = workspace()?.join("fuzz/corpus").join(name);
+    let corpus = workspace()?.join("tests/fuzz/corpus").join(name);
     let found = made(folder.join("corpus").join(name))?;
     let failures = made(folder.join("failures").join(name))?;
 

@@ -7,13 +7,15 @@ mod bench;
 mod build;
 mod chaos;
 mod command;
-mod dashboard;
 mod demo;
 mod dist;
 mod fuzz;
+mod progress;
 mod test;
 mod tools;
 mod version;
+#[path = "../../latchkey/build/wasm.rs"]
+mod wasm;
 
 use std::process::ExitCode;
 
@@ -21,8 +23,8 @@ const HELP: &str = "\
 Latchkey's commands
 
   cargo xtask demo [--check] [--store sqlite|redis|postgres]
-        Shows retried payments through a real Envoy, then stays up to be tried by hand.
-        --check  ends after the scenario; the exit code says whether every step was right
+        Shows what Latchkey saves, through a real Envoy. Then you can pay twice in your browser.
+        --check  crashes gateways and stores instead; the exit code says whether every step was right
         --store  where keys are remembered: sqlite (default), or a server that it starts
 
   cargo xtask test [ARGUMENTS FOR cargo test]
@@ -47,7 +49,7 @@ Latchkey's commands
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the
-        inputs that reach new code in fuzz/corpus, where `cargo xtask test` runs them.
+        inputs that reach new code in tests/fuzz/corpus, where `cargo xtask test` runs them.
 
   cargo xtask build
         Builds the filter (wasm), the server with its dashboard, and what tests run. Prints

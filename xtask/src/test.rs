@@ -24,7 +24,7 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     let (redis, postgres) = (redis()?, postgres()?);
     let (chromium, axe) = (chromium()?, axe()?);
     let (grafana_sdk, kubernetes, compose) = (grafana_sdk()?, kubernetes()?, compose()?);
-    let built = everything(Profile::Test)?;
+    let built = everything(Profile::Test)?.set_aside("tested")?;
 
     let mut command = cargo()?;
     command.args(["test", "--workspace", "--no-fail-fast"]).args(arguments).stdout(Stdio::piped());

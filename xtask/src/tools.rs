@@ -232,32 +232,6 @@ fn cargo_deny() -> Outcome<PathBuf> {
     }
 }
 
-/// What filters are compiled for.
-pub(crate) const FILTER_TARGET: &str = "wasm32-wasip1";
-
-/// What the dashboard is compiled for.
-pub(crate) const BROWSER_TARGET: &str = "wasm32-unknown-unknown";
-
-/// Makes sure that the compiler can build for `target`, which `what` needs.
-pub(crate) fn wasm_target(target: &str, what: &str) -> Outcome<()> {
-    let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    let sysroot = output(Command::new(rustc).args(["--print", "sysroot"]))
-        .ok_or_else(|| fail!("cannot run rustc. Install Rust with rustup"))?;
-    if Path::new(sysroot.trim()).join("lib/rustlib").join(target).is_dir() {
-        return Ok(());
-    }
-    if on_path("rustup").is_none() {
-        return Err(fail!(
-            "{what} needs the target {target}, and rustup is missing. Install the target's \
-             standard library in the same way as Rust"
-        ));
-    }
-    eprintln!("xtask: adding the target {target} to this Rust toolchain (rustup)");
-    let mut command = Command::new("rustup");
-    command.current_dir(crate::command::workspace()?).args(["target", "add", target]);
-    run_to_end(&mut command, &format!("add the target {target}"))
-}
-
 /// The binary that an environment variable names, which must exist.
 fn chosen(variable: &str) -> Outcome<Option<PathBuf>> {
     let Some(path) = std::env::var_os(variable).filter(|value| !value.is_empty()) else {

@@ -82,6 +82,9 @@ pub(super) struct State {
     /// The environment variable with the server's token.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) token_env: Option<String>,
+    /// Whether the filter starts if that variable is not set. It then sends no token.
+    #[serde(default)]
+    pub(super) token_optional: bool,
     /// The timeout of one call in ms, 10 to 3,000. A client waits for at most three calls.
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]

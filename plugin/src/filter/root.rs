@@ -163,7 +163,8 @@ impl Running {
         let secret = |at: &SecretRef| secret(host.as_ref(), at);
         let secrets: Vec<_> = config.secrets.iter().map(secret).collect::<Result<_, _>>()?;
         let token = config.state.token_env.as_deref();
-        let token = token.map(|name| environment(host.as_ref(), name)).transpose()?;
+        let token = token.map(|name| environment(host.as_ref(), name));
+        let token = token.filter(|it| it.is_ok() || !config.state.token_optional).transpose()?;
         let (mut worker, mut first_execution) = ([0; 16], [0; 16]);
         if !host.random(&mut worker) || !host.random(&mut first_execution) {
             return Err("the host has no randomness".to_owned());
@@ -473,7 +474,8 @@ fn secret(host: &dyn Host, at: &SecretRef) -> Result<Secret, String> {
 fn environment(host: &dyn Host, name: &str) -> Result<String, String> {
     host.environment(name).ok_or_else(|| {
         format!(
-            "the environment variable {name} is not set. Add it to vm_config.environment_variables"
+            "the environment variable {name} is not set. Set it where Envoy starts, and list it in \
+             vm_config.environment_variables"
         )
     })
 }

@@ -1,7 +1,6 @@
-//! The demo: a payment survives whatever its gateway, its state and its clients do.
+//! The demo: what Latchkey saves, and a gateway to try until Ctrl-C.
 //!
-//! Runs the scenario and stays up to be tried by hand, until Ctrl-C. However it ends, nothing of
-//! it is left: no process, no port, no file.
+//! However it ends, it leaves no process, port or file behind.
 
 use std::process::ExitCode;
 
@@ -10,14 +9,14 @@ use latchkey_tests::client::{Client, HOST_NAME};
 use latchkey_tests::interruption::until_interrupted;
 use latchkey_tests::scenario::{self, Act, Narrator};
 use latchkey_tests::scenario_steps;
-use latchkey_tests::stage::{Options, Stage, StoreKind};
-use latchkey_tests::traffic;
+use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
+use latchkey_tests::{savings, traffic};
 
 /// Shows retried payments through a real Envoy, then stays up to be tried by hand.
 #[derive(Parser)]
 #[command(name = "cargo xtask demo")]
 struct Arguments {
-    /// End after the scenario; the exit code says whether every step was right.
+    /// Crash gateways and stores instead, and end. The exit code says whether every step was right.
     #[arg(long)]
     check: bool,
     /// Where keys are remembered.
@@ -39,18 +38,33 @@ async fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
 
 async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     println!("Starting Envoy with the filter, latchkey on {:?}, and payments", arguments.store);
-    let mut stage = Stage::start(Options::on(arguments.store)).await?;
-    let wrong = play(&mut stage).await;
-    match wrong {
-        0 => println!("\nEvery step was right."),
-        wrong => println!("\n{wrong} steps were wrong."),
-    }
+    let options = Options::on(arguments.store);
     if arguments.check {
+        let wrong = play(&mut Stage::start(options).await?).await;
+        match wrong {
+            0 => println!("\nEvery step was right."),
+            wrong => println!("\n{wrong} steps were wrong."),
+        }
         return Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
+    let stage = Stage::start_with(options, for_the_shop).await?;
+    println!("\n{}", savings::compare(&stage).await?);
     traffic::leave_one_stuck(stage.gateway()).await?;
     invite(&stage)?;
     traffic::go_on(stage.gateway()).await
+}
+
+/// Lets a browser open the shop, and pay without a key.
+fn for_the_shop(setup: &mut Setup) -> anyhow::Result<()> {
+    setup.rule("payments")["key"]["required"] = false.into();
+    setup.ingress.insert_before(
+        "- match: { prefix:",
+        r#"- match: { path: "/" }
+  route: { cluster: payments }
+  typed_per_filter_config:
+    envoy.filters.http.api_key_auth:
+      { "@type": type.googleapis.com/envoy.config.route.v3.FilterConfig, disabled: true }"#,
+    )
 }
 
 /// Runs every step and returns how many failed.
@@ -90,28 +104,27 @@ fn invite(stage: &Stage) -> anyhow::Result<()> {
     };
     println!(
         "
-Now try it yourself. Envoy, latchkey and the payments service stay up until Ctrl-C.
+Now try it yourself. Everything stays up until you press Ctrl-C.
 
-  gateway        http://{gateway}
-  Envoy's admin  http://{admin}
-  metrics        http://{metrics}/metrics
-  the ledger     http://{ledger}/executions
+  Press Pay twice at http://{gateway}/
 
-  Pay, and run it again: the second answer is a replay.
+  Dashboard  {dashboard}
+             The link signs in one browser, within 10 minutes. Then use http://latchkey.localhost:{plane}/
+
+  Or send this twice. The second response is a replay.
   {pay}
 
-  A payment of 5 s: press Ctrl-C in the middle, and run it again.
+  This payment takes 5 s. Interrupt curl, and send it again.
   {slow}
 
-  How often was it executed?
-  curl http://{ledger}/executions?reference=mine
-
-  A gentle load goes on, with early retries and clients that hang up. Some keys are stuck on purpose, such as
-  {stuck}. Release it in the dashboard, then send its client's retry:
+  Other clients go on paying. The key {stuck} is stuck: release it in the dashboard, then retry.
   {retry} -H 'host: {host}'
 
-  the dashboard  {dashboard}
-                 (the link signs one browser in, once; afterwards http://latchkey.localhost:{plane}/)
+  Ledger         http://{ledger}/executions?reference=mine
+  Metrics        http://{metrics}/metrics
+  Envoy's admin  http://{admin}
+
+`cargo xtask demo --check` also crashes gateways and stores.
 ",
         gateway = stage.gateway(),
         admin = stage.gateways()[0].admin(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, Path, Query, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use axum::response::{IntoResponse as _, Response};
+use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use serde::Deserialize;
@@ -81,6 +81,7 @@ struct Service {
 /// The service.
 pub(super) fn router(ledger: Arc<Ledger>, approvals: Arc<Approvals>, gate: Arc<Gate>) -> Router {
     Router::new()
+        .route("/", get(Html(include_str!("../../../latchkey/src/up/shop.html"))))
         .route("/{book}", post(pay))
         .route("/{book}/{behaviour}", get(show).post(behave).patch(behave))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

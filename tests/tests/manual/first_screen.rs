@@ -33,11 +33,11 @@ fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     let watchdog = Watchdog::start(&folder, false)?;
     let mut demo = Process::start("demo", &mut shell(others[0]), &folder, &watchdog)?;
     // No deadline, since it may have to compile. Each step of the demo has its own.
-    while !demo.log()?.contains("/login?once=") {
+    while !demo.log()?.contains("demo --check") {
         demo.check_alive()?;
         std::thread::sleep(Duration::from_millis(200));
     }
-    let (shown, promised) = (demo.log()?, "Every step was right.");
+    let (shown, promised) = (demo.log()?, "Latchkey prevented 20 double charges");
     assert!(screen.contains(promised) && shown.contains(promised), "{shown}");
     let (_, rest) = shown.split_once("is a replay.\n").context("no command to pay")?;
     let pay = rest.split("\n\n").next().unwrap_or_default();

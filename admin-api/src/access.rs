@@ -1,0 +1,212 @@
+//! Who asks.
+//!
+//! A request bears a token, or a browser a session that it got for one. Tokens are in the store,
+//! as digests; a copy of them is kept for [`FRESH`], and for as long as the store is away. So a
+//! token that is revoked ends within that time, and with it its sessions.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use latchkey_api::access::{Role, TokenInfo};
+use latchkey_core::hex;
+use latchkey_state::Driver;
+use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq as _;
+use tokio::time::Instant;
+
+pub(super) mod sessions;
+pub(super) mod tokens;
+
+use sessions::{Sessions, Use};
+use tokens::{Token, digest};
+
+use super::GatewaySecrets;
+use super::problem::Refusal;
+use super::settings::Rights;
+use super::visitor::Visitor;
+
+/// How old the copy of the tokens may be.
+const FRESH: Duration = Duration::from_secs(2);
+
+/// How long the link that the server prints is valid. Standard output often ends up in a journal.
+const LINK_LIFE: Duration = Duration::from_secs(600);
+
+/// Who asks, and what they may do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Actor {
+    pub(super) name: String,
+    pub(super) role: Role,
+    pub(super) may_see_bodies: bool,
+    /// Whether the token or session was made with the gateways' secret.
+    pub(super) is_signed: bool,
+    /// The IP address.
+    pub(super) address: String,
+    /// The request's id.
+    pub(super) request: String,
+}
+
+/// How somebody was let in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Proof {
+    /// By the token of this id.
+    Token(String),
+    /// By the link that the server with this id printed. It ends with that server.
+    Link(String),
+    /// By single sign-on. The provider said who it is, and which groups they are in.
+    Sso { name: String, rights: Rights },
+}
+
+/// Tokens, sessions, and the link.
+pub(super) struct Access {
+    tokens: Mutex<Option<(Instant, Vec<Token>)>>,
+    pub(super) sessions: Sessions,
+    /// The digest of the link's code, and when the link ends.
+    once: Mutex<Option<(String, Instant)>>,
+    /// This server's id.
+    server: String,
+    secrets: GatewaySecrets,
+}
+
+// === impl Access ===
+
+impl Access {
+    pub(super) fn new(secrets: GatewaySecrets) -> Self {
+        Self {
+            tokens: Mutex::new(None),
+            sessions: Sessions::default(),
+            once: Mutex::new(None),
+            server: tokens::random_hex::<8>(),
+            secrets,
+        }
+    }
+
+    /// Whose `token` this is.
+    pub(super) async fn by_token(
+        &self,
+        driver: &Driver,
+        token: &[u8],
+    ) -> Result<Option<Token>, Refusal> {
+        let presented = hex::encode(&digest(token));
+        let mut found = None;
+        // Each with each, to the end: a good token takes as long as a bad one.
+        for token in self.tokens(driver).await? {
+            if bool::from(token.digest.as_bytes().ct_eq(presented.as_bytes())) {
+                found = Some(token);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Whose session this is. The session of a revoked token is over.
+    pub(super) async fn by_session(
+        &self,
+        driver: &Driver,
+        session: &str,
+        use_of: Use,
+    ) -> Result<Option<Actor>, Refusal> {
+        let signer = self.secrets.signer().await;
+        let Some((proof, is_signed)) =
+            self.sessions.proof(driver, &signer, session, use_of).await?
+        else {
+            return Ok(None);
+        };
+        let actor = match proof {
+            // The link was only in this server's own output.
+            Proof::Link(server) => {
+                (server == self.server).then(|| Actor::without_token("local", ""))
+            }
+            Proof::Sso { name, rights } => Some(Actor::by_sso(name, rights)),
+            Proof::Token(id) => {
+                let tokens = self.tokens(driver).await?;
+                tokens.into_iter().find(|token| token.info.id == id).map(Actor::from)
+            }
+        };
+        Ok(actor.map(|actor| Actor { is_signed: actor.is_signed && is_signed, ..actor }))
+    }
+
+    /// The proof of who followed the link.
+    pub(super) fn by_link(&self) -> Proof {
+        Proof::Link(self.server.clone())
+    }
+
+    /// A code that is good once.
+    pub(super) fn once(&self) -> String {
+        let code = tokens::random_hex::<24>();
+        *lock(&self.once) = Some((digest_hex(&code), Instant::now() + LINK_LIFE));
+        code
+    }
+
+    /// Whether this is the code. It is valid once, and only until a token exists.
+    pub(super) async fn take_once(&self, driver: &Driver, code: &str) -> Result<bool, Refusal> {
+        let code = digest_hex(code);
+        let is_it = |(good, ends_at): &mut (String, Instant)| {
+            Instant::now() < *ends_at && bool::from(good.as_bytes().ct_eq(code.as_bytes()))
+        };
+        let taken = lock(&self.once).take_if(is_it).is_some();
+        Ok(taken && tokens::texts(driver).await?.is_empty())
+    }
+
+    /// All tokens that have not expired.
+    async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+        let mut tokens = self.all_tokens(driver).await?;
+        let now = driver.moment().now.0;
+        tokens.retain(|token| token.info.expires_at_us.is_none_or(|end| now < end));
+        Ok(tokens)
+    }
+
+    async fn all_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+        let kept = lock(&self.tokens).clone();
+        if let Some((read_at, tokens)) = &kept
+            && read_at.elapsed() < FRESH
+        {
+            return Ok(tokens.clone());
+        }
+        match tokens::all(driver, &self.secrets.signer().await).await {
+            Ok(tokens) => {
+                *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
+                Ok(tokens)
+            }
+            // Better an old copy than nobody who can look at what is wrong.
+            Err(error) => kept.map(|(_, tokens)| tokens).ok_or_else(|| error.into()),
+        }
+    }
+}
+
+// === impl Actor ===
+
+impl Actor {
+    pub(super) fn by_sso(name: String, Rights { role, may_see_bodies }: Rights) -> Self {
+        let (address, request) = (String::new(), String::new());
+        Self { name, role, may_see_bodies, is_signed: true, address, request }
+    }
+
+    /// The same, for a request of `visitor`.
+    pub(super) fn at(self, visitor: &Visitor) -> Self {
+        Self { address: visitor.address(), request: visitor.request.clone(), ..self }
+    }
+
+    /// An operator who needs no token.
+    pub fn without_token(name: &str, address: &str) -> Self {
+        let (name, address) = (name.to_owned(), address.to_owned());
+        let request = String::new();
+        let role = Role::Operator;
+        Self { name, role, may_see_bodies: true, is_signed: true, address, request }
+    }
+}
+
+impl From<Token> for Actor {
+    fn from(token: Token) -> Self {
+        let Token { info: TokenInfo { name, role, may_see_bodies, .. }, is_signed, .. } = token;
+        let (address, request) = (String::new(), String::new());
+        Self { name, role, may_see_bodies, is_signed, address, request }
+    }
+}
+
+fn digest_hex(text: &str) -> String {
+    hex::encode(&digest(text.as_bytes()))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // What is in there is replaced as a whole, so a poisoned lock guards nothing broken.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,176 @@
+//! Sessions of browsers. They are in the store, so they work on every server, and survive a restart.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use super::tokens::{digest, random_hex};
+use super::{Proof, lock};
+use crate::Signer;
+
+/// How long a session lasts: a shift.
+pub(crate) const LIFE: Duration = Duration::from_secs(12 * 3600);
+
+/// How long a session lasts without a request.
+const IDLE: Duration = Duration::from_secs(30 * 60);
+
+/// How often the store learns that a session is in use. A session without requests ends up to this
+/// much early.
+const WRITE_INTERVAL: Duration = Duration::from_secs(120);
+
+/// How many sessions are remembered for when the store is away.
+const REMEMBERED_MAX: usize = 1024;
+
+/// The sessions that this server has seen. It needs them only while the store is away, when operators
+/// have to see what is wrong.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<HashMap<Name, Session>>);
+
+/// A session, as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Session {
+    proof: Proof,
+    ends_at_us: u64,
+    used_at_us: u64,
+    /// Its name in the store, so that a copy under another name is not valid.
+    name: String,
+    /// Whether it was made with the gateways' secret.
+    #[serde(skip)]
+    is_signed: bool,
+}
+
+/// What a session is looked up for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Use {
+    /// A request, which keeps the session open.
+    Request,
+    /// To see if it is still open.
+    Check,
+}
+
+// === impl Sessions ===
+
+impl Sessions {
+    /// Begins one, and returns its id.
+    pub(crate) async fn begin(
+        &self,
+        driver: &Driver,
+        signer: &Signer,
+        proof: Proof,
+        life: Duration,
+    ) -> Result<String, StoreError> {
+        let id = random_hex::<32>();
+        let now = driver.moment().now;
+        let session = Session {
+            proof,
+            ends_at_us: now.plus(us(life)).0,
+            used_at_us: now.0,
+            name: hex::encode(&name(&id).0),
+            is_signed: true,
+        };
+        let text = session.text(signer);
+        driver.add(Collection::Sessions, name(&id), text, session.kept()).await?;
+        self.remember(name(&id), Some(session));
+        Ok(id)
+    }
+
+    /// Whether this server has seen the session of this id.
+    pub(crate) fn know(&self, id: &str) -> bool {
+        lock(&self.0).contains_key(&name(id))
+    }
+
+    /// How the session of this id began, if it is not over.
+    pub(super) async fn proof(
+        &self,
+        driver: &Driver,
+        signer: &Signer,
+        id: &str,
+        use_of: Use,
+    ) -> Result<Option<(Proof, bool)>, StoreError> {
+        let name = name(id);
+        let read = driver.update(Collection::Sessions, name, |text, moment| {
+            let session = text.and_then(|text| Session::read(text, &name, signer));
+            let Some(session) = session.filter(|it| it.is_open(moment.now)) else {
+                return (None, None);
+            };
+            let is_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
+            if use_of == Use::Check || !is_due {
+                return (None, Some(session));
+            }
+            let session = Session { used_at_us: moment.now.0, ..session };
+            (Some(Text::Put(session.text(signer), session.kept())), Some(session))
+        });
+        let session = match read.await {
+            Ok(session) => {
+                self.remember(name, session.clone());
+                session
+            }
+            Err(error) => match lock(&self.0).get(&name) {
+                Some(session) => Some(session.clone()),
+                None => return Err(error),
+            },
+        };
+        let now = driver.moment().now;
+        Ok(session.filter(|it| it.is_open(now)).map(|it| (it.proof, it.is_signed)))
+    }
+
+    fn remember(&self, name: Name, session: Option<Session>) {
+        let mut remembered = lock(&self.0);
+        remembered.remove(&name);
+        if remembered.len() >= REMEMBERED_MAX {
+            remembered.clear();
+        }
+        remembered.extend(session.map(|session| (name, session)));
+    }
+
+    pub(crate) async fn end(&self, driver: &Driver, id: &str) -> Result<(), StoreError> {
+        self.remember(name(id), None);
+        let ended = driver.delete(Collection::Sessions, name(id)).await;
+        ended.map(drop).inspect_err(|error| warn!(%error, "a session could not be ended"))
+    }
+}
+
+// === impl Session ===
+
+impl Session {
+    fn end(&self) -> StoreTime {
+        StoreTime(self.ends_at_us).min(StoreTime(self.used_at_us).plus(us(IDLE)))
+    }
+
+    fn is_open(&self, now: StoreTime) -> bool {
+        now < self.end()
+    }
+
+    fn kept(&self) -> Kept {
+        Kept::Until(self.end())
+    }
+
+    fn text(&self, signer: &Signer) -> String {
+        // Texts and numbers serialise.
+        let text = serde_json::to_string(self).unwrap_or_default();
+        if self.is_signed { signer.sign(text) } else { text }
+    }
+
+    fn read(text: &str, name: &Name, signer: &Signer) -> Option<Self> {
+        let (text, is_signed) = signer.verify(text);
+        let session = serde_json::from_str::<Self>(text).ok()?;
+        let is_own = session.name == hex::encode(&name.0);
+        Some(Self { is_signed: is_signed && is_own, ..session })
+    }
+}
+
+fn us(time: Duration) -> u64 {
+    time.as_secs() * 1_000_000
+}
+
+/// The id itself is not stored.
+fn name(id: &str) -> Name {
+    Name(digest(id.as_bytes()))
+}

@@ -1,0 +1,157 @@
+//! Tokens: random, told once, and kept as digests.
+
+use std::time::Duration;
+
+use latchkey_api::access::{Role, TokenInfo};
+use latchkey_core::hex;
+use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::secrets::Signer;
+
+/// What a token begins with, so that scanners for secrets know it.
+const PREFIX: &str = "lk_";
+
+/// The most tokens that there may be: every request is compared with each of them.
+pub(crate) const TOKENS_MAX: usize = 256;
+
+/// How long an id is.
+const ID_BYTES: usize = 6;
+
+/// The longest name, in characters.
+pub(crate) const NAME_MAX: usize = 64;
+
+/// A token, as it is kept.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    /// What lists show.
+    #[serde(flatten)]
+    /// What operators see of it.
+    pub info: TokenInfo,
+    /// SHA-256 over the token, in hexadecimal.
+    pub(super) digest: String,
+    /// Whether it was created with the gateways' secret.
+    #[serde(skip)]
+    pub(super) is_signed: bool,
+}
+
+/// Why a token was not created.
+#[derive(Debug, thiserror::Error)]
+pub enum TokenError {
+    /// The name is invalid.
+    #[error("a token's name must have 1 to {NAME_MAX} characters and no control characters")]
+    Name,
+    /// There are enough.
+    #[error("there are {TOKENS_MAX} tokens already; revoke unused ones")]
+    TooMany,
+    /// The store does not answer.
+    #[error("{0}")]
+    Store(#[from] StoreError),
+}
+
+/// Keeps a new token, and returns it with its secret. Without `life` it never expires.
+///
+/// # Errors
+/// If the name is invalid, there are too many, or the store does not answer.
+pub async fn create(
+    driver: &Driver,
+    signer: &Signer,
+    name: &str,
+    role: Role,
+    may_see_bodies: bool,
+    life: Option<Duration>,
+) -> Result<(TokenInfo, String), TokenError> {
+    let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
+    if !is_name || name.chars().any(char::is_control) {
+        return Err(TokenError::Name);
+    }
+    if texts(driver).await?.len() >= TOKENS_MAX {
+        return Err(TokenError::TooMany);
+    }
+    let secret = format!("{PREFIX}{}", random_hex::<32>());
+    let now = driver.moment().now;
+    let info = TokenInfo {
+        id: random_hex::<ID_BYTES>(),
+        name: name.to_owned(),
+        role,
+        may_see_bodies,
+        created_at_us: now.0,
+        expires_at_us: life.map(|life| now.plus(life.as_secs() * 1_000_000).0),
+    };
+    let digest = hex::encode(&digest(secret.as_bytes()));
+    let token = Token { info, digest, is_signed: false };
+    // A token is texts and numbers, which serialise.
+    let text = signer.sign(serde_json::to_string(&token).unwrap_or_default());
+    driver.add(Collection::Tokens, name_of(&token.info.id), text, Kept::Listed).await?;
+    Ok((token.info, secret))
+}
+
+/// All tokens. One that cannot be understood lets nobody in, and is logged.
+pub(crate) async fn all(driver: &Driver, signer: &Signer) -> Result<Vec<Token>, StoreError> {
+    let read = |(id, text): (String, String)| match parse(&id, &text, signer) {
+        Ok(token) => Some(token),
+        Err(error) => {
+            tracing::error!(id, %error, "a token cannot be understood");
+            None
+        }
+    };
+    Ok(texts(driver).await?.into_iter().filter_map(read).collect())
+}
+
+/// The token of this id, from its text in the store.
+pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token> {
+    let (text, is_signed) = signer.verify(text);
+    let mut token = serde_json::from_str::<Token>(text)?;
+    token.is_signed = is_signed;
+    id.clone_into(&mut token.info.id);
+    Ok(token)
+}
+
+/// All tokens by their ids, as they are stored.
+pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError> {
+    let texts = driver.texts(Collection::Tokens, None, 2 * TOKENS_MAX).await?;
+    let by_id = |(Name(name), text): (Name, String)| (hex::encode(&name[..ID_BYTES]), text);
+    Ok(texts.into_iter().map(by_id).collect())
+}
+
+/// Revokes the token of this id. Returns whether there was one.
+pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
+    driver.delete(Collection::Tokens, name_of(id)).await
+}
+
+/// The id's bytes, and zeros. No token has a name that is all zeros, which other texts get.
+fn name_of(id: &str) -> Name {
+    let mut name = [0; 32];
+    for (to, from) in name.iter_mut().zip(hex::decode(id).unwrap_or_default()) {
+        *to = from;
+    }
+    Name(name)
+}
+
+pub(super) fn digest(token: &[u8]) -> [u8; 32] {
+    Sha256::digest(token).into()
+}
+
+/// So many random bytes.
+///
+/// # Panics
+/// Where the system has no random numbers: without them nobody can be told from anybody.
+pub(crate) fn random<const BYTES: usize>() -> [u8; BYTES] {
+    let mut bytes = [0; BYTES];
+    if let Err(error) = getrandom::fill(&mut bytes) {
+        panic!("the system has no random numbers: {error}");
+    }
+    bytes
+}
+
+/// The same, in hexadecimal.
+pub(crate) fn random_hex<const BYTES: usize>() -> String {
+    hex::encode(&random::<BYTES>())
+}
+
+impl std::fmt::Debug for Token {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.info.fmt(f)
+    }
+}

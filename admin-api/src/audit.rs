@@ -1,0 +1,196 @@
+//! The audit log: an intent before anything is done, and an outcome behind it.
+
+use std::io;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use futures_util::stream::try_unfold;
+use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::operations::{self, REASON_MAX};
+use latchkey_api::problem::Code;
+use latchkey_state::{Driver, StoreError};
+
+use super::Admin;
+use super::access::Actor;
+use super::extract::{QueryParams, Viewer};
+use super::problem::{ApiResult, Refusal};
+use super::slots::Slot;
+
+const LIMIT: usize = 100;
+const LIMIT_MAX: usize = 500;
+
+/// How many entries are looked at for one page at most.
+const SCAN_MAX: usize = 5_000;
+
+/// How many are read from the store at once.
+const CHUNK: usize = 500;
+
+/// An intent of `actor`'s, to be filled in.
+pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
+    AuditEntry {
+        number: 0,
+        at_us: driver.moment().now.0,
+        phase: Phase::Intent,
+        intent: None,
+        action,
+        actor: actor.name.clone(),
+        address: actor.address.clone(),
+        request: actor.request.clone(),
+        reason: String::new(),
+        subject: None,
+        seen: None,
+        force: false,
+        status: None,
+        outcome: None,
+    }
+}
+
+/// The reason in `text`, if it is valid.
+pub(super) fn reason(text: &str) -> ApiResult<&str> {
+    operations::reason(text).ok_or_else(|| {
+        let why = format!("reason: write 1 to {REASON_MAX} characters on one line.");
+        Refusal::new(Code::Unprocessable, why)
+    })
+}
+
+/// Appends `entries`, and returns their numbers.
+pub async fn append(driver: &Driver, entries: &[AuditEntry]) -> Result<Vec<u64>, StoreError> {
+    // An entry is texts and numbers, which serialise.
+    let text = |entry| serde_json::to_string(entry).unwrap_or_default();
+    driver.append(entries.iter().map(text).collect()).await
+}
+
+/// How many entries are asked for; `most` where nobody says.
+fn limit(query: &AuditQuery, most: usize) -> ApiResult<usize> {
+    match query.limit {
+        None => Ok(most),
+        Some(limit) if (1..=LIMIT_MAX).contains(&limit) => Ok(limit),
+        Some(limit) => {
+            let why = format!("limit: {limit} is out of range. Use 1 to {LIMIT_MAX}.");
+            Err(Refusal::new(Code::BadRequest, why))
+        }
+    }
+}
+
+/// Up to `limit` entries below `before`, the latest first.
+pub(super) async fn read(
+    admin: &Admin,
+    before: Option<u64>,
+    limit: usize,
+) -> ApiResult<Vec<AuditEntry>> {
+    let mut read = Vec::new();
+    let mut before = before;
+    while read.len() < limit {
+        let part = admin.driver.log(before, CHUNK.min(limit - read.len())).await?;
+        let Some((last, _)) = part.last() else { break };
+        before = Some(*last);
+        for (number, text) in part {
+            match serde_json::from_str::<AuditEntry>(&text) {
+                Ok(entry) => read.push(AuditEntry { number, ..entry }),
+                Err(error) => {
+                    tracing::error!(number, %error, "an audit entry cannot be understood")
+                }
+            }
+        }
+    }
+    Ok(read)
+}
+
+fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
+    query.actor.as_ref().is_none_or(|actor| entry.actor == *actor)
+        && query.action.is_none_or(|action| entry.action == action)
+        && query.subject.as_ref().is_none_or(|subject| entry.subject.as_ref() == Some(subject))
+}
+
+/// List the audit log, newest first
+#[utoipa::path(
+    get, path = "/audit", operation_id = "list_audit", tag = "audit", params(AuditQuery),
+    responses((status = 200, body = AuditPage), Refusal),
+)]
+pub(super) async fn list(
+    State(admin): State<Arc<Admin>>,
+    _viewer: Viewer,
+    QueryParams(query): QueryParams<AuditQuery>,
+) -> ApiResult<Json<AuditPage>> {
+    let limit = limit(&query, LIMIT)?;
+    let (mut entries, mut scanned, mut before) = (Vec::new(), 0, query.before);
+    while entries.len() < limit && scanned < SCAN_MAX {
+        let part = read(&admin, before, CHUNK).await?;
+        let ended = part.len() < CHUNK;
+        for entry in part {
+            scanned += 1;
+            before = Some(entry.number);
+            if wanted(&entry, &query) {
+                entries.push(entry);
+            }
+            if entries.len() == limit {
+                break;
+            }
+        }
+        if ended && entries.len() < limit {
+            return Ok(Json(AuditPage { entries, next: None }));
+        }
+    }
+    Ok(Json(AuditPage { entries, next: before }))
+}
+
+/// Export the audit log as JSON lines, newest first
+///
+/// You can run one export at a time.
+#[utoipa::path(
+    get, path = "/audit/export", tag = "audit", params(AuditQuery),
+    responses(
+        (status = 200, content_type = "application/jsonl", body = String),
+        Refusal,
+    ),
+)]
+pub(super) async fn export(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    QueryParams(query): QueryParams<AuditQuery>,
+) -> ApiResult<impl IntoResponse> {
+    let left = limit(&query, usize::MAX)?;
+    let Some(slot) = admin.exports.take(&actor.name, 1) else {
+        let why = "Your last export is still running. Wait until it ends, or cancel it.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    };
+    // If the store is unavailable, the response should say so.
+    let first = read(&admin, query.before, CHUNK).await?;
+    let export = Export { admin, query, left, next: Some(first), _slot: slot };
+    let lines = Body::from_stream(try_unfold(export, Export::chunk));
+    Ok(([(CONTENT_TYPE, "application/jsonl")], lines))
+}
+
+/// An export in progress. It holds one chunk of entries at a time.
+struct Export {
+    admin: Arc<Admin>,
+    query: AuditQuery,
+    left: usize,
+    next: Option<Vec<AuditEntry>>,
+    _slot: Slot,
+}
+
+impl Export {
+    /// The next lines, unless there are no more.
+    async fn chunk(mut self) -> io::Result<Option<(String, Self)>> {
+        let entries = match self.next.take() {
+            Some(first) => first,
+            None => read(&self.admin, self.query.before, CHUNK)
+                .await
+                .map_err(|refusal| io::Error::other(refusal.detail))?,
+        };
+        let Some(last) = entries.last().filter(|_| self.left > 0) else { return Ok(None) };
+        self.query.before = Some(last.number);
+        let mut lines = String::new();
+        for entry in entries.iter().filter(|entry| wanted(entry, &self.query)).take(self.left) {
+            lines.push_str(&serde_json::to_string(entry).unwrap_or_default());
+            lines.push('\n');
+            self.left -= 1;
+        }
+        Ok(Some((lines, self)))
+    }
+}

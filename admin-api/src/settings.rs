@@ -1,0 +1,66 @@
+//! What the admin plane is told.
+
+use std::time::Duration;
+
+use ipnet::IpNet;
+use latchkey_api::access::{LinkTemplate, Role};
+use serde::{Deserialize, Serialize};
+
+/// The default of [`AdminSettings::redact`].
+pub const REDACTED: &str = "account_number,authorization,card,card_number,cvc,cvv,iban,number,othr,pan,password,secret,token";
+
+/// What a user may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rights {
+    /// The role.
+    pub role: Role,
+    /// Whether they may see stored bodies.
+    pub may_see_bodies: bool,
+}
+
+/// Single sign-on.
+#[derive(Clone, Debug)]
+pub struct SsoSettings {
+    /// The provider.
+    #[cfg(feature = "sso")]
+    pub issuer: openidconnect::IssuerUrl,
+    /// This server's id at the provider.
+    pub client_id: String,
+    /// Its secret.
+    pub client_secret_file: std::path::PathBuf,
+    /// The groups that may sign in.
+    pub groups: Vec<(String, Rights)>,
+}
+
+use super::secrets::GatewaySecrets;
+
+/// How the admin plane is set up.
+#[derive(Clone, Debug)]
+pub struct AdminSettings {
+    /// What stands before every path: empty, or `/` and at least one segment, without a `/` at
+    /// the end.
+    pub base_path: String,
+    /// Whether nothing can be changed, whoever asks.
+    pub read_only: bool,
+    /// The hosts that requests may be for, without ports, in lower case, besides loopback's names.
+    /// A page of another name that resolves here gets nothing (DNS rebinding).
+    pub hosts: Vec<String>,
+    /// Proxies whose `X-Forwarded-For` counts.
+    pub trusted_proxies: Vec<IpNet>,
+    /// What the deployment is called; empty where nobody said.
+    pub environment: String,
+    /// An execution that is in progress for longer counts as stuck.
+    pub stuck_after: Duration,
+    /// What leads from a key to what else is known of it.
+    pub links: Vec<LinkTemplate>,
+    /// The gateways' secrets.
+    pub secrets: GatewaySecrets,
+    /// Names in bodies whose values are not shown, in lower case.
+    pub redact: Vec<String>,
+    /// What browsers get.
+    pub dashboard: crate::Dashboard,
+    /// Whether browsers use TLS.
+    pub secure: bool,
+    /// Single sign-on, if there is any.
+    pub sso: Option<SsoSettings>,
+}

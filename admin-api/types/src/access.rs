@@ -1,0 +1,100 @@
+//! Tokens, roles and the current user.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// What a token allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Role {
+    /// Read only.
+    Viewer,
+    /// Read, and change keys.
+    Operator,
+}
+
+/// The current user and their permissions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Me {
+    /// The token's name, as in the audit log.
+    pub actor: String,
+    /// The role.
+    pub role: Role,
+    /// Whether you can read stored bodies.
+    pub may_see_bodies: bool,
+    /// Whether this server rejects all changes.
+    pub read_only: bool,
+    /// The name of this deployment, for example "production". Empty if it has none.
+    pub environment: String,
+    /// The server's version.
+    pub version: String,
+    /// Links from a key to other tools, for example to its traces and logs.
+    #[serde(default)]
+    pub links: Vec<LinkTemplate>,
+}
+
+/// A link from a key to another tool.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct LinkTemplate {
+    /// The link's label.
+    pub name: String,
+    /// The rule that the link is for. Without it, all keys have the link.
+    #[serde(default)]
+    pub rule: Option<String>,
+    /// The address. [`LINK_FIELDS`] in braces are replaced with the key's values.
+    pub address: String,
+}
+
+/// The fields that a link's address can contain. The client's key is not one of them, because
+/// addresses get into logs.
+pub const LINK_FIELDS: [&str; 7] =
+    ["identity", "namespace", "rule", "client", "gateway", "upstream_key", "request_id"];
+
+/// A token without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct TokenInfo {
+    /// The id. Use it to revoke the token.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(required))]
+    pub id: String,
+    /// The token's name: who or what uses it.
+    pub name: String,
+    /// The role.
+    pub role: Role,
+    /// Whether the token can read stored bodies.
+    pub may_see_bodies: bool,
+    /// When it was created, in µs since the Unix epoch.
+    pub created_at_us: u64,
+    /// When it expires, in µs since the Unix epoch. Without it, the token never expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at_us: Option<u64>,
+}
+
+/// All tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct TokenList {
+    /// The tokens, sorted by id.
+    pub tokens: Vec<TokenInfo>,
+}
+
+/// Signs a browser in.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SignIn {
+    /// The token.
+    pub token: String,
+}
+
+/// Keeps tokens out of logs.
+impl std::fmt::Debug for SignIn {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SignIn")
+    }
+}

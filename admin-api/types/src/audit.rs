@@ -1,0 +1,122 @@
+//! The audit log: who did what, why, and the result.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+use crate::operations::{OperationOutcome, SeenKey};
+
+/// The actions in the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Action {
+    /// A key was released.
+    Release,
+    /// A key was resolved.
+    Resolve,
+    /// A key was deleted.
+    Forget,
+    /// A stored body was read.
+    SeeBody,
+    /// A token was created.
+    CreateToken,
+    /// A token was revoked.
+    RevokeToken,
+    /// A user signed in to the dashboard.
+    SignIn,
+    /// A user signed out of the dashboard.
+    SignOut,
+    /// A loss of data in the store was acknowledged.
+    AcknowledgeLoss,
+    /// A backup was restored.
+    Restore,
+}
+
+/// Whether an entry was written before or after the action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// Before the action. If no outcome follows, the result is unknown.
+    Intent,
+    /// After the action.
+    Outcome,
+}
+
+/// An entry of the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AuditEntry {
+    /// The entry's number. Later entries have higher numbers.
+    #[serde(default)]
+    pub number: u64,
+    /// When it was written, in µs since the Unix epoch.
+    pub at_us: u64,
+    /// Whether the entry was written before or after the action.
+    pub phase: Phase,
+    /// For an outcome: the number of its intent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub intent: Option<u64>,
+    /// The action.
+    pub action: Action,
+    /// The name of the token that was used.
+    pub actor: String,
+    /// The IP address of the client.
+    pub address: String,
+    /// The request's id. The server's logs have it too.
+    pub request: String,
+    /// The reason that the operator gave.
+    pub reason: String,
+    /// The key's identity or the token's id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The version of the key that the operator saw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<SeenKey>,
+    /// Whether the operator used `force`.
+    #[serde(default)]
+    pub force: bool,
+    /// The status that the operator recorded, if the key was resolved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// The result of a change to a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<OperationOutcome>,
+}
+
+/// A page of the audit log, newest first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AuditPage {
+    /// The entries.
+    pub entries: Vec<AuditEntry>,
+    /// Use it as `before` to get the next page. None on the last page.
+    pub next: Option<u64>,
+}
+
+/// Filters for the audit log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+#[serde(deny_unknown_fields)]
+pub struct AuditQuery {
+    /// Only entries of this actor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
+    /// Only entries with this action.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub action: Option<Action>,
+    /// Only entries about this key or token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// Only entries with numbers below this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub before: Option<u64>,
+    /// Entries per page, 1 to 500; 100 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 500))]
+    pub limit: Option<usize>,
+}

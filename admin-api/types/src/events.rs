@@ -1,0 +1,21 @@
+//! Server-sent events, so that pages do not have to poll.
+
+use serde::{Deserialize, Serialize};
+
+use crate::statistics::Open;
+
+/// The current state. In the stream, the event is named `state`, and its id increases.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Event {
+    /// Keys without a final result.
+    pub open: Open,
+    /// The number of the latest entry in the audit log. 0 if the log is empty.
+    pub audit: u64,
+    /// The number of live workers of gateways.
+    pub workers: u64,
+    /// Whether the store is available. If not, `open` has the last known numbers.
+    pub store: bool,
+    /// The store's time, in µs since the Unix epoch.
+    pub now_us: u64,
+}

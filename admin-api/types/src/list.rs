@@ -1,0 +1,166 @@
+//! Listing and finding keys.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+use crate::keys::{Cause, KeyState, KeySummary};
+
+/// The maximum of keys on a page, which is also how many keys the server looks at.
+pub const PAGE_MAX: usize = 10_000;
+
+/// Which keys are listed, and in which order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+#[serde(deny_unknown_fields, default)]
+pub struct KeyQuery {
+    /// Only keys in this state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub state: Option<KeyState>,
+    /// Only keys that need you, or only the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stuck: Option<bool>,
+    /// Only keys whose last attempt ended for this reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub cause: Option<Cause>,
+    /// Only keys of this rule.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
+    /// Only keys of this client. Empty for anonymous clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// Only keys whose latest request ran on this gateway.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<String>,
+    /// Only keys that were first used at least so many seconds ago.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub age_min_s: Option<u64>,
+    /// Only keys with at least so many attempts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint32", maximum = 4294967295u32))]
+    pub attempt_min: Option<u32>,
+    /// The order. By default stuck keys come first, the oldest at the top.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub sort: Option<SortBy>,
+    /// Whether the order is reversed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reverse: Option<bool>,
+    /// The page, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 10_000))]
+    pub page: Option<usize>,
+    /// Keys per page, 1 to 10,000; 50 by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 10_000))]
+    pub limit: Option<usize>,
+    /// Deprecated: use `page`. The `next` of the page before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+}
+
+/// What keys are sorted by.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum SortBy {
+    /// The client's key.
+    Key,
+    /// State, then cause.
+    State,
+    /// The oldest first.
+    Age,
+    /// The most attempts first.
+    Attempts,
+    /// The rule's name.
+    Rule,
+    /// The client's name.
+    Client,
+    /// The gateway's name.
+    Gateway,
+}
+
+/// A page of keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyPage {
+    /// The keys.
+    pub keys: Vec<KeySummary>,
+    /// How many keys match, on all pages.
+    pub total: usize,
+    /// The numbers of matching keys by cause, rule, client and gateway.
+    pub groups: Groups,
+    /// Whether the store has more keys than the server looks at.
+    pub more: bool,
+    /// The store's time, in µs since the Unix epoch. Ages are counted from it.
+    pub now_us: u64,
+    /// Deprecated: use `page`. The `cursor` of the next page. None on the last page, and with `sort`
+    /// or `reverse`.
+    #[cfg_attr(feature = "openapi", schema(deprecated))]
+    pub next: Option<String>,
+    /// Deprecated: use `total`. How many keys the server looked at.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
+    pub scanned: usize,
+}
+
+/// Numbers of keys, the largest first. Each group counts the keys that match all other filters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Groups {
+    /// By cause.
+    pub causes: Vec<Group>,
+    /// By rule.
+    pub rules: Vec<Group>,
+    /// By client.
+    pub clients: Vec<Group>,
+    /// By gateway.
+    pub gateways: Vec<Group>,
+}
+
+/// The number of keys that have something in common.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Group {
+    /// The value that the keys have in common. Use it in a query.
+    pub name: String,
+    /// How many there are.
+    pub keys: usize,
+}
+
+/// Finds keys by any of their names. Sent in a body, since addresses get into logs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FindKeys {
+    /// The client's key or a part of it, the first digits of an identity, the key that the upstream
+    /// gets, or a request id.
+    #[cfg_attr(
+        feature = "openapi",
+        schema(min_length = 1, max_length = 1024, pattern = "^[ -~]+$")
+    )]
+    pub text: String,
+    /// Only keys of this client. Empty for anonymous clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+    /// Only keys of this namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+}
+
+/// The keys that were found, the best matches first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct FoundKeys {
+    /// The keys, at most 50.
+    pub keys: Vec<KeySummary>,
+    /// Whether the text is a whole name of these keys, or 8 and more digits of their identity. Otherwise
+    /// it is a part of their names.
+    pub exact: bool,
+    /// The store's time, in µs since the Unix epoch.
+    pub now_us: u64,
+}

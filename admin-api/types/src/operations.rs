@@ -1,0 +1,255 @@
+//! Changes to keys.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+#[cfg(feature = "openapi")]
+use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
+
+use crate::keys::{HeaderLine, KeySummary};
+
+/// The most keys in one bulk operation.
+pub const BULK_MAX: usize = 200;
+
+/// The longest reason, in characters.
+pub const REASON_MAX: usize = 500;
+
+/// The version of a key that you saw. The server changes the key only if it is still the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SeenKey {
+    /// The key's `fence`.
+    #[cfg_attr(feature = "openapi", schema(format = "uint64", maximum = 18446744073709551615u64))]
+    pub fence: u64,
+    /// The key's `revision`.
+    #[cfg_attr(feature = "openapi", schema(format = "uint64", maximum = 18446744073709551615u64))]
+    pub revision: u64,
+}
+
+/// Lets the next retry run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Release {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: the upstream may then process both.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// Records the result. All retries get it from now on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Resolve {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: its own result is then rejected.
+    #[serde(default)]
+    pub force: bool,
+    /// The status, 200 to 599.
+    #[cfg_attr(feature = "openapi", schema(minimum = 200, maximum = 599))]
+    pub status: u16,
+    /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<SuppliedResponse>,
+}
+
+/// A response that an operator supplies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SuppliedResponse {
+    /// Header lines, with names in lower case. Headers of the connection are not allowed.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(max_items = 64))]
+    pub headers: Vec<HeaderLine>,
+    /// The body.
+    #[serde(default)]
+    pub body: String,
+}
+
+/// Deletes a finished key. The next request with it runs as a new one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Forget {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+}
+
+/// Records the same result for several keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BulkResolve {
+    /// The keys, at most 200.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 200))]
+    pub keys: Vec<Selected>,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: its own result is then rejected.
+    #[serde(default)]
+    pub force: bool,
+    /// The status, 200 to 599.
+    #[cfg_attr(feature = "openapi", schema(minimum = 200, maximum = 599))]
+    pub status: u16,
+    /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<SuppliedResponse>,
+}
+
+/// Releases several keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BulkRelease {
+    /// The keys, at most 200.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 200))]
+    pub keys: Vec<Selected>,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: the upstream may then process both.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// A selected key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Selected {
+    /// The key's identity: 64 hexadecimal digits.
+    #[cfg_attr(feature = "openapi", schema(pattern = "^[0-9a-fA-F]{64}$"))]
+    pub identity: String,
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+}
+
+/// The result of an operation on a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Operated {
+    /// The key's identity.
+    pub identity: String,
+    /// The outcome.
+    pub outcome: OperationOutcome,
+    /// What the outcome means, in a sentence.
+    pub detail: String,
+    /// The key as it is now; none if it does not exist, or could not be read.
+    pub key: Option<KeySummary>,
+}
+
+/// The results of a bulk operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BulkOperated {
+    /// In the order of the selection.
+    pub results: Vec<Operated>,
+}
+
+/// The outcomes of operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum OperationOutcome {
+    /// The next retry runs.
+    Released,
+    /// It was already released.
+    AlreadyReleased,
+    /// The operator's result is recorded.
+    Resolved,
+    /// The key already had a result; nothing was changed.
+    AlreadyCompleted,
+    /// The key is deleted.
+    Forgotten,
+    /// A request is running, and `force` was not given; nothing was changed.
+    Live,
+    /// The key's state does not allow it, or its record is damaged; nothing was changed.
+    Refused,
+    /// The key has just changed, and can be deleted in a few seconds; nothing was changed.
+    TooSoon,
+    /// The key has changed since it was seen; nothing was changed.
+    Changed,
+    /// The key does not exist.
+    NotFound,
+    /// The store did not answer. The key may have been changed, or not.
+    Unknown,
+}
+
+/// The reason in `text`, if it is valid: 1 to [`REASON_MAX`] characters on one line.
+#[must_use]
+pub fn reason(text: &str) -> Option<&str> {
+    let text = text.trim();
+    let length = text.chars().count();
+    let is_valid = (1..=REASON_MAX).contains(&length) && !text.chars().any(char::is_control);
+    is_valid.then_some(text)
+}
+
+#[cfg(feature = "openapi")]
+pub(crate) fn reason_schema() -> Object {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .description(Some("Why, for the audit log; 1 to 500 characters."))
+        .min_length(Some(1))
+        .max_length(Some(REASON_MAX))
+        // On one line, and more than spaces.
+        .pattern(Some(concat!(
+            r"^[^\u0000-\u001f\u007f-\u009f]*",
+            r"[^\s\u0000-\u001f\u007f-\u009f]",
+            r"[^\u0000-\u001f\u007f-\u009f]*$",
+        )))
+        .build()
+}
+
+// === impl SeenKey ===
+
+impl SeenKey {
+    /// The version of `key`.
+    #[must_use]
+    pub const fn of(key: &KeySummary) -> Self {
+        Self { fence: key.fence, revision: key.revision }
+    }
+}
+
+// === impl Selected ===
+
+impl Selected {
+    /// Selects `key` as you saw it.
+    #[must_use]
+    pub fn of(key: &KeySummary) -> Self {
+        Self { identity: key.identity.clone(), seen: SeenKey::of(key) }
+    }
+}
+
+// === impl OperationOutcome ===
+
+impl OperationOutcome {
+    /// The HTTP status: 200 if the key is as you wanted it, now or before.
+    #[must_use]
+    pub const fn status(self) -> u16 {
+        match self {
+            Self::Released
+            | Self::AlreadyReleased
+            | Self::Resolved
+            | Self::AlreadyCompleted
+            | Self::Forgotten => 200,
+            Self::Live | Self::Refused | Self::TooSoon | Self::Changed => 409,
+            Self::NotFound => 404,
+            Self::Unknown => 504,
+        }
+    }
+}

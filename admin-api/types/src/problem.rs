@@ -1,0 +1,121 @@
+//! Problem details (RFC 9457), with stable codes.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// Why a request failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Problem {
+    /// An absolute URI that names the code.
+    pub r#type: String,
+    /// The code's meaning in few words.
+    pub title: String,
+    /// The HTTP status.
+    pub status: u16,
+    /// What happened, and what to do.
+    pub detail: String,
+    /// The code. Use it in programs.
+    pub code: Code,
+    /// The request's id. The server's logs have it too.
+    #[serde(default)]
+    pub request: String,
+}
+
+/// The codes. They never change their meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub enum Code {
+    /// 400: the request is invalid.
+    BadRequest,
+    /// 400: the cursor is invalid.
+    BadCursor,
+    /// 401: the token or session is missing or invalid.
+    Unauthenticated,
+    /// 403: the role, or the permission to see bodies, is missing.
+    Forbidden,
+    /// 403: this server changes nothing.
+    ReadOnly,
+    /// 403: a page of another origin asks for a change.
+    CrossOrigin,
+    /// 404: not found.
+    NotFound,
+    /// 405: this path has other methods.
+    MethodNotAllowed,
+    /// 408: the body did not arrive in time.
+    RequestTimeout,
+    /// 409: responses are encrypted, and this server does not have the gateways' secret.
+    NoSecret,
+    /// 410: another call has replaced this one.
+    Gone,
+    /// 413: the body is too large.
+    TooLarge,
+    /// 415: the body is not JSON.
+    UnsupportedMediaType,
+    /// 421: the request is for another host.
+    WrongHost,
+    /// 422: the body is JSON, but has invalid fields or values.
+    Unprocessable,
+    /// 429: too many changes, failed sign-ins or event streams.
+    TooManyRequests,
+    /// 500: a fault of the server, or a damaged record.
+    Internal,
+    /// 503: the server has no room for the request's body.
+    Overloaded,
+    /// 503: the store is unavailable.
+    StoreUnavailable,
+}
+
+// === impl Code ===
+
+impl Code {
+    /// The HTTP status.
+    #[must_use]
+    pub const fn status(self) -> u16 {
+        match self {
+            Self::BadRequest | Self::BadCursor => 400,
+            Self::Unauthenticated => 401,
+            Self::Forbidden | Self::ReadOnly | Self::CrossOrigin => 403,
+            Self::NotFound => 404,
+            Self::MethodNotAllowed => 405,
+            Self::RequestTimeout => 408,
+            Self::NoSecret => 409,
+            Self::Gone => 410,
+            Self::TooLarge => 413,
+            Self::UnsupportedMediaType => 415,
+            Self::WrongHost => 421,
+            Self::Unprocessable => 422,
+            Self::TooManyRequests => 429,
+            Self::Internal => 500,
+            Self::Overloaded | Self::StoreUnavailable => 503,
+        }
+    }
+
+    /// The meaning in few words.
+    #[must_use]
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::BadRequest => "Invalid request",
+            Self::BadCursor => "Invalid cursor",
+            Self::Unauthenticated => "Sign in required",
+            Self::Forbidden => "Permission denied",
+            Self::ReadOnly => "This server is read-only",
+            Self::CrossOrigin => "Cross-origin request blocked",
+            Self::NotFound => "Not found",
+            Self::MethodNotAllowed => "Method not allowed",
+            Self::RequestTimeout => "Request timeout",
+            Self::NoSecret => "Secret missing",
+            Self::Gone => "Call replaced",
+            Self::TooLarge => "Request too large",
+            Self::UnsupportedMediaType => "Request body is not JSON",
+            Self::WrongHost => "Unknown host",
+            Self::Unprocessable => "Invalid request body",
+            Self::TooManyRequests => "Too many requests",
+            Self::Internal => "Internal server error",
+            Self::Overloaded => "Server overloaded",
+            Self::StoreUnavailable => "Store unavailable",
+        }
+    }
+}

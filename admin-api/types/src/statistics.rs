@@ -1,0 +1,282 @@
+//! Statistics of requests, by rule, client and time.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+use crate::observations::Observed;
+
+/// The upper bounds of the latency buckets, in ms. One more bucket counts everything above.
+pub const BOUNDS_MS: [u64; 10] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];
+
+/// How requests are grouped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum By {
+    /// One group for all requests.
+    Total,
+    /// By rule.
+    Rule,
+    /// By rule and client. Each minute, only the busiest clients are counted by name.
+    Client,
+}
+
+/// Filters for the statistics.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+#[serde(deny_unknown_fields)]
+pub struct StatisticsQuery {
+    /// The last minutes to include, 1 to 1440; 15 by default. Spans are 10 s long for up to 60
+    /// minutes, and a minute long for more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 1440))]
+    pub minutes: Option<u64>,
+    /// How requests are grouped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub by: Option<By>,
+    /// Whether the response has `spans`. It does by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spans: Option<bool>,
+    /// Only `spans` that begin at this time or later, in s since the Unix epoch. For pages that have
+    /// the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]
+    pub spans_from_s: Option<u64>,
+    /// Only requests of this rule.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
+    /// Only requests of this client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
+}
+
+/// Numbers of requests by outcome.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Sums {
+    /// Requests that ran as the first with their key.
+    pub first_executions: u64,
+    /// Retries that ran.
+    pub re_executions: u64,
+    /// Requests that got a stored response.
+    pub replays: u64,
+    /// Requests that came while another request with the same key was running.
+    pub conflicts: u64,
+    /// Requests whose key was already used for a different request.
+    pub mismatches: u64,
+    /// Retries that came too early.
+    pub retry_later: u64,
+    /// Requests whose key needs a decision.
+    pub held: u64,
+    /// Retries of keys without attempts left.
+    pub exhausted: u64,
+    /// Retries that a retry budget rejected.
+    pub over_budget: u64,
+    /// Outcomes that were rejected because another execution had taken over.
+    pub fenced: u64,
+    /// Final outcomes.
+    pub completions: u64,
+    /// Executions that ended without a final outcome. They are not counted by rule.
+    pub failures: u64,
+    /// Requests that ended without a known result.
+    #[serde(default)]
+    pub unknown_results: u64,
+    /// Requests that may have run twice.
+    #[serde(default)]
+    pub duplicates: u64,
+    /// Requests without a key, if the rule does not require one. They are not counted by rule.
+    #[serde(default)]
+    pub unkeyed: u64,
+    /// Requests that could not claim their key, because the server or the store was unavailable.
+    /// They are not counted by rule.
+    #[serde(default)]
+    pub state_failures: u64,
+    /// Requests that rules only observed.
+    #[serde(default)]
+    pub observed: Observed,
+    /// Claims by store latency. The buckets end at 1, 2, 5, 10, 20, 50, 100, 200, 500 and 1000 ms;
+    /// the last one counts slower claims.
+    pub claim_ms: Vec<u64>,
+    /// Final outcomes by store latency, in the same buckets.
+    pub complete_ms: Vec<u64>,
+}
+
+/// The numbers of one span of time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Span {
+    /// When the span begins, in s since the Unix epoch.
+    pub start_s: u64,
+    /// The rule. Empty for all rules together, and if the rule is unknown.
+    pub rule: String,
+    /// The client. Empty for all clients together, and for clients that are not counted by name.
+    pub client: String,
+    /// The numbers.
+    #[serde(flatten)]
+    pub sums: Sums,
+}
+
+/// The numbers of the whole time, with rates and latencies.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Whole {
+    /// The rule. Empty for all rules together, and if the rule is unknown.
+    pub rule: String,
+    /// The client. Empty for all clients together, and for clients that are not counted by name.
+    pub client: String,
+    /// The numbers.
+    #[serde(flatten)]
+    pub sums: Sums,
+    /// Requests with a key: executed, replayed or rejected.
+    pub requests: u64,
+    /// The share of requests that were conflicts, 0 to 1.
+    pub conflict_rate: f64,
+    /// The share of requests that were replays, 0 to 1.
+    pub replay_rate: f64,
+    /// The median store latency of claims (p50), in ms, rounded up to the next bucket. None if
+    /// there were no claims, or if it is more than a second.
+    pub claim_p50_ms: Option<u64>,
+    /// The p99 store latency of claims, in the same way.
+    pub claim_p99_ms: Option<u64>,
+}
+
+/// A key whose requests were rejected in the last hour because of another request with it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyConflicts {
+    /// The key's identity.
+    pub identity: String,
+    /// The rule of the last rejected request.
+    pub rule: String,
+    /// The client that sent the last rejected request.
+    pub client: String,
+    /// Requests rejected with 409, because another request with this key was running.
+    pub conflicts: u64,
+    /// Requests rejected with 422, because the key was already used for a different request.
+    pub mismatches: u64,
+    /// How often the request may have run twice.
+    #[serde(default)]
+    pub duplicates: u64,
+    /// When a request was last rejected, in µs since the Unix epoch.
+    pub last_at_us: u64,
+}
+
+/// Keys whose requests this server rejected in the last hour, at most 512.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ConflictList {
+    /// The keys. Those with the most rejected requests come first.
+    pub keys: Vec<KeyConflicts>,
+}
+
+/// Numbers of keys without a final result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Open {
+    /// Keys whose request is running.
+    pub in_progress: u64,
+    /// Keys whose gateway was lost.
+    pub lost: u64,
+    /// Keys that wait for a retry.
+    pub retryable: u64,
+    /// Keys without attempts left.
+    pub exhausted: u64,
+    /// Keys that need a decision.
+    pub held: u64,
+    /// How many of these keys need you: they are held, lost, exhausted, or running for too long.
+    pub stuck: u64,
+    /// The age of the oldest running request, in s.
+    pub oldest_in_progress_s: Option<u64>,
+    /// Whether the store has more keys than the server counted.
+    pub more: bool,
+}
+
+/// What the store has counted since it was created, for all rules.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Ever {
+    /// Executions that may have been duplicates.
+    pub suspected_duplicates: u64,
+    /// Lost executions that a retry replaced.
+    pub take_overs: u64,
+    /// Keys that needed a decision.
+    pub holds: u64,
+    /// Lost records that running executions restored.
+    pub restored: u64,
+    /// Keys that expired before their outcome was known.
+    pub expired_unresolved: u64,
+}
+
+/// Statistics of requests.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Statistics {
+    /// The length of a span, in s: 10 or 60.
+    pub width_s: u64,
+    /// When the first span begins, in s since the Unix epoch.
+    pub from_s: u64,
+    /// When the last span ends, in s since the Unix epoch. Its numbers may still grow.
+    pub to_s: u64,
+    /// Spans with requests, sorted by start, rule and client.
+    pub spans: Vec<Span>,
+    /// The numbers of the whole time, by rule and client.
+    pub wholes: Vec<Whole>,
+    /// Numbers of keys without a final result.
+    pub open: Open,
+    /// Numbers since the store was created.
+    pub ever: Ever,
+    /// The store's time, in µs since the Unix epoch.
+    pub now_us: u64,
+}
+
+// === impl Sums ===
+
+impl Sums {
+    /// Adds the numbers of `other`.
+    pub fn join(&mut self, other: &Self) {
+        self.first_executions += other.first_executions;
+        self.re_executions += other.re_executions;
+        self.replays += other.replays;
+        self.conflicts += other.conflicts;
+        self.mismatches += other.mismatches;
+        self.retry_later += other.retry_later;
+        self.held += other.held;
+        self.exhausted += other.exhausted;
+        self.over_budget += other.over_budget;
+        self.fenced += other.fenced;
+        self.completions += other.completions;
+        self.failures += other.failures;
+        self.unknown_results += other.unknown_results;
+        self.duplicates += other.duplicates;
+        self.unkeyed += other.unkeyed;
+        self.state_failures += other.state_failures;
+        self.observed.join(&other.observed);
+        join_all(&mut self.claim_ms, &other.claim_ms);
+        join_all(&mut self.complete_ms, &other.complete_ms);
+    }
+
+    /// Requests with a key: executed, replayed or rejected.
+    #[must_use]
+    pub const fn requests(&self) -> u64 {
+        self.first_executions
+            + self.re_executions
+            + self.replays
+            + self.conflicts
+            + self.mismatches
+            + self.refused()
+    }
+
+    /// Retries that were rejected for another reason than a conflict or a mismatch.
+    #[must_use]
+    pub const fn refused(&self) -> u64 {
+        self.retry_later + self.held + self.exhausted + self.over_budget
+    }
+}
+
+fn join_all(numbers: &mut Vec<u64>, others: &[u64]) {
+    numbers.resize(numbers.len().max(others.len()), 0);
+    numbers.iter_mut().zip(others).for_each(|(number, other)| *number += other);
+}

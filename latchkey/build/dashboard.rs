@@ -1,0 +1,68 @@
+//! Makes the dashboard's files from its WebAssembly and its static files.
+
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hasher as _};
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::read::GzEncoder;
+use wasm_bindgen_cli_support::Bindgen;
+
+use crate::Result;
+
+/// Writes `index.html`, the other files, and their list `assets.rs` to `out`.
+pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
+    let text = |name| fs::read_to_string(sources.join(name));
+    let (mut index, mut assets) = (text("index.html")?, String::new());
+    let mut add = |placeholder: &str, pattern: &str, bytes: &[u8]| -> Result<String> {
+        let name = pattern.replace('*', &hash(bytes));
+        // Compressed once, so that requests without a token cost next to nothing.
+        let file = out.join(pattern.replace("-*", "") + ".gz");
+        std::io::copy(&mut GzEncoder::new(bytes, Compression::best()), &mut File::create(&file)?)?;
+        assets += &format!("({name:?}, include_bytes!({file:?})),");
+        index = index.replace(placeholder, &name);
+        Ok(name)
+    };
+    let (glue, module) = bind(fs::read(module)?)?;
+    let module = add("{{module}}", "latchkey-*.wasm", &module)?;
+    let glue = add("{{glue}}", "latchkey-*.js", glue.as_bytes())?;
+    let boot = text("boot.js")?.replace("{{glue}}", &glue).replace("{{module}}", &module);
+    add("{{boot}}", "boot-*.js", boot.as_bytes())?;
+    add("{{theme}}", "theme-*.js", text("theme.js")?.as_bytes())?;
+    add("{{style}}", "style-*.css", style(&sources.join("style"))?.as_bytes())?;
+    add("{{icon}}", "icon-*.svg", text("icon.svg")?.as_bytes())?;
+    fs::write(out.join("index.html"), index)?;
+    Ok(fs::write(out.join("assets.rs"), format!("[{assets}]"))?)
+}
+
+/// With this in a file's name, browsers can keep the file for ever.
+fn hash(bytes: &[u8]) -> String {
+    let mut hasher = DefaultHasher::new();
+    hasher.write(bytes);
+    format!("{:016x}", hasher.finish())
+}
+
+/// Generates the JavaScript for the module.
+fn bind(module: Vec<u8>) -> Result<(String, Vec<u8>)> {
+    let mut bindgen = Bindgen::new();
+    bindgen.input_bytes("latchkey", module).typescript(false).demangle(false);
+    bindgen.remove_name_section(true).remove_producers_section(true);
+    let output = bindgen.web(true).and_then(Bindgen::generate_output);
+    let mut output =
+        output.map_err(|error| format!("wasm-bindgen cannot read the dashboard: {error:#}"))?;
+    let inline = output.snippets().values().any(|snippets| !snippets.is_empty());
+    if inline || !output.local_modules().is_empty() {
+        return Err(
+            "a dependency of the dashboard has its own JavaScript, which is not served".into()
+        );
+    }
+    Ok((output.js().to_owned(), output.wasm_mut().emit_wasm()))
+}
+
+/// All style sheets of a folder, in the order of their names.
+fn style(folder: &Path) -> std::io::Result<String> {
+    let mut paths: Vec<_> = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|it| it == "css"));
+    paths.sort();
+    paths.iter().map(fs::read_to_string).collect()
+}

@@ -1,0 +1,105 @@
+//! The commands that build the filter and the dashboard. `cargo xtask` uses them too, to start early.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A part of the program that is WebAssembly.
+pub(crate) struct Module {
+    pub(crate) name: &'static str,
+    package: &'static str,
+    triple: &'static str,
+    profile: &'static str,
+    file: &'static str,
+}
+
+pub(crate) const FILTER: Module = Module {
+    name: "the filter",
+    package: "latchkey-plugin",
+    triple: "wasm32-wasip1",
+    profile: "wasm",
+    file: "latchkey_plugin.wasm",
+};
+
+pub(crate) const DASHBOARD: Module = Module {
+    name: "the dashboard",
+    package: "latchkey-dashboard",
+    triple: "wasm32-unknown-unknown",
+    profile: "dashboard",
+    file: "latchkey-dashboard.wasm",
+};
+
+/// What Cargo tells its programs about their own package. Another build would take it for a change.
+const OF_THE_CALLER: [&str; 5] =
+    ["CARGO_CFG_", "CARGO_FEATURE_", "CARGO_MANIFEST_", "CARGO_PKG_", "OUT_DIR"];
+
+/// The Cargo that runs this program.
+pub(crate) fn cargo(workspace: &Path) -> Command {
+    let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    for (name, _) in env::vars_os() {
+        if OF_THE_CALLER.iter().any(|it| name.to_string_lossy().starts_with(it)) {
+            command.env_remove(name);
+        }
+    }
+    command.current_dir(workspace);
+    command
+}
+
+/// `cargo build` with more flags for the compiler.
+pub(crate) fn build(workspace: &Path, flags: &[String]) -> Command {
+    let mut command = cargo(workspace);
+    command.arg("build");
+    // The compiler's allocator is jemalloc. With huge pages it spends a tenth less CPU time.
+    if Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
+        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
+    if !flags.is_empty() {
+        // Cargo adds these to the flags in `.cargo/config.toml`. RUSTFLAGS would replace them.
+        command.arg("--config").arg(format!("target.'cfg(all())'.rustflags = {flags:?}"));
+    }
+    command
+}
+
+impl Module {
+    /// Adds its target to the toolchain, and returns the command that builds it.
+    pub(crate) fn command(
+        &self,
+        workspace: &Path,
+        target: &Path,
+        flags: &[String],
+    ) -> Result<Command, String> {
+        self.add_target()?;
+        let mut command = build(workspace, flags);
+        command.args([
+            "--package",
+            self.package,
+            "--target",
+            self.triple,
+            "--profile",
+            self.profile,
+        ]);
+        command.arg("--target-dir").arg(target);
+        command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
+        Ok(command)
+    }
+
+    /// Where that command writes it.
+    pub(crate) fn file(&self, target: &Path) -> PathBuf {
+        target.join(self.triple).join(self.profile).join(self.file)
+    }
+
+    fn add_target(&self) -> Result<(), String> {
+        let Self { name, triple, .. } = self;
+        let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
+        let folder = rustc.args(["--print", "target-libdir", "--target", triple]).output();
+        let folder = folder.map_err(|error| format!("cannot run rustc: {error}"))?.stdout;
+        let is_there = || Path::new(String::from_utf8_lossy(&folder).trim()).is_dir();
+        let add = || Command::new("rustup").args(["target", "add", triple]).status();
+        if is_there() || add().is_ok() && is_there() {
+            return Ok(());
+        }
+        Err(format!(
+            "{name} needs the Rust target {triple}, which could not be added. Run `rustup target add {triple}`"
+        ))
+    }
+}

@@ -1,0 +1,127 @@
+//! Mistakes in Envoy's configuration around each Latchkey filter.
+
+mod buffers;
+mod certificate;
+mod clusters;
+mod cors;
+mod identity;
+mod markers;
+mod order;
+mod paths;
+mod plugin;
+mod repeats;
+mod replies;
+mod responses;
+mod timeouts;
+
+use latchkey_core::config::{Config, Execute, Rule};
+
+use crate::finding::{Findings, Place};
+use crate::input::{Document, InputError};
+use crate::link::Link;
+use crate::lint::Lint;
+use crate::read::{Case, Gateway, Guard, Inner, Manager};
+use crate::rules::{self, execute_cluster};
+pub(crate) use clusters::has_tls;
+
+/// A configuration of the filter, embedded in Envoy's.
+pub(crate) struct Embedded {
+    /// Its path.
+    pub(crate) at: String,
+    pub(crate) text: String,
+    pub(crate) config: Config,
+}
+
+/// Checks Envoy's configuration around every Latchkey filter. Without `file`, each filter has its
+/// embedded configuration.
+///
+/// # Errors
+/// If an embedded configuration is invalid.
+pub(crate) fn check(
+    gateway: &Gateway<'_>,
+    document: &Document,
+    file: Option<&Config>,
+    link: Link,
+    found: &mut Findings,
+) -> Result<(), InputError> {
+    let guards = gateway.guards();
+    let discovered = gateway.discovered();
+    for (manager, filter) in &discovered {
+        let place = gateway.place(filter.node.path(), Some(manager.listener_name()));
+        if filter.kind.is_empty() {
+            let what = format!("`{}` is configured elsewhere (config_discovery)", filter.name());
+            found.add(Lint::NotJudged, place, what, "check a document that contains the filter");
+        } else {
+            // Istio does this if it cannot download the image.
+            let what = format!("`{}` is a filter of the type {}", filter.name(), filter.kind);
+            let instead = "see the log of `istio-proxy`, and check the name of the filter's image";
+            found.add(Lint::FilterNotFound, place, what, instead);
+        }
+    }
+    if guards.is_empty() && discovered.is_empty() {
+        let instead = "add the filter before the router, as `latchkey envoy-config` does";
+        let place = gateway.place("", None);
+        found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
+    }
+    for guard in &guards {
+        if !gateway.may_run(guard) {
+            let place =
+                gateway.place(guard.filter().node.path(), Some(guard.manager.listener_name()));
+            let what = "the Latchkey filter is disabled, and no route enables it";
+            let instead = "enable it on a route with `typed_per_filter_config`";
+            found.add(Lint::FilterNotFound, place, what, instead);
+            continue;
+        }
+        let embedded = embedded(guard, document)?;
+        let config = match (file, &embedded) {
+            (Some(file), _) => file,
+            (None, Some(embedded)) => &embedded.config,
+            (None, None) => return Err(InputError::unconfigured(document, guard.plugin.path())),
+        };
+        let case = Case { gateway, guard, config };
+        if let (None, Some(Embedded { at, text, .. })) = (file, &embedded) {
+            let listener = guard.manager.listener_name();
+            let place = |field: &str| gateway.place_within(at, text, field, listener);
+            rules::check(config, &place, found);
+            link.check_filter(config, &place, found);
+        }
+        plugin::check(&case, embedded.as_ref(), found);
+        order::check(&case, found);
+        identity::check(&case, found);
+        buffers::check(&case, found);
+        replies::check(&case, found);
+        markers::check(&case, found);
+        responses::check(&case, found);
+        repeats::check(&case, found);
+        timeouts::check(&case, found);
+        paths::check(&case, found);
+        clusters::check(&case, found);
+        link.check_cluster(&case, found);
+        cors::check(&case, found);
+    }
+    Ok(())
+}
+
+/// The embedded configuration of a filter.
+pub(crate) fn embedded(
+    guard: &Guard<'_>,
+    document: &Document,
+) -> Result<Option<Embedded>, InputError> {
+    let Some((at, text)) = guard.embedded() else { return Ok(None) };
+    match Config::from_json(text.as_bytes()) {
+        Ok(config) => Ok(Some(Embedded { at, text, config })),
+        Err(error) => Err(InputError::config(document, &at, error)),
+    }
+}
+
+/// The connection managers that the rule's executions pass: those of the internal listener, or the
+/// filter's own if the execution is attached.
+fn executing<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Manager<'a>> {
+    if rule.execute == Execute::Attached {
+        return vec![case.guard.manager];
+    }
+    match execute_cluster(rule).map(|(cluster, _)| case.gateway.inner(cluster)) {
+        Some(Inner::Managers(managers)) => managers,
+        Some(Inner::NoCluster | Inner::Elsewhere(_) | Inner::NoListener(..)) | None => Vec::new(),
+    }
+}

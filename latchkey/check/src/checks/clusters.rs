@@ -1,0 +1,138 @@
+//! Whether the clusters, listeners and routes of the filter exist.
+
+use super::{Case, Findings, Inner, Lint};
+use crate::node::Node;
+use crate::read::Manager;
+use crate::rules::execute_cluster;
+use crate::write::is_local;
+
+const EXTENSION: &str = "InternalListener";
+
+/// The solution if something is not in this document.
+const ELSEWHERE: &str = "check a document that contains it";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    let gateway = case.gateway;
+    let is_complete = !gateway.may_have_more();
+    let state = &case.config.state.cluster;
+    match gateway.cluster(state) {
+        Some(cluster) => {
+            check_tls(case, cluster, found);
+            check_health(case, cluster, found);
+        }
+        None if is_complete => missing(case, "state.cluster", state, found),
+        None => {}
+    }
+    routes(case, case.guard.manager, found);
+    for (at, rule) in case.config.rules.iter().enumerate() {
+        let Some((name, _)) = execute_cluster(rule) else { continue };
+        let inner = gateway.inner(name);
+        if matches!(inner, Inner::NoListener(..) | Inner::Managers(_)) {
+            extension(case, found);
+        }
+        let (path, part) = match &inner {
+            Inner::Managers(managers) => {
+                managers.iter().for_each(|it| routes(case, it, found));
+                continue;
+            }
+            Inner::NoCluster if is_complete => {
+                missing(case, &format!("rules[{at}].execute.cluster"), name, found);
+                continue;
+            }
+            Inner::NoCluster => ("", format!("the cluster `{name}`")),
+            Inner::Elsewhere(cluster) if cluster.get("load_assignment").is_some() => {
+                let what = format!("the rule `{}` executes through `{name}`", rule.name);
+                let instead = "a cluster with an envoy_internal_address as its endpoint";
+                let place = gateway.place(cluster.path(), None);
+                found.add(Lint::ClusterNotInternal, place, what, instead);
+                continue;
+            }
+            Inner::Elsewhere(cluster) => {
+                (cluster.path(), format!("the endpoint of the cluster `{name}`"))
+            }
+            Inner::NoListener(cluster, listener) if is_complete => {
+                let what = format!("the listener `{listener}` does not exist");
+                let instead = format!("a listener `{listener}` with `internal_listener: {{}}`");
+                let place = gateway.place(cluster.path(), None);
+                found.add(Lint::InternalListenerMissing, place, what, instead);
+                continue;
+            }
+            Inner::NoListener(cluster, listener) => {
+                (cluster.path(), format!("the listener `{listener}`"))
+            }
+        };
+        let what = format!("{part} of the rule `{}` is not in this document", rule.name);
+        found.add(Lint::NotJudged, gateway.place(path, None), what, ELSEWHERE);
+    }
+}
+
+pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
+    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
+    cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
+        || cluster.get("transport_socket_matches").is_some()
+}
+
+/// Checks that connections to the state on other machines are encrypted.
+fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+    let localities = cluster.items("load_assignment.endpoints");
+    let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
+    let mut remote = endpoints.filter_map(|it| {
+        let address = it.text("endpoint.address.socket_address.address")?;
+        (!is_local(address)).then_some(address)
+    });
+    if !has_tls(cluster)
+        && let Some(address) = remote.next()
+    {
+        let place = case.gateway.place(&cluster.path_of("transport_socket"), None);
+        let what = format!("the connection to the state at {address} is not encrypted");
+        let instead = "a transport_socket, as `latchkey envoy-config --state-tls` adds it";
+        found.add(Lint::StateWithoutTls, place, what, instead);
+    }
+}
+
+/// Checks that Envoy notices if one of several servers is down.
+fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+    let localities = cluster.items("load_assignment.endpoints");
+    let servers = localities.iter().flat_map(|it| it.items("lb_endpoints")).count();
+    let notices =
+        !cluster.items("health_checks").is_empty() || cluster.get("outlier_detection").is_some();
+    if servers > 1 && !notices {
+        let place = case.gateway.place(&cluster.path_of("health_checks"), None);
+        let what = format!("the cluster of the state has {servers} servers and no health check");
+        let instead = "the health_checks and common_lb_config that `latchkey envoy-config` prints";
+        found.add(Lint::StateWithoutHealthChecks, place, what, instead);
+    }
+}
+
+fn routes(case: &Case<'_>, manager: &Manager<'_>, found: &mut Findings) {
+    if case.gateway.route_config(manager).is_none() {
+        let what = "the routes are not in this document";
+        found.add(Lint::NotJudged, case.place_in(manager, manager.node.path()), what, ELSEWHERE);
+    }
+}
+
+fn missing(case: &Case<'_>, field: &str, name: &str, found: &mut Findings) {
+    let what = format!("{field}: the cluster `{name}` does not exist");
+    let instead = format!("add a cluster `{name}`, as `latchkey envoy-config` does");
+    let clusters =
+        case.gateway.bootstrap.as_ref().map(|it| it.path_of("static_resources.clusters"));
+    let place = case.gateway.place(&clusters.unwrap_or_default(), None);
+    found.add(Lint::ClusterMissing, place, what, instead);
+}
+
+fn extension(case: &Case<'_>, found: &mut Findings) {
+    let Some(bootstrap) = &case.gateway.bootstrap else { return };
+    let extensions = bootstrap.items("bootstrap_extensions");
+    if extensions.iter().all(|it| it.typed_config_of(EXTENSION).is_none()) {
+        let what = "envoy.bootstrap.internal_listener is missing";
+        let instead = "- { name: envoy.bootstrap.internal_listener, typed_config: { \"@type\": \
+                       type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.\
+                       InternalListener } }";
+        found.add(
+            Lint::InternalListenersOff,
+            case.gateway.place(&bootstrap.path_of("bootstrap_extensions"), None),
+            what,
+            instead,
+        );
+    }
+}

@@ -1,0 +1,181 @@
+//! Whether clients can choose their own name.
+//!
+//! A header is safe if a filter before Latchkey sets or verifies it.
+
+use latchkey_core::config::{ClientName, Rule};
+
+use super::certificate;
+use super::{Case, Findings, Lint};
+use crate::node::Node;
+use crate::read::{Filter, Overlap, Route, overlap};
+
+/// Filters that never set a client's name.
+const KNOWN: [&str; 14] = [
+    "Cors",
+    "RBAC",
+    "HealthCheck",
+    "LocalRateLimit",
+    "RateLimit",
+    "Buffer",
+    "Compressor",
+    "Decompressor",
+    "GrpcWeb",
+    "HTTPFault",
+    "BandwidthLimit",
+    "AdmissionControl",
+    "CsrfPolicy",
+    "OnDemand",
+];
+
+/// Whether a filter makes a header safe.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Proof {
+    /// It neither sets nor verifies the header.
+    None,
+    /// This check cannot see what it does.
+    Unknown,
+    /// It does.
+    Proven,
+}
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for (at, rule) in case.config.rules.iter().enumerate() {
+        // An old name still gives access to stored responses.
+        for client in rule.clients() {
+            match &client.name {
+                ClientName::Header(name) if name == certificate::HEADER => {
+                    certificate::check(case, found);
+                    certificate::header(case, rule, found);
+                }
+                ClientName::Header(name) => header(case, rule, name, found),
+                ClientName::JwtClaim { payload, .. } => jwt(case, at, payload, found),
+                ClientName::UriSan => certificate::check(case, found),
+                ClientName::Fixed(_) => {}
+            }
+        }
+    }
+}
+
+fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
+    let proof = header_proof(case, name, rule, |_| true);
+    if proof == Proof::Proven {
+        return;
+    }
+    let place = case.place(&case.guard.manager.node.path_of("http_filters"));
+    let rule = &rule.name;
+    let instead = format!(
+        "an authentication filter before Latchkey that sets `{name}`, such as api_key_auth with \
+         `forwarding.header`, or jwt_authn with `claim_to_headers`"
+    );
+    if proof == Proof::Unknown {
+        let what = format!("`{name}` names the clients of the rule `{rule}`");
+        let instead =
+            format!("no change if one of these filters overwrites `{name}`, otherwise {instead}");
+        found.add(Lint::ClientUnproven, place, what, instead);
+    } else {
+        let what = format!(
+            "`{name}` names the clients of the rule `{rule}`, and no filter before Latchkey sets it"
+        );
+        found.add(Lint::ClientForgeable, place, what, instead);
+    }
+}
+
+/// Whether the filters before Latchkey make a header safe on all routes of the rule.
+pub(super) fn header_proof(
+    case: &Case<'_>,
+    header: &str,
+    rule: &Rule,
+    counts: impl Fn(&Filter<'_>) -> bool,
+) -> Proof {
+    let filters = || case.guard.before().iter().filter(|it| counts(it));
+    let on = |route: &Route<'_>| {
+        let running = filters().filter(|it| route.runs(it));
+        running.map(|it| proof(it, route.per_filter(it.name()).as_ref(), header, rule)).max()
+    };
+    let routes = case.routes(rule);
+    let known = routes.iter().map(|it| on(it).unwrap_or(Proof::None)).min();
+    known.unwrap_or_else(|| {
+        let unknown = |it: &Filter<'_>| match it.needs_route() {
+            true => Proof::Unknown,
+            false => proof(it, None, header, rule),
+        };
+        filters().map(unknown).max().unwrap_or(Proof::None)
+    })
+}
+
+/// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration of it.
+fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule) -> Proof {
+    let Some(config) = filter.config() else { return Proof::Unknown };
+    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let proven = match filter.kind {
+        "ApiKeyAuth" => {
+            let of = |field: &str| own.and_then(|it| it.get(field)).or(config.get(field));
+            let sources = of("key_sources").map(|it| it.list()).unwrap_or_default();
+            is(of("forwarding").and_then(|it| it.text("header")))
+                || sources.iter().any(|it| is(it.text("header")))
+        }
+        "BasicAuth" => is(config.text("forward_username_header")) || header == "authorization",
+        "JwtAuthentication" => {
+            let mut providers = config.entries("providers").into_iter();
+            if providers.any(|(_, provider)| jwt_proves(&provider, header)) {
+                return jwt_required(&config, rule);
+            }
+            false
+        }
+        kind if KNOWN.contains(&kind) => false,
+        // External services, scripts and unknown filters.
+        _ => return Proof::Unknown,
+    };
+    if proven { Proof::Proven } else { Proof::None }
+}
+
+fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
+    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let sets = provider.items("claim_to_headers").iter().any(|it| is(it.text("header_name")));
+    let from = provider.items("from_headers");
+    let reads =
+        from.iter().any(|it| is(it.text("name"))) || (from.is_empty() && header == "authorization");
+    sets || reads || is(provider.text("forward_payload_header"))
+}
+
+/// Whether the filter requires a token for the rule's requests. Its first matching rule decides.
+fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
+    let mut sure = true;
+    for asked in config.items("rules") {
+        let overlap = overlap(&asked, rule, rule.matches.path.as_ref());
+        let asks = asked.get("requires").is_some() || asked.get("requirement_name").is_some();
+        match overlap {
+            Overlap::None => {}
+            Overlap::Some => sure &= asks,
+            Overlap::All if sure && asks => return Proof::Proven,
+            Overlap::All => return if asks { Proof::Unknown } else { Proof::None },
+        }
+    }
+    let elsewhere = ["requirement_map", "filter_state_rules"];
+    let touches = |it: &Node<'_>| overlap(it, rule, rule.matches.path.as_ref()) != Overlap::None;
+    if elsewhere.iter().any(|it| config.get(it).is_some())
+        || config.items("rules").iter().any(touches)
+    {
+        Proof::Unknown
+    } else {
+        Proof::None
+    }
+}
+
+fn jwt(case: &Case<'_>, at: usize, payload: &str, found: &mut Findings) {
+    let mut filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
+    let has_payload = filters.any(|filter| {
+        let providers = filter.config().map(|it| it.entries("providers")).unwrap_or_default();
+        providers.iter().any(|(_, it)| it.text("payload_in_metadata") == Some(payload))
+    });
+    if has_payload {
+        return;
+    }
+    let place = case.place(&case.guard.manager.node.path_of("http_filters"));
+    let what = format!(
+        "rules[{at}] reads a claim from `{payload}`, and no jwt_authn provider before Latchkey \
+         stores its payload there"
+    );
+    let instead = format!("payload_in_metadata: {payload}");
+    found.add(Lint::JwtPayloadMissing, place, what, instead);
+}

@@ -1,0 +1,52 @@
+//! Whether internal listeners mark who sent a response.
+
+use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+
+use super::{Case, Findings, Lint, executing};
+use crate::node::Node;
+use crate::read::{Manager, is_set};
+use crate::rules::execute_cluster;
+
+/// The headers and their required values.
+const MARKERS: [(&str, &str); 2] = [
+    (DETAILS_HEADER, "%RESPONSE_CODE_DETAILS%"),
+    (ATTEMPTS_HEADER, "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"),
+];
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in case.config.rules.iter().filter(|it| execute_cluster(it).is_some()) {
+        for inner in executing(case, rule) {
+            let missing = MARKERS.into_iter().filter(|it| !marks(case, inner, *it));
+            let missing: Vec<&str> = missing.map(|(name, _)| name).collect();
+            if !missing.is_empty() {
+                let place = case.place_in(inner, &inner.node.path_of("http_filters"));
+                let what = format!("{} not set on all responses", missing.join(", "));
+                let instead = "the header_mutation filter that `latchkey envoy-config` prints";
+                found.add(Lint::MarkersMissing, place, what, instead);
+            }
+        }
+    }
+}
+
+/// Whether all responses get the header: from a filter, or from the routes and, for Envoy's own
+/// responses, from `local_reply_config`.
+fn marks(case: &Case<'_>, inner: &Manager<'_>, marker: (&str, &str)) -> bool {
+    let mappers = inner.node.items("local_reply_config.mappers");
+    inner.sets("response_mutations", marker)
+        || (mappers.iter().any(|it| has(it, "headers_to_add", marker))
+            && case.gateway.route_config(inner).is_none_or(|it| routes_add(&it, marker)))
+}
+
+/// Whether every response on these routes gets the header.
+fn routes_add(config: &Node<'_>, marker: (&str, &str)) -> bool {
+    let adds = |node: &Node<'_>| has(node, "response_headers_to_add", marker);
+    adds(config)
+        || config
+            .items("virtual_hosts")
+            .iter()
+            .all(|host| adds(host) || host.items("routes").iter().all(adds))
+}
+
+fn has(node: &Node<'_>, list: &str, marker: (&str, &str)) -> bool {
+    node.items(list).iter().any(|it| is_set(it, marker))
+}

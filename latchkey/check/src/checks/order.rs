@@ -1,0 +1,180 @@
+//! The order of filters, and what a detached execution skips.
+
+use latchkey_core::config::{Execute, ExecuteTo, Rule};
+use latchkey_core::headers::SENT_ONCE;
+use serde_json::Value;
+
+use super::{Case, Findings, Lint, executing};
+use crate::node::Node;
+use crate::read::{Filter, Manager, Route};
+
+/// Types of authentication and authorisation filters.
+const AUTHENTICATION: [&str; 6] =
+    ["JwtAuthentication", "ExtAuthz", "OAuth2", "BasicAuth", "ApiKeyAuth", "RBAC"];
+
+/// What a route's action can do, except for choosing a cluster. No execution uses retry policies.
+const ACTION: [&str; 17] = [
+    "prefix_rewrite",
+    "regex_rewrite",
+    "path_rewrite_policy",
+    "path_rewrite",
+    "host_rewrite_literal",
+    "host_rewrite_header",
+    "host_rewrite_path_regex",
+    "host_rewrite",
+    "auto_host_rewrite",
+    "append_x_forwarded_host",
+    "hash_policy",
+    "internal_redirect_policy",
+    "metadata_match",
+    "timeout",
+    "idle_timeout",
+    "max_stream_duration",
+    "request_mirror_policies",
+];
+
+/// The same, for fields of routes, virtual hosts and the whole route configuration.
+const HEADERS: [&str; 4] = [
+    "request_headers_to_add",
+    "request_headers_to_remove",
+    "response_headers_to_add",
+    "response_headers_to_remove",
+];
+
+const FIRST: &str = "put it before the Latchkey filter";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
+        for filter in case.after(rule) {
+            let lint = match filter {
+                it if is_authentication(it) => Lint::AuthenticationAfter,
+                it if is_cors(it) => Lint::CorsAfter,
+                _ => continue,
+            };
+            let what = format!("`{}` comes after the Latchkey filter", filter.name());
+            found.add(lint, case.place(filter.node.path()), what, FIRST);
+        }
+        match &rule.execute {
+            Execute::Detached { to: ExecuteTo::Direct, .. } => direct(case, rule, found),
+            Execute::Detached { to: ExecuteTo::Cluster(_), .. } => cluster(case, rule, found),
+            Execute::Attached => {}
+        }
+    }
+}
+
+fn is_cors(filter: &Filter<'_>) -> bool {
+    filter.kind == "Cors"
+}
+
+pub(super) fn is_authentication(filter: &Filter<'_>) -> bool {
+    AUTHENTICATION.contains(&filter.kind)
+}
+
+fn direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let instead = "`execute.cluster` with an internal listener that has these filters and routes";
+    for filter in case.after(rule) {
+        let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
+        found.add(Lint::DirectSkipsFilters, case.place(filter.node.path()), what, instead);
+    }
+    for route in case.routes(rule) {
+        let mut clusters = route.clusters().into_iter().filter_map(|it| case.gateway.cluster(it));
+        if let Some(cluster) = clusters.find(|it| it.text("type") == Some("ORIGINAL_DST")) {
+            let name = cluster.text("name").unwrap_or_default();
+            let what = format!("the cluster `{name}` has no address of its own");
+            let instead = "in Istio, a `Sidecar` with a `defaultEndpoint`, as `latchkey envoy-config \
+                           --for istio-sidecar` prints it";
+            let place = case.gateway.place(&cluster.path_of("type"), None);
+            found.add(Lint::DirectWithoutAddress, place, what, instead);
+        }
+        for skipped in skipped(&route) {
+            let field = skipped.path().rsplit('.').next().unwrap_or_default();
+            let what = format!("the rule `{}` skips {field}", rule.name);
+            found.add(Lint::DirectSkipsRoute, case.place(skipped.path()), what, instead);
+        }
+    }
+}
+
+/// The settings of a route that a direct execution skips.
+fn skipped<'a>(route: &Route<'a>) -> Vec<Node<'a>> {
+    if !route.forwards() {
+        return Vec::new();
+    }
+    let action = ACTION.iter().filter_map(|field| route.inherited(field));
+    let headers = [&route.node, &route.host, &route.config].into_iter();
+    let headers = headers.flat_map(|it| HEADERS.iter().filter_map(|field| it.get(field)));
+    let weighted = route.node.items("route.weighted_clusters.clusters");
+    let of_clusters = weighted.iter().flat_map(|cluster| {
+        let fields = HEADERS.iter().chain(&["host_rewrite_literal", "metadata_match"]);
+        fields.filter_map(|field| cluster.get(field))
+    });
+    let all = action.chain(headers).chain(of_clusters);
+    all.filter(|it| !is_default(it.value())).collect()
+}
+
+/// Whether a field has no effect.
+fn is_default(field: &Value) -> bool {
+    match field {
+        Value::Array(items) => items.iter().all(is_for_the_filter),
+        Value::Object(fields) => fields.values().all(is_default),
+        Value::String(text) => text.is_empty() || text == "0s",
+        Value::Bool(it) => !it,
+        Value::Null | Value::Number(_) => false,
+    }
+}
+
+/// Whether a header is for the Latchkey filter. A direct execution does not need it.
+fn is_for_the_filter(header: &Value) -> bool {
+    let name = header.pointer("/header/key").and_then(Value::as_str).unwrap_or_default();
+    name.starts_with("x-latchkey-") || name == SENT_ONCE.0
+}
+
+/// Whether a direct execution would do the same as one through the listener `inner`, which then only
+/// sends requests to the cluster of the client's route.
+fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool {
+    let is_plain = |filter: &Filter<'a>| {
+        let more = filter.config().and_then(|it| it.get("upstream_http_filters"));
+        filter.mutates_headers() || (filter.is_router() && more.is_none())
+    };
+    // A control plane can change these routes at any time.
+    let is_shared = inner.node.get("rds").is_some();
+    let observes = ["access_log", "tracing"].iter().any(|field| inner.node.get(field).is_some());
+    let cluster = |routes: &[Route<'a>]| {
+        let mut clusters: Vec<_> = routes.iter().map(Route::clusters).collect();
+        clusters.dedup();
+        let forwards = routes.iter().all(|it| it.forwards() && skipped(it).is_empty());
+        clusters.pop().filter(|it| clusters.is_empty() && forwards && it.len() == 1)
+    };
+    let inside = cluster(&case.routes_in(inner, rule));
+    case.after(rule).next().is_none()
+        && inner.filters.iter().all(is_plain)
+        && !observes
+        && !is_shared
+        && inside.is_some()
+        && inside == cluster(&case.routes(rule))
+}
+
+fn cluster(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for inner in executing(case, rule) {
+        if is_like_direct(case, rule, inner) {
+            let listener = inner.listener_name();
+            let what =
+                format!("the listener `{listener}` does nothing for the rule `{}`", rule.name);
+            let place = case.place_in(inner, inner.listener.path());
+            found.add(Lint::ListenerNotNeeded, place, what, "`\"execute\": { \"direct\": true }`");
+        }
+        // Other lints report filters that must come first.
+        let after = case.after(rule).filter(|it| !is_authentication(it) && !is_cors(it));
+        for filter in after {
+            if inner.filters.iter().any(|it| it.kind == filter.kind) {
+                continue;
+            }
+            let (name, listener) = (filter.name(), inner.listener_name());
+            let what = format!("the listener `{listener}` has no filter like `{name}`");
+            let instead = format!(
+                "add `{name}` to the listener `{listener}`, or put it before the Latchkey filter"
+            );
+            let place = case.place(filter.node.path());
+            found.add(Lint::ClusterSkipsFilters, place, what, instead);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Whether another path or host leads around a rule.
+
+use latchkey_core::config::{OnUnmatched, Rule};
+
+use super::{Case, Findings, Lint};
+use crate::read::{RULE, Route};
+use crate::rules::covers;
+
+/// Safe settings for `%2F` in paths.
+const ESCAPED: [&str; 3] = ["REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE_AND_FORWARD"];
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    paths(case, found);
+    if case.config.on_unmatched == OnUnmatched::Pass {
+        case.config.rules.iter().for_each(|rule| hosts(case, rule, found));
+    }
+}
+
+/// Finds routes to the rule's service for any other `Host`.
+fn hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let mut any_host = rule.clone();
+    any_host.matches.hosts.clear();
+    let covered = || case.config.rules.iter().any(|it| covers(&it.matches, &any_host.matches));
+    if rule.matches.hosts.is_empty() || covered() {
+        return;
+    }
+    let guarded = case.routes(rule);
+    let services: Vec<&str> = guarded.iter().flat_map(Route::clusters).collect();
+    let is_open = |route: &Route<'_>| {
+        route.node.text(RULE).is_none()
+            && route.host.texts("domains").contains(&"*")
+            && route.clusters().iter().any(|it| services.contains(it))
+    };
+    if let Some(route) = case.routes(&any_host).into_iter().find(is_open) {
+        let what =
+            format!("the rule `{}` has `hosts`, but this virtual host accepts any host", rule.name);
+        let instead = "set `domains` to the rule's hosts, or remove `hosts` from the rule";
+        found.add(Lint::HostsOpen, case.place(&route.host.path_of("domains")), what, instead);
+    }
+}
+
+fn paths(case: &Case<'_>, found: &mut Findings) {
+    if case.config.rules.iter().all(|rule| rule.matches.path.is_none()) {
+        return;
+    }
+    let manager = &case.guard.manager.node;
+    let escaped = manager.text("path_with_escaped_slashes_action");
+    let missing: Vec<&str> = [
+        (manager.is_true("normalize_path"), "normalize_path: true"),
+        (manager.is_true("merge_slashes"), "merge_slashes: true"),
+        (
+            escaped.is_some_and(|it| ESCAPED.contains(&it)),
+            "path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT",
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(is, line)| (!is).then_some(line))
+    .collect();
+    if !missing.is_empty() {
+        let what = "Envoy does not normalise paths";
+        let place = case.place(manager.path());
+        found.add(Lint::PathNotNormalised, place, what, missing.join(", "));
+    }
+}

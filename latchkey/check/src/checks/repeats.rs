@@ -1,0 +1,112 @@
+//! Whether Envoy could execute a request more than once under one claim.
+
+use latchkey_core::config::{Execute, ExecuteTo};
+use latchkey_core::headers::SENT_ONCE;
+
+use super::{Case, Findings, Lint, Place, executing};
+use crate::node::Node;
+use crate::read::{Manager, Route, http_options, is_set};
+
+/// Conditions under which the upstream has not seen the request.
+const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
+
+/// Internal listeners need their own header, because the filter's ends at the first router.
+const SEND_ONCE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
+                         sets `x-envoy-max-retries: 0`";
+
+const WITHOUT: &str = "a separate route for guarded requests, without this policy";
+
+type PlaceOf<'a> = &'a dyn Fn(&str) -> Place;
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
+        for manager in executing(case, rule) {
+            let place = |path: &str| case.place_in(manager, path);
+            for route in case.routes_in(manager, rule).iter().filter(|it| it.forwards()) {
+                let mirrors = route.inherited("request_mirror_policies");
+                let mirrors = mirrors.or_else(|| route.config.get("request_mirror_policies"));
+                mirroring(mirrors, &place, found);
+                redirects(route, &place, found);
+                clusters(case, route, found);
+                if !is_sent_once(&rule.execute, manager, route) {
+                    retries_and_hedges(route, &place, found);
+                    each_cluster(case, route, |options, place| {
+                        retries(options.get("retry_policy"), place, found);
+                    });
+                }
+            }
+        }
+        // A direct execution calls the route's cluster, which can have its own policies.
+        if matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. }) {
+            case.routes(rule).iter().for_each(|route| clusters(case, route, found));
+        }
+    }
+}
+
+/// Whether requests have the header that turns off retries and hedging.
+fn is_sent_once(execute: &Execute, manager: &Manager<'_>, route: &Route<'_>) -> bool {
+    match execute {
+        // The filter sets it for the first router.
+        Execute::Attached | Execute::Detached { to: ExecuteTo::Direct, .. } => true,
+        Execute::Detached { to: ExecuteTo::Cluster(_), .. } => {
+            let levels = [&route.config, &route.host, &route.node];
+            let mut added = levels.iter().flat_map(|it| it.items("request_headers_to_add"));
+            manager.sets("request_mutations", SENT_ONCE) || added.any(|it| is_set(&it, SENT_ONCE))
+        }
+    }
+}
+
+fn clusters(case: &Case<'_>, route: &Route<'_>, found: &mut Findings) {
+    each_cluster(case, route, |options, place| {
+        mirroring(options.get("request_mirror_policies"), place, found);
+    });
+}
+
+/// Since Envoy 1.37, clusters can have these policies for routes without one.
+fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut with: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
+    let place = |path: &str| case.gateway.place(path, None);
+    for cluster in route.clusters().iter().filter_map(|name| case.gateway.cluster(name)) {
+        if let Some(options) = http_options(cluster) {
+            with(&options, &place);
+        }
+    }
+}
+
+fn retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
+    let Some(policy) = policy else { return };
+    let on = policy.text("retry_on").unwrap_or_default();
+    let conditions: Vec<&str> = on.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+    if conditions.is_empty() {
+        return;
+    }
+    let what = format!("retry_on: {on}");
+    if conditions.iter().all(|it| UNSENT.contains(it)) {
+        let instead = "no change is needed";
+        found.add(Lint::RouteRetriesUnsent, place(policy.path()), what, instead);
+    } else {
+        found.add(Lint::RouteRetries, place(policy.path()), what, SEND_ONCE);
+    }
+}
+
+fn mirroring(policies: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
+    let is_empty = |it: &Node<'_>| it.value().as_array().is_some_and(Vec::is_empty);
+    if let Some(policies) = policies.filter(|it| !is_empty(it)) {
+        let what = "Envoy mirrors guarded requests";
+        found.add(Lint::RouteMirrors, place(policies.path()), what, WITHOUT);
+    }
+}
+
+fn retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+    retries(route.inherited("retry_policy"), place, found);
+    if let Some(policy) = route.inherited("hedge_policy") {
+        let what = "Envoy hedges guarded requests";
+        found.add(Lint::RouteHedges, place(policy.path()), what, SEND_ONCE);
+    }
+}
+
+fn redirects(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+    if let Some(policy) = route.node.at("route.internal_redirect_policy") {
+        let what = "Envoy follows redirects of guarded requests";
+        found.add(Lint::RouteRedirects, place(policy.path()), what, WITHOUT);
+    }
+}

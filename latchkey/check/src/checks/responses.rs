@@ -1,0 +1,83 @@
+//! Whether the filter gets every response of the upstream.
+
+use latchkey_core::config::{Execute, ExecuteTo, Rule};
+
+use super::{Case, Findings, Inner, Lint, Place, executing};
+use crate::node::Node;
+use crate::read::http_options;
+use crate::rules::execute_cluster;
+
+/// Limits of clusters, their defaults, and the margin for headers that an internal listener adds.
+const LIMITS: [(&str, u64, u64); 2] =
+    [("max_headers_count", 100, 10), ("max_response_headers_kb", 80, 1)];
+
+const OPTIONS: &str = "common_http_protocol_options";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
+        let services = services(case, rule);
+        for service in &services {
+            keep_alive(case, service, found);
+        }
+        if let Some((name, _)) = execute_cluster(rule)
+            && let (Some(cluster), Inner::Managers(_)) =
+                (case.gateway.cluster(name), case.gateway.inner(name))
+        {
+            limits(case, cluster, &services, found);
+        }
+    }
+}
+
+/// The upstream clusters of the rule's requests in this document.
+fn services<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Node<'a>> {
+    let managers = match rule.execute {
+        Execute::Detached { to: ExecuteTo::Direct, .. } => vec![case.guard.manager],
+        Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => {
+            executing(case, rule)
+        }
+    };
+    let routes = managers.into_iter().flat_map(|it| case.routes_in(it, rule));
+    let names = routes.flat_map(|it| it.clusters());
+    names.filter_map(|it| case.gateway.cluster(it)).collect()
+}
+
+/// Only HTTP/1 needs this. HTTP/2 reports the requests that a closing connection did not accept.
+fn keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
+    const FIELD: &str = "idle_timeout";
+    let newer = ["http2_protocol_options", "http3_protocol_options"];
+    let explicit = http_options(service).and_then(|it| it.get("explicit_http_config"));
+    let is_newer = explicit.is_some_and(|it| newer.iter().any(|field| it.get(field).is_some()));
+    let timeout_ms = option(service, |it| it.milliseconds(FIELD)).unwrap_or_default();
+    if timeout_ms == 0 && !is_newer {
+        let name = service.text("name").unwrap_or_default();
+        let what = format!("Envoy keeps idle connections to `{name}` for an hour or longer");
+        let instead = format!("{FIELD}: 4s, or less than the service's own keep-alive timeout");
+        found.add(Lint::IdleTimeoutMissing, place(case, service, FIELD), what, instead);
+    }
+}
+
+fn limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &mut Findings) {
+    for (field, default, added) in LIMITS {
+        let limit = |it: &Node<'_>| option(it, |it| it.number(field)).unwrap_or(default);
+        let largest = services.iter().map(|it| limit(it)).max().unwrap_or(default);
+        let limit = limit(cluster);
+        if limit < largest.saturating_add(added) {
+            let what = format!("{field} is {limit}, but {largest} for the upstream's cluster");
+            let instead = format!("{field}: {}", largest.saturating_mul(2));
+            let place = place(case, cluster, field);
+            found.add(Lint::ResponseHeadersLimited, place, what, instead);
+        }
+    }
+}
+
+/// An HTTP option. Older configurations have it on the cluster itself.
+fn option<T>(cluster: &Node<'_>, read: impl Fn(&Node<'_>) -> Option<T>) -> Option<T> {
+    let of = |it: Option<Node<'_>>| it?.get(OPTIONS).and_then(|it| read(&it));
+    of(http_options(cluster)).or_else(|| of(Some(cluster.clone())))
+}
+
+/// The place of that option.
+fn place(case: &Case<'_>, cluster: &Node<'_>, field: &str) -> Place {
+    let options = http_options(cluster).unwrap_or_else(|| cluster.clone());
+    case.gateway.place(&options.path_of(&format!("{OPTIONS}.{field}")), None)
+}

@@ -1,0 +1,109 @@
+//! `latchkey check` finds mistakes that break a guarantee before Envoy runs, and `latchkey
+//! envoy-config` writes a configuration without them.
+//!
+//! The filter's own code reads the filter's configuration. In Envoy's configuration, this crate
+//! only looks for what can break a guarantee. `docs/check.md` explains each finding.
+
+#![forbid(unsafe_code)]
+
+use std::path::Path;
+
+mod change;
+mod checks;
+mod finding;
+mod input;
+mod link;
+mod lint;
+mod node;
+mod output;
+mod read;
+mod rules;
+mod write;
+mod yaml;
+
+pub use finding::{Finding, Findings, Fix, Place};
+pub use input::{Document, InputError};
+pub use link::Link;
+pub use lint::{Lint, Severity};
+pub use output::{Output, human, json};
+pub use write::{
+    Endpoint, EndpointError, IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE,
+    Target, TargetError, Values, envoy_config, local, manifests, variables,
+};
+
+/// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
+#[must_use]
+pub fn check_files(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    check_files_against(filter, envoy, None, Link::default(), strict, as_json)
+}
+
+/// Like [`check_files`], and compares them with the configuration in `old` and with `link`.
+#[must_use]
+pub fn check_files_against(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    old: Option<&Path>,
+    link: Link,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    if envoy == old && old == Some(Path::new("-")) {
+        let reason = "only one of --envoy and --against can read it. Pass a file".to_owned();
+        return Output::unusable(&InputError::whole("standard input", reason), as_json);
+    }
+    let checked = filter.map(Document::read).transpose().and_then(|filter| {
+        let envoy = envoy.map(Document::read_envoy).transpose()?;
+        let old = old.map(Document::read_envoy).transpose()?;
+        check_against(filter.as_ref(), envoy.as_ref(), old.as_ref(), link)
+    });
+    match checked {
+        Ok(findings) => {
+            let stdout = if as_json { json(&findings) } else { human(&findings) };
+            Output { stdout, stderr: String::new(), code: findings.exit_code(strict) }
+        }
+        Err(error) => Output::unusable(&error, as_json),
+    }
+}
+
+/// Checks the filter's configuration and Envoy's. Without `filter`, it uses the configuration that
+/// is embedded in `envoy`.
+///
+/// # Errors
+/// If one of them is invalid.
+pub fn check(filter: Option<&Document>, envoy: Option<&Document>) -> Result<Findings, InputError> {
+    check_against(filter, envoy, None, Link::default())
+}
+
+/// Like [`check`], and finds what happens to the keys that were stored under `old`, which is a
+/// configuration of the filter or of Envoy. It also finds timeouts that are too short for `link`.
+///
+/// # Errors
+/// If one of them is invalid.
+pub fn check_against(
+    filter: Option<&Document>,
+    envoy: Option<&Document>,
+    old: Option<&Document>,
+    link: Link,
+) -> Result<Findings, InputError> {
+    let mut found = Findings::default();
+    let config = filter.map(Document::config).transpose()?;
+    if let (Some(document), Some(config)) = (filter, &config) {
+        rules::check(config, &document.places(), &mut found);
+        link.check_filter(config, &document.places(), &mut found);
+    }
+    if let Some(document) = envoy {
+        let yaml = document.yaml()?;
+        let gateway = read::Gateway::new(&document.name, &yaml);
+        checks::check(&gateway, document, config.as_ref(), link, &mut found)?;
+    }
+    if let Some(old) = old {
+        change::check(filter, envoy, old, &mut found)?;
+    }
+    found.sort();
+    Ok(found)
+}

@@ -1,0 +1,51 @@
+//! The gateway of `latchkey up`.
+
+use latchkey_core::config::ClientName;
+
+use super::template::replace_all;
+use super::{Values, render};
+use crate::{Document, Findings, InputError, check};
+
+const ACCESS_LOG: &str = r#"stat_prefix: ingress
+          access_log:
+          - name: envoy.access_loggers.stderr
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.access_loggers.stream.v3.StderrAccessLog
+              log_format:
+                omit_empty_values: true
+                text_format_source:
+                  inline_string: "%REQ(:METHOD)% %PATH(NQ)% %RESPONSE_CODE% %DURATION% ms %FILTER_STATE(wasm.latchkey_outcome:PLAIN)%\n"
+"#;
+
+/// Around the template's authentication.
+const AUTHENTICATION: [&str; 2] =
+    ["          # Authentication must come", "          - name: latchkey\n"];
+
+/// A configuration of Envoy that logs each request.
+pub struct Local {
+    /// The YAML.
+    pub text: String,
+    /// What `latchkey check` finds in it.
+    pub findings: Findings,
+    /// Whether clients need one of the template's API keys, because a rule wants their name.
+    pub needs_api_key: bool,
+}
+
+/// Makes it, with Envoy's admin endpoint at `admin_port`.
+///
+/// # Errors
+/// If the filter's configuration is invalid.
+pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Local, InputError> {
+    let edits = [
+        ("stat_prefix: ingress\n", ACCESS_LOG.to_owned()),
+        ("port_value: 9901 } }\n\noverload", format!("port_value: {admin_port} }} }}\n\noverload")),
+    ];
+    let mut text = replace_all(&render(values, Some(config))?, &edits);
+    let needs_api_key =
+        config.config()?.rules.iter().any(|it| matches!(it.client.name, ClientName::Header(_)));
+    if !needs_api_key && let [Some(start), Some(end)] = AUTHENTICATION.map(|it| text.find(it)) {
+        text.replace_range(start..end, "");
+    }
+    let envoy = Document { name: "envoy.yaml".to_owned(), text };
+    Ok(Local { findings: check(None, Some(&envoy))?, text: envoy.text, needs_api_key })
+}

@@ -1,0 +1,59 @@
+//! Changes the connection to the state in a configuration of the filter.
+
+use serde_json::{Deserializer, Map, Value};
+
+/// The variable with the server's token, if the configuration names no other.
+pub(super) const TOKEN: &str = "LATCHKEY_TOKEN";
+
+/// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`. The rest
+/// of the text stays.
+pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -> String {
+    let Some((before, mut state, after)) = split(text) else { return text.to_owned() };
+    let previous = state.clone();
+    if let Some(cluster) = cluster {
+        state.insert("cluster".to_owned(), cluster.into());
+    }
+    if state.get("token_env").is_none_or(Value::is_null) {
+        state.insert("token_env".to_owned(), TOKEN.into());
+        if !needs_token {
+            state.insert("token_optional".to_owned(), true.into());
+        }
+    }
+    if state == previous {
+        return text.to_owned();
+    }
+    let fields = state.iter().map(|(name, value)| format!("\"{name}\": {value}"));
+    let fields: Vec<String> = fields.collect();
+    format!("{before}{{ {} }}{after}", fields.join(", "))
+}
+
+/// The object `state`, and the text around it. Only this field of a valid configuration has this name and an
+/// object.
+fn split(text: &str) -> Option<(&str, Map<String, Value>, &str)> {
+    text.match_indices("\"state\"").find_map(|(at, name)| {
+        let value = text[at + name.len()..].trim_start().strip_prefix(':')?.trim_start();
+        let mut objects = Deserializer::from_str(value).into_iter::<Map<String, Value>>();
+        let state = objects.next()?.ok()?;
+        let before = &text[..text.len() - value.len()];
+        Some((before, state, &value[objects.byte_offset()..]))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_only_the_state() {
+        let text = r#"{ "namespace": "state", "state" : {"cluster":"a","timeout_ms":9}, "b": 1 }"#;
+        assert!(
+            with_state(text, None, false).contains(r#""LATCHKEY_TOKEN", "token_optional": true }"#)
+        );
+        assert_eq!(
+            with_state(text, Some("b|c"), true),
+            r#"{ "namespace": "state", "state" : { "cluster": "b|c", "timeout_ms": 9, "token_env": "LATCHKEY_TOKEN" }, "b": 1 }"#
+        );
+        let named = r#"{ "state": { "cluster": "a", "token_env": "OWN" } }"#;
+        assert_eq!(with_state(named, None, true), named);
+    }
+}

@@ -1,0 +1,164 @@
+//! What `latchkey envoy-config --for` prints.
+
+use latchkey_check::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, manifests};
+use serde_json::Value;
+
+const PLATFORMS: [(Platform, &str); 3] = [
+    (Platform::EnvoyGateway, "envoy-gateway"),
+    (Platform::IstioGateway, "istio-gateway"),
+    (Platform::IstioSidecar, "istio-sidecar"),
+];
+
+fn values(platform: Platform) -> Manifests {
+    let (state, filter) = (STATE_SERVICE.parse().unwrap(), IMAGE.to_owned());
+    Manifests {
+        platform,
+        target: None,
+        xds_listener: None,
+        xds_routes: None,
+        state,
+        state_tls: None,
+        filter,
+    }
+}
+
+/// The output for this configuration of the filter.
+fn with(config: &str, values: &Manifests) -> Output {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), config).unwrap();
+    manifests(values, Some(file.path()))
+}
+
+#[test]
+fn deploy_has_the_output_for_the_default_rules() {
+    for (platform, name) in PLATFORMS {
+        let printed = manifests(&values(platform), None);
+        assert_eq!((printed.stderr.as_str(), printed.code), ("", 0));
+        let file = format!("{}/../../deploy/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        if std::env::var_os("LATCHKEY_UPDATE").is_some() {
+            std::fs::write(&file, &printed.stdout).unwrap();
+        }
+        let deployed = std::fs::read_to_string(&file).unwrap_or_default();
+        assert!(
+            deployed == printed.stdout,
+            "deploy/{name}.yaml differs. Update it with `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`"
+        );
+    }
+}
+
+const CONFIG: &str = r#"{
+  "namespace": "prod",
+  "secrets": [ { "id": "1", "env": "ORDERS_SECRET" } ],
+  "state": { "cluster": "state" },
+  "rules": [ {
+    "name": "orders",
+    "match": { "path_prefix": "/orders" },
+    "client": { "header": "X-Tenant" },
+    "execute": { "direct": true, "timeout_ms": 120000 },
+    "on_ambiguous": "hold",
+    "request_body_max_bytes": 4194304
+  } ]
+}"#;
+
+/// The lines that the default output does not have.
+fn changed(config: &str, platform: Platform, target: &str) -> String {
+    let target = Some(target.parse().unwrap());
+    let before = manifests(&values(platform), None).stdout;
+    let after = with(config, &Manifests { target, ..values(platform) });
+    assert_eq!(after.stderr, "");
+    let lines = after.stdout.lines().filter(|line| before.lines().all(|it| it != *line));
+    lines.map(|line| format!("{}\n", line.trim_start())).collect()
+}
+
+#[test]
+fn manifests_fit_the_rules() {
+    insta::assert_snapshot!(changed(CONFIG, Platform::EnvoyGateway, "shop/public/https"), @r#"
+    metadata: { name: latchkey, namespace: shop }
+    - { name: ORDERS_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: orders_secret } } }
+    metadata: { name: latchkey, namespace: shop }
+    env: { hostKeys: [ LATCHKEY_TOKEN, ORDERS_SECRET ] }
+    "namespace": "prod",
+    "secrets": [ { "id": "1", "env": "ORDERS_SECRET" } ],
+    "state": { "cluster": "state", "token_env": "LATCHKEY_TOKEN" },
+    "rules": [ {
+    "name": "orders",
+    "match": { "path_prefix": "/orders" },
+    "client": { "header": "X-Tenant" },
+    "execute": { "direct": true, "timeout_ms": 120000 },
+    "on_ambiguous": "hold",
+    "request_body_max_bytes": 4194304
+    } ]
+    metadata: { name: latchkey, namespace: shop }
+    targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: public }
+    name: shop/public/https
+    name: shop/public/https
+    name: shop/public/https
+    name: state # the state
+    name: state # the state endpoint of `latchkey serve`
+    cluster_name: state
+    metadata: { name: latchkey, namespace: shop }
+    targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: public } ]
+    connection: { bufferLimit: 8388608 }
+    timeout: { http: { requestReceivedTimeout: 150s, streamIdleTimeout: 300s } }
+    metadata: { name: latchkey, namespace: shop }
+    metadata: { name: latchkey, namespace: shop }
+    forwardClientIDHeader: x-tenant
+    "#);
+    let sidecar = changed(CONFIG, Platform::IstioSidecar, "shop/orders/9000");
+    assert!(sidecar.contains("defaultEndpoint: 0.0.0.0:9000\n"), "{sidecar}");
+}
+
+#[test]
+fn envoy_gateway_mounts_certificates_for_the_state() {
+    let state_tls = Some("/run/tls".to_owned());
+    let with_tls = |platform| Manifests { state_tls: state_tls.clone(), ..values(platform) };
+    let printed = manifests(&with_tls(Platform::EnvoyGateway), None).stdout;
+    let documents = printed.split("\n---\n").map(|it| serde_saphyr::from_str(it).unwrap());
+    let documents: Vec<Value> = documents.collect();
+    let at = |kind: &str, path: &str| {
+        let document = documents.iter().find(|it| it["kind"] == kind).unwrap();
+        document.pointer(path).unwrap().as_str().unwrap().to_owned()
+    };
+    let deployment = "/spec/provider/kubernetes/envoyDeployment";
+    let mounted = at("EnvoyProxy", &format!("{deployment}/container/volumeMounts/0/mountPath"));
+    let volume = at("EnvoyProxy", &format!("{deployment}/pod/volumes/0/name"));
+    assert_eq!((mounted.as_str(), volume.as_str()), ("/run/tls", "latchkey-tls"));
+    let certificate: Value =
+        serde_saphyr::from_str(&at("ConfigMap", "/data/certificate.yaml")).unwrap();
+    let file = &certificate["resources"][0]["tls_certificate"]["private_key"]["filename"];
+    assert_eq!(file, "/run/tls/tls.key");
+    let context =
+        "/spec/jsonPatches/3/operation/value/transport_socket/typed_config/common_tls_context";
+    let validation = format!("{context}/combined_validation_context");
+    let names = format!("{validation}/default_validation_context/match_typed_subject_alt_names");
+    let name = at("EnvoyPatchPolicy", &format!("{names}/0/matcher/exact"));
+    assert_eq!(name, "latchkey.latchkey.svc.cluster.local");
+    let refused = manifests(&with_tls(Platform::IstioGateway), None);
+    assert_eq!((refused.stdout.as_str(), refused.code), ("", 2));
+    assert!(refused.stderr.contains("--state-tls: Istio encrypts"), "{}", refused.stderr);
+}
+
+#[test]
+fn istio_knows_listeners_by_their_port() {
+    let target = Some("shop/public/https".parse().unwrap());
+    let refused = manifests(&Manifests { target, ..values(Platform::IstioGateway) }, None);
+    let error =
+        "latchkey: --target: `https` is not a port. Write one, as istio-ingress/ingress/80\n";
+    assert_eq!((refused.stderr.as_str(), refused.code), (error, 2));
+}
+
+#[test]
+fn sidecars_execute_directly() {
+    let config = CONFIG.replace(r#""direct": true"#, r#""cluster": "inner""#);
+    let refused = with(&config, &values(Platform::IstioSidecar));
+    assert_eq!(refused.code, 2);
+    assert!(refused.stderr.contains(r#"rules: a sidecar has no internal listener"#));
+}
+
+#[test]
+fn an_istio_gateway_asks_for_the_cluster_of_the_state() {
+    let printed = manifests(&values(Platform::IstioGateway), None).stdout;
+    let filter: Value = serde_saphyr::from_str(&printed).unwrap();
+    let services = &filter["metadata"]["annotations"]["envoyfilter.istio.io/referenced-services"];
+    assert_eq!(services, "latchkey.latchkey.svc.cluster.local");
+}

@@ -1,0 +1,156 @@
+//! Why there is nothing to show, and the exit codes.
+
+use latchkey_api::problem::Code;
+use serde_json::Value;
+
+use super::text;
+use crate::config::ConfigError;
+use latchkey_admin_api::TokenError;
+
+/// Exit code where nothing was done.
+pub const EXIT_NOT_DONE: u8 = 1;
+
+/// Exit code where the command line, a setting or the request is wrong.
+pub const EXIT_USAGE: u8 = 2;
+
+/// Exit code where the server or its store cannot be reached.
+pub const EXIT_UNREACHABLE: u8 = 3;
+
+/// Exit code where the server may have changed something, or not.
+pub const EXIT_UNKNOWN: u8 = 4;
+
+/// Why there is nothing to show.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// What was wanted was not done, and nothing is broken.
+    #[error("{0}")]
+    NotDone(String),
+    /// A change was sent, and its result is unknown.
+    #[error("{0}")]
+    Unknown(String),
+    /// The command line or a setting is wrong.
+    #[error("{0}")]
+    Usage(String),
+    /// The server has refused the request, or has a fault.
+    #[error("{message}")]
+    Refused {
+        /// The HTTP status.
+        status: u16,
+        /// The problem's code, if this version knows it.
+        code: Option<Code>,
+        /// For people.
+        message: String,
+    },
+    /// Nobody answers, or somebody who is not the admin API.
+    #[error("{0}")]
+    Unreachable(String),
+}
+
+// === impl Failure ===
+
+impl Failure {
+    /// The process's exit code.
+    #[must_use]
+    pub const fn exit_code(&self) -> u8 {
+        match self {
+            Self::NotDone(_) => EXIT_NOT_DONE,
+            Self::Usage(_) => EXIT_USAGE,
+            Self::Refused { status, .. } => of_status(*status),
+            Self::Unreachable(_) => EXIT_UNREACHABLE,
+            Self::Unknown(_) => EXIT_UNKNOWN,
+        }
+    }
+
+    /// The problem in `json`, answered with `status`. `None` where it is none of the admin API's.
+    pub(super) fn problem(status: u16, json: &str) -> Option<Self> {
+        let problem: Value = serde_json::from_str(json).ok()?;
+        let field = |name: &str| problem.get(name).and_then(Value::as_str);
+        let (slug, detail) = (field("code")?, field("detail")?);
+        let code = serde_json::from_value(Value::from(slug)).ok();
+        let title = field("title").unwrap_or("Request failed");
+        let request = field("request").unwrap_or_default();
+        let remedy = code.and_then(remedy).map(|it| format!(" {it}")).unwrap_or_default();
+        let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
+        let message = format!("{message}{remedy} (Request {}.)", text::shown(request));
+        Some(Self::Refused { status, code, message })
+    }
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
+
+impl From<TokenError> for Failure {
+    fn from(error: TokenError) -> Self {
+        match error {
+            TokenError::Name | TokenError::TooMany => Self::Usage(format!("{error}.")),
+            TokenError::Store(error) => Self::Unreachable(format!("{error}.")),
+        }
+    }
+}
+
+/// What an answer of this status ends with: who asked can change something, or cannot.
+pub(super) const fn of_status(status: u16) -> u8 {
+    if status >= 500 { EXIT_UNREACHABLE } else { EXIT_USAGE }
+}
+
+/// What to do here, where the server cannot know.
+const fn remedy(code: Code) -> Option<&'static str> {
+    match code {
+        Code::Unauthenticated => Some(
+            "The token is invalid or has been revoked. Create one on the server with `latchkey \
+             token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file.",
+        ),
+        Code::Forbidden => Some(
+            "`latchkey me` shows your role. To change keys, create a token with `latchkey token \
+             create --role operator`.",
+        ),
+        Code::NotFound => Some(
+            "If the server has a base path (admin_base_path), add it to --server: \
+             http://host:7072/base.",
+        ),
+        Code::WrongHost => Some("Or use one of those names in --server."),
+        Code::StoreUnavailable => Some("`latchkey gateways` and `latchkey me` still work."),
+        Code::BadRequest
+        | Code::BadCursor
+        | Code::Gone
+        | Code::ReadOnly
+        | Code::CrossOrigin
+        | Code::MethodNotAllowed
+        | Code::NoSecret
+        | Code::TooLarge
+        | Code::UnsupportedMediaType
+        | Code::Unprocessable
+        | Code::TooManyRequests
+        | Code::RequestTimeout
+        | Code::Overloaded
+        | Code::Internal => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_says_what_why_and_what_to_do() {
+        let json =
+            r#"{"code": "unauthenticated", "title": "No", "detail": "Why.", "request": "r"}"#;
+        let failure = Failure::problem(401, json).unwrap();
+        let text = failure.to_string();
+        assert!(text.starts_with("No (401 unauthenticated). Why. "), "{text}");
+        assert!(text.contains("`latchkey token create`") && text.ends_with("(Request r.)"));
+        assert_eq!(failure.exit_code(), EXIT_USAGE);
+    }
+
+    #[test]
+    fn a_code_of_a_later_version_is_told_too() {
+        let failure = Failure::problem(503, r#"{"code": "later", "detail": "Why."}"#).unwrap();
+        assert!(failure.to_string().contains("503 later"), "{failure}");
+        assert_eq!(failure.exit_code(), EXIT_UNREACHABLE);
+        assert!(Failure::problem(404, "<html>").is_none());
+        assert!(Failure::problem(404, "{}").is_none());
+    }
+}

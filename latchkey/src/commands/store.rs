@@ -1,0 +1,61 @@
+//! Opening the store next to a server, or without one.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use latchkey_state::{Driver, StoreUrl};
+
+use super::failure::Failure;
+use crate::cli::token::StoreArguments;
+use crate::config::{process_variables, resolve_store};
+use latchkey_admin_api::Actor;
+
+/// What to do if the store is a file that does not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Absent {
+    /// Create it, as `serve` would.
+    Make,
+    /// Say that it is missing: you look in the wrong place.
+    Tell,
+}
+
+/// The store of `arguments`, and where it is, without passwords.
+pub(super) async fn open(
+    arguments: &StoreArguments,
+    absent: Absent,
+) -> Result<(Arc<Driver>, String), Failure> {
+    let url = locate(arguments, absent)?;
+    let opened = crate::store::open(&url, Duration::ZERO).await;
+    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
+    Ok((driver, url.to_string()))
+}
+
+/// The URL of the store of `arguments`.
+pub(super) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
+    let url = resolve_store(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+    if url.file().is_some_and(|path| !path.exists()) {
+        if absent == Absent::Tell {
+            return Err(Failure::Unreachable(format!(
+                "No store at {url}. Pass the server's --store or --data-dir, or its \
+                 configuration file with --config."
+            )));
+        }
+        crate::say_aside(&format!(
+            "This creates a new store at {url}. If the server has another one, pass its \
+             --store, --data-dir or --config.\n"
+        ));
+    }
+    Ok(url)
+}
+
+/// Who runs these commands, in the audit log.
+pub(super) fn actor() -> Actor {
+    Actor::without_token("command line", "local")
+}
+
+/// Runs a command that opens a store.
+pub(super) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let failed = |why| Failure::Unreachable(format!("The runtime cannot be started: {why}."));
+    runtime.map_err(failed)?.block_on(command)
+}

@@ -1,0 +1,167 @@
+//! `token create`, `token list` and `token revoke`: on the store itself.
+//!
+//! If you can open the store, you may create tokens: the first one has to come from somewhere.
+//! Creating and revoking leave an entry in the audit log.
+
+use latchkey_api::Named as _;
+use latchkey_api::access::{Role, TokenInfo, TokenList};
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_state::{Driver, StoreError};
+use serde::Serialize;
+
+use super::failure::Failure;
+use super::table::Table;
+use super::{print, print_json, store, text};
+use crate::cli::token::{CreateArguments, RevokeArguments, StoreArguments, TokenCommand};
+use crate::config::{process_variables, resolve_secrets};
+use latchkey_admin_api::{
+    GatewaySecrets, Signer, append_to_audit_log, audit_entry, create_token, parse_token,
+    remove_token, token_texts,
+};
+
+/// A new token, for programs.
+#[derive(Serialize)]
+struct Created<'a> {
+    token: &'a str,
+    #[serde(flatten)]
+    info: &'a TokenInfo,
+}
+
+/// The subcommand.
+pub(super) async fn run(command: &TokenCommand) -> Result<(), Failure> {
+    match command {
+        TokenCommand::Create(arguments) => create(arguments).await,
+        TokenCommand::List(store) => list(store).await,
+        TokenCommand::Revoke(arguments) => revoke(arguments).await,
+    }
+}
+
+async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
+    let CreateArguments { name, role, bodies, expires, store } = arguments;
+    let (opened, location) = store::open(store, store::Absent::Make).await?;
+    let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), &process_variables())?;
+    let signer = secrets.signer().await;
+    let (info, secret) = create_token(&opened, &signer, name, *role, *bodies, expires.0).await?;
+    if let Err(error) = audit(&opened, Action::CreateToken, &info).await {
+        // No token without an entry in the audit log.
+        let removed = remove_token(&opened, &info.id).await;
+        let rest = match removed {
+            Ok(_) => "No token was created.".to_owned(),
+            Err(_) => format!("An unused token is left. Revoke {}.", info.id),
+        };
+        return Err(Failure::Unreachable(format!(
+            "The audit log cannot be written: {error}. {rest}"
+        )));
+    }
+    crate::say_aside(&format!(
+        "Created token {} for {} ({}) in {location}. It expires: {}. Copy it now. It won't be shown \
+         again.\n",
+        info.id,
+        text::shown(&info.name),
+        may(&info),
+        expiry(&info),
+    ));
+    if matches!(secrets, GatewaySecrets::None) && *role == Role::Operator {
+        crate::say_aside(
+            "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or secret_file \
+             before you create a token.\n",
+        );
+    }
+    if store.json {
+        // Texts and numbers, which serialise.
+        let created = Created { token: &secret, info: &info };
+        print_json(&serde_json::to_string(&created).unwrap_or_default());
+    } else {
+        print(&format!("{secret}\n"));
+    }
+    Ok(())
+}
+
+async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
+    let (opened, location) = store::open(arguments, store::Absent::Tell).await?;
+    let tokens = all(&opened).await?;
+    if arguments.json {
+        print_json(&serde_json::to_string(&TokenList { tokens }).unwrap_or_default());
+        return Ok(());
+    }
+    let mut table = Table::new(&["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES"]);
+    for token in tokens {
+        let (bodies, role) = (text::yes_no(token.may_see_bodies), token.role.name().to_owned());
+        let (created, expires) = (text::time(token.created_at_us), expiry(&token));
+        table.add([token.id, token.name, role, bodies, created, expires]);
+    }
+    table.print(&format!("No tokens in {location}.\n"));
+    Ok(())
+}
+
+async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
+    let RevokeArguments { id, store } = arguments;
+    let (opened, location) = store::open(store, store::Absent::Tell).await?;
+    let known = all(&opened).await?.into_iter().find(|token| token.id == *id);
+    if !remove_token(&opened, id).await.map_err(unavailable)? {
+        return Err(Failure::NotDone(format!(
+            "No token with the id {} in {location}. `latchkey token list` shows all ids.",
+            text::shown(id)
+        )));
+    }
+    // A damaged one can be revoked, too.
+    let info = known.unwrap_or_else(|| TokenInfo {
+        id: id.clone(),
+        name: String::new(),
+        role: Role::Viewer,
+        may_see_bodies: false,
+        created_at_us: 0,
+        expires_at_us: None,
+    });
+    audit(&opened, Action::RevokeToken, &info).await.map_err(|error| {
+        Failure::Unreachable(format!("Token {id} is revoked, but not in the audit log: {error}."))
+    })?;
+    crate::say_aside(&format!(
+        "Revoked token {id} of {} in {location}. Servers reject it within two seconds.\n",
+        text::shown(&info.name)
+    ));
+    if store.json {
+        print_json(&serde_json::to_string(&info).unwrap_or_default());
+    }
+    Ok(())
+}
+
+/// All tokens that can be read.
+pub(super) async fn all(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
+    let mut all = Vec::new();
+    for (id, text) in token_texts(driver).await.map_err(unavailable)? {
+        match parse_token(&id, &text, &Signer::default()) {
+            Ok(token) => all.push(token.info),
+            Err(error) => crate::say_aside(&format!(
+                "Token {} is damaged, and servers reject it: {error}.\n",
+                text::shown(&id)
+            )),
+        }
+    }
+    Ok(all)
+}
+
+async fn audit(driver: &Driver, action: Action, token: &TokenInfo) -> Result<(), StoreError> {
+    let entry = AuditEntry {
+        phase: Phase::Outcome,
+        reason: format!("{} ({})", token.name, may(token)),
+        subject: Some(token.id.clone()),
+        ..audit_entry(driver, &store::actor(), action)
+    };
+    append_to_audit_log(driver, &[entry]).await.map(drop)
+}
+
+fn expiry(token: &TokenInfo) -> String {
+    token.expires_at_us.map_or_else(|| "never".to_owned(), text::time)
+}
+
+/// What a token's bearer may do, in words.
+fn may(token: &TokenInfo) -> String {
+    let bodies = if token.may_see_bodies { ", can see bodies" } else { "" };
+    format!("{}{bodies}", token.role.name())
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
+fn unavailable(error: StoreError) -> Failure {
+    Failure::Unreachable(format!("{error}."))
+}

@@ -1,0 +1,271 @@
+//! The configuration of the server. It fails before the start if a setting is invalid.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use latchkey_state::StoreUrl;
+use latchkey_state::endpoint::Tokens;
+
+use crate::cli::ServeArguments;
+use latchkey_admin_api::{AdminSettings, GatewaySecrets};
+
+mod deprecated;
+mod settings;
+mod sso;
+mod table;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod value;
+
+use settings::Settings;
+pub use settings::{Flags, Variables, process_variables};
+pub use tls::TlsFiles;
+use value::Part;
+pub(crate) use value::store as parse_store;
+
+/// The SQLite file in the data directory.
+const SQLITE_FILE: &str = "state.sqlite";
+
+/// A valid configuration.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The address for filters, unless another process serves them.
+    pub listen: Option<SocketAddr>,
+    /// The address for metrics, unless they are off.
+    pub metrics_listen: Option<SocketAddr>,
+    /// The admin API, unless it is off.
+    pub admin: Option<AdminConfig>,
+    /// The gateways' secrets, which a migration needs.
+    pub secrets: GatewaySecrets,
+    /// How long the audit log is kept.
+    pub audit_retention: Duration,
+    /// Whether the server keeps statistics.
+    pub statistics: bool,
+    /// The store.
+    pub store: StoreUrl,
+    /// How long to wait at the start for a store that is unavailable.
+    pub store_wait: Duration,
+    /// Whether a new store is an error.
+    pub store_must_exist: bool,
+    /// The tokens of filters.
+    pub tokens: Tokens,
+    /// The file that they are from.
+    pub token_file: Option<PathBuf>,
+    /// The certificate of all listeners. Without it they serve plain HTTP.
+    pub tls: Option<TlsFiles>,
+    /// What is logged.
+    pub logs: Logs,
+}
+
+/// The configuration of the admin API.
+#[derive(Clone, Debug)]
+pub struct AdminConfig {
+    /// Its address.
+    pub listen: SocketAddr,
+    /// Its settings.
+    pub settings: AdminSettings,
+}
+
+/// What is logged, and in which format.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Logs {
+    /// A level, or directives of `tracing` such as `info,latchkey_state=debug`.
+    pub filter: String,
+    /// Whether each line is a JSON object.
+    pub json: bool,
+}
+
+/// An invalid setting or file. The message says what to do.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ConfigError(String);
+
+/// Reads the configuration from flags, variables and the file.
+///
+/// # Errors
+/// If the file or a setting is invalid.
+pub fn resolve(arguments: &ServeArguments, variables: &Variables) -> Result<Config, ConfigError> {
+    let settings = Settings::read(arguments.config.as_deref(), &arguments.flags, variables)?;
+    let tokens = tokens(&settings, variables)?;
+    let tls = TlsFiles::resolve(&settings)?;
+    let only = settings.get("only").parse(value::only)?;
+    let listen = settings.get("listen").parse(value::address)?;
+    let listen = (only != Some(Part::Admin)).then_some(listen);
+    let is_closed = tls.as_ref().is_some_and(|it| it.caller_authority.is_some());
+    let file = settings.get("token_file");
+    if tokens.need_certificates() && !is_closed {
+        return Err(file.error(
+            "it names certificates, and gateways show none. Set gateway_ca_file to the authority \
+             that issued them.",
+        ));
+    }
+    if let Some(listen) = listen
+        && !listen.ip().is_loopback()
+        && tokens.is_none()
+        && !is_closed
+    {
+        return Err(settings.get("listen").error(format!(
+            "other machines can reach {listen}, and there is no token. Set LATCHKEY_TOKEN, \
+             token_file or gateway_ca_file, or listen on 127.0.0.1."
+        )));
+    }
+    let metrics = settings.get("metrics_listen");
+    let metrics_listen = metrics.parse(value::address_or_off)?;
+    let admin = admin(&settings, variables, tls.is_some())?.filter(|_| only != Some(Part::State));
+    if only == Some(Part::Admin) && admin.is_none() {
+        return Err(settings.get("only").error("the admin API is off. Set admin_listen."));
+    }
+    Ok(Config {
+        listen,
+        // With the default, two processes on one machine would use the same port.
+        metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
+        admin,
+        secrets: secrets(&settings, variables)?,
+        audit_retention: settings.get("audit_retention_days").parse(value::days(1..=36_500))?,
+        statistics: settings.get("statistics").parse(value::boolean)?,
+        store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
+        store_wait: settings.get("store_wait_s").parse(value::seconds(0..=3600))?,
+        store_must_exist: settings.get("store_must_exist").parse(value::boolean)?,
+        tokens,
+        token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
+        tls,
+        logs: Logs {
+            filter: deprecated::with_new_modules(&settings.get("log").parse(value::log_filter)?),
+            json: settings.get("log_format").parse(value::is_json)?,
+        },
+    })
+}
+
+/// The store of a server with these settings.
+///
+/// # Errors
+/// If the file or a setting of the store is invalid.
+pub fn resolve_store(
+    config: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<StoreUrl, ConfigError> {
+    store(&Settings::read(config, flags, variables)?, variables)
+}
+
+/// The gateways' secrets of a server with these settings.
+///
+/// # Errors
+/// If the file or a setting is invalid.
+pub fn resolve_secrets(
+    config: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<GatewaySecrets, ConfigError> {
+    secrets(&Settings::read(config, flags, variables)?, variables)
+}
+
+fn admin(
+    settings: &Settings,
+    variables: &Variables,
+    secure: bool,
+) -> Result<Option<AdminConfig>, ConfigError> {
+    let listen = settings.get("admin_listen").parse(value::address_or_off)?;
+    let mut hosts = settings.get("admin_hosts").parse(value::names)?;
+    hosts.extend(listen.map(|listen| match listen {
+        SocketAddr::V4(address) => address.ip().to_string(),
+        SocketAddr::V6(address) => format!("[{}]", address.ip()),
+    }));
+    let secrets = secrets(settings, variables)?;
+    let settings = AdminSettings {
+        secrets,
+        base_path: settings.get("admin_base_path").parse(value::base_path)?,
+        read_only: settings.get("admin_read_only").parse(value::boolean)?,
+        hosts,
+        trusted_proxies: settings.get("admin_trusted_proxies").parse(value::networks)?,
+        environment: settings.get("admin_environment").parse(value::environment)?,
+        stuck_after: settings.get("admin_stuck_after_s").parse(value::seconds(1..=86_400))?,
+        links: settings.get("admin_links").parse(value::links)?,
+        redact: settings.get("admin_redact").parse(value::names)?,
+        secure,
+        dashboard: crate::embedded::DASHBOARD,
+        sso: sso::resolve(settings)?,
+    };
+    Ok(listen.map(|listen| AdminConfig { listen, settings }))
+}
+
+fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets, ConfigError> {
+    let file = settings.get("secret_file");
+    match variables.get("LATCHKEY_SECRET") {
+        Some(_) if file.is_set() => {
+            Err(file.error("LATCHKEY_SECRET is set too. Remove one of them."))
+        }
+        Some(text) => Ok(GatewaySecrets::Text(text.clone())),
+        None if file.is_set() => file.parse(value::readable_file).map(GatewaySecrets::File),
+        None => Ok(GatewaySecrets::None),
+    }
+}
+
+fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigError> {
+    let file = settings.get("token_file");
+    match variables.get("LATCHKEY_TOKEN") {
+        Some(_) if file.is_set() => {
+            Err(file.error("LATCHKEY_TOKEN is set too. Remove one of them."))
+        }
+        Some(text) => parse_tokens(text)
+            .map_err(|error| ConfigError(format!("token (from LATCHKEY_TOKEN): {error}"))),
+        None if file.is_set() => file.parse(|path| read_tokens(Path::new(path))),
+        None => Ok(Tokens::none()),
+    }
+}
+
+/// Reads the tokens of gateways from a file.
+///
+/// # Errors
+/// If it is unreadable or invalid.
+pub fn read_tokens(path: &Path) -> Result<Tokens, String> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| format!("cannot read {}: {error}. Check the path.", path.display()))?;
+    parse_tokens(&text)
+}
+
+fn parse_tokens(text: &str) -> Result<Tokens, String> {
+    Tokens::parse(text).map_err(|error| {
+        format!(
+            "{error}. A token has at least 16 visible ASCII characters, for example from `openssl \
+             rand -hex 32`."
+        )
+    })
+}
+
+fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigError> {
+    let store = settings.get("store");
+    if !store.is_set() {
+        return Ok(StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE)));
+    }
+    let url = store.parse(value::store)?;
+    if url.has_password() && store.is_flag() {
+        return Err(store.error(
+            "the URL contains a password, and other users can read flags. Set LATCHKEY_STORE, use \
+             the configuration file, or add ?password_file= to the URL.",
+        ));
+    }
+    Ok(url)
+}
+
+/// It follows the XDG specification, which ignores relative paths.
+pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
+    let absolute = |name| variables.get(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let home = || Some(absolute("HOME")?.join(".local/share"));
+    absolute("XDG_DATA_HOME").or_else(home).map(|data| data.join("latchkey"))
+}
+
+fn data_dir(settings: &Settings, variables: &Variables) -> Result<PathBuf, ConfigError> {
+    let setting = settings.get("data_dir");
+    if setting.is_set() {
+        return setting.parse(value::path);
+    }
+    default_data_dir(variables).ok_or_else(|| {
+        setting.error(
+            "neither XDG_DATA_HOME nor HOME is an absolute path. Set data_dir to a directory for \
+             the SQLite file, or set store.",
+        )
+    })
+}

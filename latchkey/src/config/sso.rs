@@ -1,0 +1,70 @@
+//! The settings for single sign-on.
+
+use latchkey_api::Named as _;
+use latchkey_api::access::Role;
+#[cfg(feature = "sso")]
+use openidconnect::IssuerUrl;
+
+use super::ConfigError;
+use super::settings::Settings;
+use latchkey_admin_api::{Rights, SsoSettings};
+
+/// The settings that single sign-on needs besides the issuer.
+const OTHERS: [&str; 3] =
+    ["admin_oidc_client_id", "admin_oidc_client_secret_file", "admin_oidc_groups"];
+
+pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, ConfigError> {
+    let issuer = settings.get("admin_oidc_issuer");
+    if !issuer.is_set() {
+        let unused = OTHERS.map(|name| settings.get(name)).into_iter().find(|it| it.is_set());
+        return match unused {
+            Some(setting) => Err(setting.error("set admin_oidc_issuer, too.")),
+            None => Ok(None),
+        };
+    }
+    if !cfg!(feature = "sso") {
+        return Err(issuer.error("this build has no single sign-on. Use `cargo xtask build`."));
+    }
+    if let Some(missing) = OTHERS.into_iter().find(|name| !settings.get(name).is_set()) {
+        return Err(issuer.error(format!("set {missing}, too.")));
+    }
+    let [client_id, secret, groups] = OTHERS.map(|name| settings.get(name));
+    Ok(Some(SsoSettings {
+        #[cfg(feature = "sso")]
+        issuer: issuer.parse(issuer_url)?,
+        client_id: client_id.parse(|text| Ok(text.to_owned()))?,
+        client_secret_file: secret.parse(super::value::readable_file)?,
+        groups: groups.parse(|text| text.split(',').map(group).collect())?,
+    }))
+}
+
+/// Only on this machine can the provider do without TLS.
+#[cfg(feature = "sso")]
+fn issuer_url(text: &str) -> Result<IssuerUrl, String> {
+    let example = "Write its issuer, for example https://login.example/realms/bank";
+    let url = IssuerUrl::new(text.to_owned()).map_err(|error| format!("{error}. {example}."))?;
+    let is_local =
+        ["127.0.0.1", "localhost", "[::1]"].contains(&url.url().host_str().unwrap_or(""));
+    let is_safe = url.url().scheme() == "https" || url.url().scheme() == "http" && is_local;
+    if is_safe { Ok(url) } else { Err(format!("invalid address {text:?}. {example}.")) }
+}
+
+/// A group with its rights. Groups can contain `=`, as in LDAP.
+fn group(text: &str) -> Result<(String, Rights), String> {
+    let invalid = || {
+        format!(
+            "invalid group {text:?}. Write GROUP=viewer or GROUP=operator, and +bodies if needed."
+        )
+    };
+    let (group, rights) = text.trim().rsplit_once('=').ok_or_else(invalid)?;
+    let (role, may_see_bodies) = match rights.split_once('+') {
+        Some((role, "bodies")) => (role, true),
+        Some(_) => return Err(invalid()),
+        None => (rights, false),
+    };
+    let role = Role::all().find(|known| known.name() == role).ok_or_else(invalid)?;
+    if group.is_empty() {
+        return Err(invalid());
+    }
+    Ok((group.to_owned(), Rights { role, may_see_bodies }))
+}

@@ -1,0 +1,55 @@
+//! `latchkey.env`: a gateway's secrets and token, for shells, systemd and Docker.
+
+use std::fs::OpenOptions;
+use std::io::{self, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+use latchkey_core::hex;
+
+pub(crate) const FILE: &str = "latchkey.env";
+
+/// The values of `names` in `file`. Adds random ones for missing names, and never changes a value,
+/// because stored keys need their secret.
+pub(crate) fn keep(file: &Path, names: &[String]) -> io::Result<Vec<String>> {
+    let mut file =
+        OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(file)?;
+    file.lock()?;
+    let mut text = String::new();
+    file.read_to_string(&mut text)?;
+    let known = text.len();
+    for name in names {
+        if value(&text, name).is_none() {
+            let mut random = [0; 32];
+            getrandom::fill(&mut random).map_err(|error| io::Error::other(error.to_string()))?;
+            let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+            text += &format!("{start}{name}={}\n", hex::encode(&random));
+        }
+    }
+    file.write_all(&text.as_bytes()[known..])?;
+    file.sync_all()?;
+    Ok(names.iter().filter_map(|name| value(&text, name)).map(str::to_owned).collect())
+}
+
+fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split_once('='));
+    let (_, value) = lines.rev().find(|(it, _)| it.trim().trim_start_matches("export ") == name)?;
+    Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_secret_survives_however_the_file_was_edited() {
+        for text in
+            ["A=s", "export A=s\n", "\u{feff}A=s\r\n", "A=\"s\" # mine\n", "A=old\n A='s' \n# A=x"]
+        {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, text).unwrap();
+            let keep = || super::keep(file.path(), &["A", "B"].map(str::to_owned)).unwrap();
+            let values = keep();
+            assert_eq!((values[0].as_str(), values[1].len()), ("s", 64), "{text:?}");
+            assert_eq!(keep(), values);
+        }
+    }
+}

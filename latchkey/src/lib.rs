@@ -1,0 +1,70 @@
+//! The program `latchkey`, with the filter and the dashboard in it.
+//!
+//! [`cli`] is the command line and [`config`] the server's configuration. [`serve`] is the server: the
+//! state endpoint for filters, health, metrics and the admin API. [`commands`] are for operators.
+//! `up` runs the server and Envoy on one machine.
+
+#![forbid(unsafe_code)]
+// They panic if the output is closed or the disk is full. Use `say` and `say_aside`.
+#![deny(clippy::print_stderr, clippy::print_stdout)]
+
+use std::io::Write as _;
+use std::process::ExitCode;
+
+use clap::Parser as _;
+use latchkey_admin_api::VERSION;
+use latchkey_check::{Link, Output, check_files_against};
+
+pub mod cli;
+pub mod commands;
+pub mod config;
+mod embedded;
+mod environment;
+mod envoy_config;
+pub mod logs;
+mod loss;
+pub mod serve;
+pub mod store;
+mod up;
+
+use cli::{CheckArguments, Cli, Command};
+
+/// Runs this process's command.
+#[must_use]
+pub fn main() -> ExitCode {
+    match Cli::parse().command {
+        Command::Serve(arguments) => serve::main(&arguments),
+        Command::Check(arguments) => {
+            let CheckArguments { filter, envoy, against, strict, json, .. } = arguments;
+            let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
+            let link = Link { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
+            let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
+            print(&check_files_against(filter, envoy, old, link, strict, json))
+        }
+        Command::EnvoyConfig(arguments) => print(&envoy_config::run(arguments)),
+        Command::Up(arguments) => up::main(&arguments),
+        Command::Operator(command) => commands::main(&command),
+    }
+}
+
+fn print(output: &Output) -> ExitCode {
+    say(&output.stdout);
+    say_aside(&output.stderr);
+    ExitCode::from(output.code)
+}
+
+/// Prints to standard output, which may be closed.
+fn say(text: &str) {
+    let mut stdout = std::io::stdout().lock();
+    let _closed = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
+}
+
+/// Prints to standard error, which may be closed.
+fn say_aside(text: &str) {
+    let _closed = std::io::stderr().write_all(text.as_bytes());
+}
+
+/// Prints an error to standard error.
+fn say_error(error: &dyn std::error::Error) {
+    let _closed = writeln!(std::io::stderr(), "latchkey: {error}");
+}

@@ -1,0 +1,17 @@
+//! A loss of data in the store, as people read it.
+
+pub(crate) use latchkey_admin_api::{loss_view as view, store_status as status};
+use latchkey_api::store::StoreLoss;
+
+use crate::commands::time;
+
+pub(crate) const ADVICE: &str =
+    "Restore your latest backup, if you have not yet. Then run `latchkey store acknowledge`.";
+
+pub(crate) fn sentence(StoreLoss { cause, from_us, until_us }: &StoreLoss) -> String {
+    // Whole seconds that contain all of it.
+    let (from, until) = (time(*from_us), time(until_us.saturating_add(999_999)));
+    format!(
+        "{cause}. It has lost keys from {from} to {until}, so retries of these requests can run again."
+    )
+}

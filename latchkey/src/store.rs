@@ -1,0 +1,145 @@
+//! Opens the store, for the server and for commands.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use latchkey_state::open::{connect, connect_migrated, drive};
+use latchkey_state::transfer::whole_stamp;
+use latchkey_state::{Collection, Driver, Inventory, StoreError, StoreUrl};
+use tokio::time::{sleep, timeout};
+use tracing::{info, warn};
+
+use crate::commands::time;
+use crate::config::Config;
+use latchkey_admin_api::token_texts;
+
+/// The pause between attempts.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How often a long check says that it still runs.
+const PROGRESS: Duration = Duration::from_secs(5);
+
+/// The store cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The store did not answer in time.
+    #[error("cannot open {location}: {why}. Start the store, or increase `store_wait_s`.")]
+    Unavailable {
+        /// The store, without its password.
+        location: String,
+        /// The last error.
+        why: String,
+    },
+    /// You have to change the store or the setting `store`.
+    #[error("cannot open {location}: {why}.")]
+    Unfit {
+        /// The store, without its password.
+        location: String,
+        /// What to change.
+        why: String,
+    },
+}
+
+/// Opens the store, and waits for up to `wait` if it is unavailable.
+///
+/// # Errors
+/// If the store is unavailable or unfit. There is no wait for a file.
+pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenError> {
+    let attempt = || async {
+        let store = connect(url).await?;
+        whole_stamp(&*store).await?;
+        drive(store).await
+    };
+    patiently(url, wait, attempt).await
+}
+
+/// Opens the store of a server, if it is whole. Also returns whether it has tokens.
+pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool), OpenError> {
+    let (url, location) = (&config.store, &*config.store.to_string());
+    let forbid_new = || {
+        let why = "it is new or empty, and `store_must_exist` is set. Check the setting `store` and \
+                   its volume, or run `latchkey store restore`. For a first start, turn the setting off";
+        if config.store_must_exist { Err(StoreError::Unfit(why.to_owned())) } else { Ok(()) }
+    };
+    let attempt = || async {
+        if url.file().is_some_and(|path| !path.exists()) {
+            forbid_new()?;
+        }
+        let secrets = config.secrets.read().await.unwrap_or_default();
+        let store =
+            connect_migrated(url, secrets.split_whitespace().map(str::to_owned).collect()).await?;
+        verify(&*store, false, |seconds| info!(seconds, "still checking the store")).await?;
+        // Older versions wrote no stamp, and `latchkey token create` writes none.
+        let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
+        if let Some(stamp) = whole_stamp(&*store).await? {
+            let (id, created) = (format!("{:016x}", stamp.id), time(stamp.born_us));
+            info!(store = location, id, created, last_written = time(stamp.at_us), "store opened");
+        } else if lists_any(&*store, &served).await? {
+            info!(store = location, "store opened");
+        } else {
+            forbid_new()?;
+            warn!(
+                store = location,
+                "store opened, and it is new. If you expected keys in it, stop the server: their \
+                 retries would run again. Set `store_must_exist` to forbid a new store"
+            );
+        }
+        let driver = drive(store).await?;
+        // A store that is full can still replay. The server tries again.
+        let _later = driver.watch().await;
+        let has_tokens = !token_texts(&driver).await?.is_empty();
+        Ok((driver, has_tokens))
+    };
+    patiently(url, config.store_wait, attempt).await
+}
+
+/// Looks for damage, and gives `progress` the seconds so far.
+pub(crate) async fn verify(
+    store: &dyn Inventory,
+    thorough: bool,
+    progress: impl Fn(u64),
+) -> Result<(), StoreError> {
+    let (started, mut verifying) = (Instant::now(), store.verify(thorough));
+    loop {
+        match timeout(PROGRESS, &mut verifying).await {
+            Ok(verified) => return verified,
+            Err(_) => progress(started.elapsed().as_secs()),
+        }
+    }
+}
+
+/// Uses the lists, since a server may lack the right to scan.
+async fn lists_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bool, StoreError> {
+    for collection in collections {
+        if !store.list(*collection, None, 1).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
+    url: &StoreUrl,
+    wait: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, OpenError> {
+    let (started, location, mut waiting) = (Instant::now(), url.to_string(), false);
+    loop {
+        let why = match attempt().await {
+            Ok(opened) => return Ok(opened),
+            Err(StoreError::Unavailable(why)) if url.file().is_none() => why,
+            Err(StoreError::Unavailable(why) | StoreError::Unfit(why)) => {
+                return Err(OpenError::Unfit { location, why });
+            }
+            Err(other) => return Err(OpenError::Unfit { location, why: other.to_string() }),
+        };
+        let left = wait.saturating_sub(started.elapsed());
+        if left.is_zero() {
+            return Err(OpenError::Unavailable { location, why });
+        }
+        if !std::mem::replace(&mut waiting, true) {
+            warn!(store = location, %why, wait_s = wait.as_secs(), "waiting for the store");
+        }
+        sleep(PAUSE.min(left)).await;
+    }
+}

@@ -1,0 +1,117 @@
+//! `latchkey up`: the server and Envoy in front of a service on this machine.
+
+mod addresses;
+mod child;
+mod envoy;
+mod gateway;
+mod sample;
+mod server;
+
+use std::fs::{DirBuilder, File};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::up::UpArguments;
+use crate::config::{default_data_dir, process_variables};
+use crate::{say, say_aside};
+use gateway::Gateway;
+
+/// Runs `latchkey up`.
+pub(crate) fn main(arguments: &UpArguments) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    match runtime.context("cannot start the runtime").and_then(|it| it.block_on(run(arguments))) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            say_aside(&format!("latchkey: {error:#}\n"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(arguments: &UpArguments) -> Result<()> {
+    let (folder, _lock) = folder(arguments)?;
+    let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
+    let gateway = Gateway::prepare(arguments, folder).await?;
+    let (mut interrupt, mut terminate) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signalled =
+        async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
+    let start = async {
+        let (server, dashboard) = server::start(&gateway).await?;
+        let envoy = envoy::start(&program, &gateway).await?;
+        say(&invitation(arguments, &gateway, &dashboard));
+        anyhow::Ok((server, envoy))
+    };
+    let (mut server, mut envoy) = tokio::select! {
+        started = start => started?,
+        () = signalled() => return Ok(()),
+    };
+    let ended = tokio::select! {
+        error = server.ended() => Err(error),
+        error = envoy.ended() => Err(error),
+        () = signalled() => Ok(()),
+    };
+    if ended.is_ok() {
+        tokio::select! { () = envoy::drain(gateway.envoy_admin) => {}, () = signalled() => {} }
+    }
+    envoy.stop().await;
+    server.stop().await;
+    child::log("up", "stopped");
+    ended
+}
+
+/// The data directory, and its lock. Two services in one directory would get each other's responses.
+fn folder(arguments: &UpArguments) -> Result<(PathBuf, File)> {
+    let default = || Some(default_data_dir(&process_variables())?.join("up"));
+    let folder =
+        arguments.data_dir.clone().or_else(default).context("HOME is not set. Pass --data-dir")?;
+    let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+    let (lock, name) = (made.and_then(|()| File::create(folder.join("up.lock"))), folder.display());
+    let lock = lock.map_err(|error| {
+        anyhow::anyhow!("cannot write to {name}: {error}. Pass another --data-dir")
+    })?;
+    let locked = lock.try_lock().ok();
+    locked.with_context(|| {
+        format!("another `latchkey up` uses {name}. Stop it, or pass another --data-dir")
+    })?;
+    Ok((folder.canonicalize()?, lock))
+}
+
+fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
+    let address = addresses::reachable(gateway.listen);
+    let (service, hint) = match arguments.upstream {
+        Some(_) => (
+            gateway.upstream.to_string(),
+            "Use a path and a body that your service knows.".to_owned(),
+        ),
+        None => (
+            "a sample payment service".to_owned(),
+            format!("Or press Pay twice at http://{address}/"),
+        ),
+    };
+    let api_key = if gateway.needs_api_key { " -H 'x-api-key: acme-demo-key'" } else { "" };
+    // Keys are kept, so each start needs its own.
+    let key = format!("order-{}", getrandom::u32().unwrap_or_default());
+    format!(
+        "
+Latchkey is ready at http://{address}, in front of {service}.
+
+Send this twice. The second response is a replay.
+  curl -i http://{address}/payments -H 'idempotency-key: {key}'{api_key} \\
+    -H 'content-type: application/json' -d '{{\"amount\":1200,\"currency\":\"EUR\",\"reference\":\"{key}\"}}'
+
+{hint}
+
+Dashboard  {dashboard}
+Data       {}
+
+Ctrl-C stops everything.
+
+",
+        gateway.folder.display()
+    )
+}

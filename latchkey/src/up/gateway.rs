@@ -1,0 +1,104 @@
+//! The addresses, secrets and files of the gateway.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, ensure};
+use latchkey_check::{Document, Endpoint, Values, human, local, variables};
+
+use super::addresses::{chosen, free, reachable, service};
+use super::child::log;
+use super::sample;
+use crate::cli::up::UpArguments;
+use crate::embedded::{FILTER, FILTER_FILE};
+use crate::environment;
+
+pub(super) const ENVOY_FILE: &str = "envoy.yaml";
+
+/// What the server and Envoy start with.
+pub(super) struct Gateway {
+    pub(super) folder: PathBuf,
+    pub(super) listen: SocketAddr,
+    pub(super) upstream: SocketAddr,
+    pub(super) state: SocketAddr,
+    pub(super) dashboard: SocketAddr,
+    pub(super) envoy_admin: SocketAddr,
+    /// The filter's secrets, then its token, each with the name of its variable.
+    pub(super) variables: Vec<(String, String)>,
+    pub(super) needs_api_key: bool,
+}
+
+impl Gateway {
+    /// Writes the files to `folder`, and starts the sample service if there is no other.
+    pub(super) async fn prepare(arguments: &UpArguments, folder: PathBuf) -> Result<Self> {
+        let rules = rules(arguments)?;
+        let names = variables(Some(&rules))?;
+        let upstream = match &arguments.upstream {
+            Some(upstream) => service(upstream)?,
+            None => sample::start().await?,
+        };
+        let held = [
+            chosen("--listen", arguments.listen, 10000)?,
+            chosen("--admin-listen", arguments.admin_listen, 7072)?,
+            free(0)?,
+            free(0)?,
+        ];
+        let [listen, dashboard, state, envoy_admin] = held.map(|it| it.local_addr());
+        let (listen, dashboard, state, envoy_admin) = (listen?, dashboard?, state?, envoy_admin?);
+        ensure!(
+            reachable(listen) != upstream,
+            "the gateway and your service cannot both use {upstream}. Pass another --listen"
+        );
+        if !listen.ip().is_loopback() {
+            log(
+                "up",
+                "other machines can reach this gateway, and it does not verify clients. A client that knows another's key and request gets its response",
+            );
+        }
+        let endpoint = |it: SocketAddr| Endpoint { host: it.ip().to_string(), port: it.port() };
+        let filter = FILTER_FILE.to_owned();
+        let values = Values {
+            listen,
+            upstream: endpoint(upstream),
+            state: endpoint(state),
+            state_tls: None,
+            filter,
+        };
+        let envoy = local(&values, &rules, envoy_admin.port())?;
+        let write = || {
+            std::fs::write(folder.join(FILTER_FILE), FILTER)?;
+            std::fs::write(folder.join(ENVOY_FILE), &envoy.text)?;
+            environment::keep(&folder.join(environment::FILE), &names)
+        };
+        let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
+        if arguments.config.is_some() && !envoy.findings.all().is_empty() {
+            crate::say_aside(&human(&envoy.findings));
+        }
+        ensure!(
+            envoy.findings.exit_code(false) == 0,
+            "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
+        );
+        let (variables, needs_api_key) =
+            (names.into_iter().zip(secrets).collect(), envoy.needs_api_key);
+        Ok(Self {
+            folder,
+            listen,
+            upstream,
+            state,
+            dashboard,
+            envoy_admin,
+            variables,
+            needs_api_key,
+        })
+    }
+}
+
+fn rules(arguments: &UpArguments) -> Result<Document> {
+    if let Some(file) = &arguments.config {
+        return Ok(Document::read(file)?);
+    }
+    // Your service's clients must not get the sample's responses.
+    let namespace = if arguments.upstream.is_some() { "local" } else { "sample" };
+    let text = include_str!("rules.json").replacen("local", namespace, 1);
+    Ok(Document { name: "rules.json".to_owned(), text })
+}

@@ -1,0 +1,44 @@
+//! Runs `latchkey serve` for the gateway.
+
+use std::process::Stdio;
+
+use anyhow::{Context as _, Result};
+use tokio::io::AsyncReadExt as _;
+
+use super::child::{Child, command};
+use super::gateway::Gateway;
+
+/// Returns the server when it is ready, and how to open its dashboard.
+pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
+    let mut command = command(&std::env::current_exe()?);
+    command
+        .args(["serve", "--metrics-listen", "off", "--log", "warn", "--data-dir"])
+        .arg(&gateway.folder);
+    command.args([
+        "--listen",
+        &gateway.state.to_string(),
+        "--admin-listen",
+        &gateway.dashboard.to_string(),
+    ]);
+    let mut secrets: Vec<_> = gateway.variables.iter().map(|(_, value)| value.as_str()).collect();
+    command.envs(secrets.pop().map(|token| ("LATCHKEY_TOKEN", token)));
+    command.env("LATCHKEY_SECRET", secrets.join(" ")).stdout(Stdio::piped());
+    let mut server = Child::start("server", &mut command, without_time)?;
+    // It prints all its addresses at once.
+    let mut printed = Vec::with_capacity(4096);
+    if server.stdout().context("no output")?.read_buf(&mut printed).await? == 0 {
+        return Err(server.ended().await);
+    }
+    let printed = String::from_utf8_lossy(&printed);
+    let link = printed.split_whitespace().last().unwrap_or_default();
+    let hint = match link.contains("/login") {
+        true => "The link signs in one browser, within 10 minutes. Each start prints a new one.",
+        false => "Sign in with a token from `latchkey token create`.",
+    };
+    Ok((server, format!("{link}\n           {hint}")))
+}
+
+fn without_time(line: &str) -> &str {
+    let parts = line.split_once(' ').filter(|(time, _)| humantime::parse_rfc3339(time).is_ok());
+    parts.map_or(line, |(_, rest)| rest.trim_start())
+}

@@ -1,0 +1,50 @@
+//! Facts of the command line: commands, flags, their values, and settings. Hidden ones count too.
+
+use clap::{Arg, Command, CommandFactory as _};
+use latchkey::cli::Cli;
+
+use crate::facts::{Facts, needs};
+use crate::read;
+
+/// The sources that read variables without a flag.
+const SOURCES: [&str; 3] = ["config.rs", "config/settings.rs", "commands/address.rs"];
+
+pub(crate) fn all() -> Facts {
+    let (cli, mut facts) = (Cli::command(), Facts::new());
+    walk(&cli, "latchkey", &mut facts);
+    // Each of these flags is also a field of the file and a variable.
+    let flags = cli.find_subcommand("serve").unwrap().get_arguments();
+    facts.extend(
+        flags.map(Arg::get_id).filter(|it| *it != "config").map(|it| format!("setting {it}")),
+    );
+    for source in SOURCES.map(|name| read(format!("latchkey/src/{name}"))) {
+        let names =
+            source.split('"').filter(|it| it.starts_with("LATCHKEY_") && !it.contains([' ', '{']));
+        facts.extend(names.map(|name| format!("variable {name}")));
+    }
+    facts
+}
+
+fn walk(command: &Command, line: &str, facts: &mut Facts) {
+    let required = command.get_arguments().filter(|it| it.is_required_set());
+    facts.insert(needs(line, required.map(name)));
+    for argument in command.get_arguments() {
+        let aliases = argument.get_all_aliases().into_iter().flatten().map(|it| format!("--{it}"));
+        for flag in aliases.chain([name(argument)]) {
+            facts.insert(format!("{line} {flag}"));
+            for value in argument.get_possible_values() {
+                facts.extend(value.get_name_and_aliases().map(|it| format!("{line} {flag} {it}")));
+            }
+        }
+        facts.extend(argument.get_env().map(|it| format!("variable {}", it.display())));
+    }
+    for inner in command.get_subcommands() {
+        for name in inner.get_all_aliases().chain([inner.get_name()]) {
+            walk(inner, &format!("{line} {name}"), facts);
+        }
+    }
+}
+
+fn name(argument: &Arg) -> String {
+    argument.get_long().map_or_else(|| "ARGUMENT".to_owned(), |long| format!("--{long}"))
+}
