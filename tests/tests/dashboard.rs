@@ -9,11 +9,13 @@ mod dashboard {
     mod load;
     mod looks;
     mod outages;
+    mod pictures;
     mod rights;
     mod sign_in;
     mod stand;
     #[path = "../client_libraries/tools.rs"]
     #[expect(dead_code, reason = "clients in other languages need the rest")]
     mod tools;
+    mod traffic;
     mod views;
 }

@@ -12,7 +12,7 @@ use hyper::Method;
 use latchkey_tests::browser::{Browser, Page, Response};
 use latchkey_tests::client::{self, Client, Request};
 use latchkey_tests::scenario::{Act, Narrator, OUTCOME_UNKNOWN, check_problem, check_status, pay};
-use latchkey_tests::stage::{Options, Stage, StoreKind};
+use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
@@ -40,16 +40,25 @@ pub(super) async fn prove(
     proof: impl AsyncFnOnce(&mut Act<'_>, &Visit) -> anyhow::Result<()>,
 ) {
     let options = Options { flags, ..Options::on(StoreKind::Redis) };
+    prove_with(options, |_| Ok(()), proof).await;
+}
+
+/// The same with other options, and with gateways that `change` sets up.
+pub(super) async fn prove_with(
+    options: Options,
+    change: impl Fn(&mut Setup) -> anyhow::Result<()>,
+    proof: impl AsyncFnOnce(&mut Act<'_>, &Visit) -> anyhow::Result<()>,
+) {
+    let base = base_of(options.flags);
     let act = async |stage: &mut Stage| {
         let browser = Browser::start().await?;
-        let base = base_of(flags);
         let url = format!("http://{}{base}", stage.admin());
         let (seats, secrets) = (RefCell::default(), RefCell::default());
         let visit = Visit { browser, url, base, seats, secrets };
         proof(&mut Act::new(stage, &Narrator), &visit).await?;
         visit.has_left_nothing().await
     };
-    Stage::prove(options, act).await;
+    Stage::prove_with(options, change, act).await;
 }
 
 fn base_of(flags: &'static [&'static str]) -> &'static str {

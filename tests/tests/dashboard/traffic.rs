@@ -1,0 +1,79 @@
+//! Statistics of a simulated day, written to the store the way a server writes them.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+
+use fastrand::Rng;
+use latchkey_state::StoreUrl;
+use latchkey_state::statistics::{Statistic, Statistics};
+
+const SEED: u64 = 7;
+const DAY_MINUTES: u64 = 1_440;
+
+/// Rule, client, and new keys per minute in the busiest hour.
+const SOURCES: [(&str, &str, f64); 5] = [
+    ("payments", "acme", 210.0),
+    ("payments", "globex", 90.0),
+    ("orders", "acme", 60.0),
+    ("orders", "globex", 110.0),
+    ("refunds", "acme", 25.0),
+];
+
+/// The load at each full hour (UTC), in percent of the busiest one.
+const LOAD: [u8; 24] = [
+    30, 21, 16, 14, 15, 21, 34, 52, 69, 80, 86, 90, 93, 88, 83, 82, 86, 93, 100, 98, 88, 74, 57, 42,
+];
+
+/// When the upstream of `payments` was slow and clients retried, in minutes before now.
+const INCIDENT: Range<u64> = 1_010..1_070;
+
+/// Fills the last 24 hours in the Redis at `address`.
+pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
+    let url: StoreUrl = format!("redis://{address}").parse().map_err(anyhow::Error::msg)?;
+    let driver = latchkey_state::open(&url.patient()).await?;
+    let now_s = driver.moment().now.0 / 1_000_000;
+    let (statistics, mut random) = (Statistics::default(), Rng::with_seed(SEED));
+    let mut drift = 0.0;
+    for age in (0..DAY_MINUTES).rev() {
+        let at_s = now_s - age * 60;
+        // Noise that lasts for minutes, so the bars of a chart do not average it out.
+        drift = 0.9 * drift + 0.06 * (random.f64() - 0.5);
+        for (rule, client, peak) in SOURCES {
+            let keys = peak * load(at_s) * (1.0 + drift);
+            let severity = if rule == "payments" { severity(age) } else { 0.0 };
+            for (what, share) in shares(load(at_s), severity) {
+                let count = keys * share * (0.8 + 0.4 * random.f64()) + random.f64();
+                statistics.add(at_s, rule, client, what, count as u64);
+            }
+        }
+        statistics.flush(&driver).await?;
+    }
+    Ok(())
+}
+
+/// The load at `at_s`, from 0 to 1.
+fn load(at_s: u64) -> f64 {
+    let [from, to] = [0, 1].map(|next| f64::from(LOAD[((at_s / 3_600 + next) % 24) as usize]));
+    (from + (to - from) * (at_s % 3_600) as f64 / 3_600.0) / 100.0
+}
+
+/// How bad the incident was `age` minutes ago, from 0 to 1.
+fn severity(age: u64) -> f64 {
+    let inside = age.saturating_sub(INCIDENT.start).min(INCIDENT.end.saturating_sub(age));
+    2.0 * inside as f64 / (INCIDENT.end - INCIDENT.start) as f64
+}
+
+/// What a server counts for each new key, on average.
+fn shares(load: f64, severity: f64) -> [(Statistic, f64); 9] {
+    [
+        (Statistic::FirstExecutions, 1.0),
+        (Statistic::Replays, 0.04 + 0.25 * severity),
+        (Statistic::ReExecutions, 0.002 + 0.2 * severity),
+        (Statistic::Conflicts, 0.008 + 0.008 * load + 0.25 * severity),
+        (Statistic::Mismatches, 0.000_05),
+        (Statistic::ClaimMs1, 0.85),
+        (Statistic::ClaimMs2, 0.19 + 0.6 * severity),
+        (Statistic::ClaimMs5, 0.03 * load * load),
+        (Statistic::ClaimMs10, 0.1 * severity),
+    ]
+}
