@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::retry_after::RetryAfter;
 
-/// What every problem's `type` begins with. The pages are `docs/problems.md`.
+/// What every problem's `type` begins with. It is a name, not a page: see `docs/problems.md`.
 pub const TYPE_BASE: &str = "https://latchkey.dev/problems/";
 
 /// The media type of a problem (RFC 9457 §3).
@@ -340,11 +340,6 @@ impl Problem {
             ("cache-control".to_owned(), b"no-store".to_vec()),
         ];
         headers.extend(should_retry(self.retryable));
-        if self.kind == Kind::KeyMissing {
-            // Draft §2.7: where the operation's rules are published.
-            let link = format!("<{}>; rel=\"describedby\"; type=\"text/html\"", self.kind.uri());
-            headers.push(("link".to_owned(), link.into_bytes()));
-        }
         headers
     }
 }

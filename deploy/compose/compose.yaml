@@ -1,21 +1,20 @@
 # Envoy with Latchkey in front of a payment service. docs/install.md has the commands to try it.
 #
 # To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach`.
-# It needs Docker Compose 2.23.1 or later.
+# It needs Docker Compose 2.23.1 or later, and the program from `cargo xtask dist` next to this file.
 services:
   envoy:
     build:
       dockerfile_inline: |
         FROM envoyproxy/envoy:v1.40.0
-        COPY --from=ghcr.io/latchkey/latchkey:0.2.0 /usr/bin/latchkey /usr/bin/latchkey
-        COPY --from=ghcr.io/latchkey/filter:0.2.0 /plugin.wasm /etc/envoy/latchkey_plugin.wasm
+        COPY --chmod=755 latchkey-0.2.0-linux-* /usr/bin/latchkey
     user: envoy
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
     - >-
-      latchkey envoy-config --config /etc/envoy/filter.json --filter /etc/envoy/latchkey_plugin.wasm
-      --listen 0.0.0.0:10000 --upstream payments:8080 --state latchkey:7070 > /tmp/envoy.yaml
-      && exec envoy --config-path /tmp/envoy.yaml
+      cd /tmp && latchkey envoy-config --config /etc/envoy/filter.json --files .
+      --listen 0.0.0.0:10000 --upstream payments:8080 --state latchkey:7070 > envoy.yaml
+      && exec envoy --config-path envoy.yaml
     environment: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ]
     configs: [ { source: filter, target: /etc/envoy/filter.json } ]
     ports: [ "127.0.0.1:10000:10000" ]
@@ -26,7 +25,9 @@ services:
       retries: 60
 
   latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
+    # Build and load this image yourself. Its name is not in a registry of this project. Do not pull it.
     image: ghcr.io/latchkey/latchkey:0.2.0
+    pull_policy: never
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070
       LATCHKEY_ADMIN_LISTEN: 0.0.0.0:7072

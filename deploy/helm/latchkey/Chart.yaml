@@ -4,4 +4,3 @@ description: The Latchkey server, which makes unsafe HTTP requests safe to retry
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-home: https://github.com/latchkey/latchkey

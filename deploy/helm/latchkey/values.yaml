@@ -1,4 +1,6 @@
 image:
+  # Build and push this image yourself, and set its name here: see docs/install.md#images.
+  # The default name is not in a registry of this project. Do not pull it.
   repository: ghcr.io/latchkey/latchkey
   tag: "" # By default, the chart's appVersion.
 

@@ -1,14 +1,19 @@
-//! Each address in the README and the manual leads somewhere.
+//! Each address in the README, the manual, manifests and messages leads somewhere.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
+use latchkey_core::problem::{ErrorFormat, Kind, Problem};
 use latchkey_tests::manual::{ROOT, pages};
 
 /// Tests have no internet. Open an address before you add it here.
-const PUBLIC: [&str; 8] = [
+const PUBLIC: [&str; 11] = [
     "https://crates.io/crates/idempotent-proxy-server",
     "https://dashboard.stripe.com/search?query={upstream_key}",
+    "https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies",
+    "https://docs.rs/crate/idna_adapter/latest",
     "https://gateway.envoyproxy.io/docs/tasks/extensibility/envoy-patch-policy/",
+    "https://gist.github.com/henriquemoody/6580488",
     "github.com/google/uuid",
     "github.com/hashicorp/go-retryablehttp",
     "https://keepachangelog.com",
@@ -16,24 +21,40 @@ const PUBLIC: [&str; 8] = [
     "https://semver.org",
 ];
 
-/// The type of a problem is a name (RFC 9457, 3.1.1).
-const PROBLEM_TYPE: &str = "\"type\": \"https://latchkey.dev/problems/";
+/// Names that look like addresses: types of problems (RFC 9457, 3.1.1), types in Envoy, the dialects of
+/// JSON Schema, and the constants for the names of images.
+const NAMES: [&str; 8] = [
+    "\"type\": \"https://latchkey.dev/problems/",
+    "type: https://latchkey.dev/problems/",
+    "TYPE_BASE: &str = \"https://latchkey.dev/problems/",
+    "type.googleapis.com/",
+    "http://json-schema.org/draft-07/schema",
+    "https://json-schema.org/draft/2020-12/schema",
+    "IMAGE: &str = concat!(\"ghcr.io/latchkey/",
+    "REGISTRY: &str = \"ghcr.io/latchkey",
+];
+
+/// A manifest can have the default name of an image in the line after this warning.
+const WARNING: &str = "Do not pull it.";
 
 /// Hosts that stand for the reader's own.
 fn is_own(host: &str) -> bool {
-    ["", "HOST", "$REGISTRY", "localhost", "127.0.0.1"].contains(&host)
+    !host.contains('.')
+        || host == "127.0.0.1"
+        || host == "example.com"
         || [".localhost", ".internal", ".example", ".example.com"]
             .iter()
             .any(|it| host.ends_with(it))
 }
 
-/// The host of a web address, or of an image such as `ghcr.io/a/b`.
+/// The host of a web or mail address, or of an image such as `ghcr.io/a/b`.
 fn host(word: &str) -> Option<&str> {
     let schemes = ["http://", "https://", "oci://", "docker://"];
     if let Some((_, rest)) = schemes.iter().find_map(|it| word.split_once(it)) {
         return rest.split(['/', ':']).next();
     }
-    let (host, _) = word.rsplit('=').next()?.split_once('/')?;
+    let word = word.rsplit('=').next()?;
+    let host = word.split_once('/').map(|it| it.0).or_else(|| Some(word.split_once('@')?.1))?;
     let is_registry =
         ["cr.io", "docker.io", "quay.io", ".com", ".dev"].iter().any(|it| host.ends_with(it));
     is_registry.then_some(host)
@@ -54,22 +75,66 @@ fn exists(page: &Path, link: &str) -> bool {
     }
 }
 
-fn dead_ends(page: &Path, text: &str) -> Vec<String> {
-    let text = text.replace(PROBLEM_TYPE, "");
-    let words = text.split(|it: char| it.is_whitespace() || "()<>\"'`".contains(it));
-    let words = words.map(|it| it.trim_end_matches(['.', ',']));
-    let is_public = |word: &str| PUBLIC.iter().any(|it| word.ends_with(it));
-    let web = words.filter(|it| host(it).is_some_and(|host| !is_own(host)) && !is_public(it));
+/// Whether a word is a path from the root of the repository. Outside of pages, only files for users count.
+fn is_path(word: &str, in_page: bool) -> bool {
+    let Some((first, _)) = word.split_once('/') else { return false };
+    let is_plain = word.chars().all(|it| it.is_alphanumeric() || "/.-_#".contains(it));
+    let is_source = Path::new(ROOT).join(first).is_dir()
+        || ["/", ".rs", ".md"].iter().any(|it| word.ends_with(it));
+    let is_ours = is_source && !["", ".", "..", "target"].contains(&first);
+    is_plain && (["docs", "deploy"].contains(&first) || in_page && is_ours)
+}
+
+fn without_names(text: &str) -> String {
+    let lines = text.lines().zip(std::iter::once("").chain(text.lines()));
+    let lines =
+        lines.filter(|(it, above)| !(above.ends_with(WARNING) && it.contains("ghcr.io/latchkey/")));
+    let text = lines.map(|(line, _)| line).collect::<Vec<_>>().join("\n");
+    NAMES.iter().fold(text, |text, name| text.replace(name, ""))
+}
+
+/// Manifests and sources below `folder`, without tests, whose addresses are made up.
+fn sources(folder: &Path, found: &mut Vec<(PathBuf, String)>) -> anyhow::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
+        let path = entry?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if name.starts_with('.') || ["target", "tests", "tests.rs"].contains(&&*name) {
+            continue;
+        }
+        let kinds = ["rs", "yaml", "json", "toml", "service", "html"];
+        if path.is_dir() {
+            sources(&path, found)?;
+        } else if path.extension().is_some_and(|it| kinds.iter().any(|kind| it == *kind)) {
+            let mut text = std::fs::read_to_string(&path)?;
+            text.truncate(text.find("\nmod tests {").unwrap_or(text.len()));
+            found.push((path, text));
+        }
+    }
+    Ok(())
+}
+
+fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
+    let (text, is_page) = (without_names(text), page.extension().is_some_and(|it| it == "md"));
+    let words = text.split(|it: char| it.is_whitespace() || "()[]<>\"'`\\".contains(it));
+    let words = words.map(|it| it.trim_end_matches(['.', ',', ':', ';']));
+    let readme = Path::new(ROOT).join("README.md");
+    let named = words.filter(|word| match host(word) {
+        Some(host) => !is_own(host) && !PUBLIC.iter().any(|it| word.ends_with(it)),
+        None => is_path(word, is_page) && !exists(&readme, word),
+    });
     let prose = text.split("```").step_by(2).collect::<String>();
     let links = ["](", "src=\"", "srcset=\""].into_iter().flat_map(|it| prose.split(it).skip(1));
     let links = links.filter_map(|rest| rest.split([')', '"']).next());
-    let links = links.filter(|it| !it.contains("://") && !exists(page, it));
-    web.chain(links).map(str::to_owned).collect()
+    let links = links.filter(|it| is_page && !it.contains("://") && !exists(page, it));
+    named.chain(links).map(str::to_owned).collect()
 }
 
 #[test]
 fn every_address_leads_somewhere() -> anyhow::Result<()> {
-    let pages = pages()?;
+    let mut pages = pages()?;
+    sources(Path::new(ROOT), &mut pages)?;
+    // The demo's messages.
+    sources(&Path::new(ROOT).join("tests/src/bin"), &mut pages)?;
     let found = pages.iter().map(|(page, text)| (page, dead_ends(page, text)));
     let found: Vec<_> = found.filter(|(_, dead)| !dead.is_empty()).collect();
     assert!(found.is_empty(), "correct these, or add them to PUBLIC if they exist: {found:#?}");
@@ -83,10 +148,33 @@ fn missing_downloads_images_pages_and_headings_are_found() {
         "curl -fLO https://github.com/latchkey/latchkey/releases/latest/download/compose.yaml",
         "`--filter ghcr.io/latchkey/filter:0.1.0`",
         "<https://latchkey.dev/problems/idempotency-key-missing>",
+        "Start with `core/src/missing.rs`.",
+        "| `moved/` | a folder |",
         "[page](docs/missing.md)",
         "[heading](docs/install.md#missing)",
         "<img src=\"docs/missing.png\">",
     ] {
         assert_eq!(dead_ends(&readme, dead).len(), 1, "{dead}");
+    }
+}
+
+#[test]
+fn dead_ends_in_manifests_and_messages_are_found() {
+    for dead in [
+        "home: https://github.com/latchkey/latchkey",
+        "image: ghcr.io/latchkey/latchkey:0.2.0",
+        "Maintainer: Latchkey <maintainers@latchkey.dev>",
+        "# docs/missing.md explains it.",
+        r#"bail!("See docs/install.md#missing.\n")"#,
+    ] {
+        assert_eq!(dead_ends(Path::new("source.rs"), dead).len(), 1, "{dead}");
+    }
+}
+
+#[test]
+fn no_problem_offers_its_type_as_a_link() {
+    for kind in Kind::ALL {
+        let headers = Problem::new(kind, 400, "").headers(ErrorFormat::Problem);
+        assert!(headers.iter().all(|(name, _)| name != "link"), "{kind:?}");
     }
 }

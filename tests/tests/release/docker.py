@@ -82,6 +82,7 @@ def machine():
 def root_of(service):
     """The service's file system, and its image's configuration."""
     name = service.get("image", "")
+    assert not name.startswith(OURS) or service.get("pull_policy") == "never", f"would pull {name}"
     return image(name) if name.startswith(OURS) else (machine(), {})
 
 
@@ -89,9 +90,11 @@ def install(model, service):
     """Puts the service's own files into its file system."""
     root, _ = root_of(service)
     for line in service.get("build", {}).get("dockerfile_inline", "").splitlines():
-        if line.startswith("COPY --from="):
-            source, path, to = line.removeprefix("COPY --from=").split()
-            shutil.copy(image(source)[0] / path.lstrip("/"), place(root, to))
+        assert OURS not in line, f"a build would pull this image if it is missing: {line}"
+        if line.startswith("COPY "):
+            *_, pattern, to = line.split()
+            [source] = pathlib.Path(service["build"]["context"]).glob(pattern)
+            shutil.copy(source, place(root, to))
     for config in service.get("configs", []):
         place(root, config["target"]).write_text(model["configs"][config["source"]]["content"])
     for volume in service.get("volumes", []):

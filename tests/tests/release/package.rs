@@ -2,7 +2,22 @@
 
 use std::process::Command;
 
+use latchkey_tests::manual;
+
 use crate::{can_run, file, output};
+
+#[test]
+fn the_package_and_the_manual_have_the_pages_that_messages_name() -> anyhow::Result<()> {
+    let mut lists = vec![output(Command::new("tar").arg("-tf").arg(file("latchkey-manual", "")?))?];
+    if can_run(&["dpkg-deb", "--version"], "the Debian package") {
+        lists.push(output(Command::new("dpkg-deb").arg("-c").arg(file("latchkey", ".deb")?))?);
+    }
+    for (page, _) in manual::pages()? {
+        let path = format!("usr/share/doc/latchkey/{}", page.strip_prefix(manual::ROOT)?.display());
+        assert!(lists.iter().all(|it| it.contains(&path)), "{path} is missing");
+    }
+    Ok(())
+}
 
 #[test]
 fn the_debian_package_has_a_service_that_systemd_understands() -> anyhow::Result<()> {

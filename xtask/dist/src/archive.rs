@@ -28,7 +28,8 @@ impl Tree {
         Ok(tree)
     }
 
-    fn read_below(&mut self, folder: &Path, prefix: &str) -> anyhow::Result<()> {
+    /// Adds the files below `folder`, with `prefix` before their paths.
+    pub(crate) fn read_below(&mut self, folder: &Path, prefix: &str) -> anyhow::Result<()> {
         for entry in
             fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?
         {

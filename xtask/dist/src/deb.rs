@@ -47,15 +47,15 @@ pub(crate) fn package(
         "Package: latchkey
 Version: {VERSION}
 Architecture: {}
-Maintainer: Latchkey <maintainers@latchkey.dev>
+Maintainer: Latchkey maintainers
 Installed-Size: {size}
 Depends: libc6 (>= 2.{glibc}), libgcc-s1
 Recommends: ca-certificates
 Section: net
 Priority: optional
-Homepage: https://github.com/latchkey/latchkey
 Description: makes unsafe HTTP requests safe to retry, at the gateway
  The server that keeps the state, and the filter that Envoy loads.
+ Start with /usr/share/doc/latchkey/docs/install.md.
 ",
         architecture()?
     );

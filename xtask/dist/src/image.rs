@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::archive::{Tree, gzip};
 use crate::{VERSION, architecture, read, sha256};
 
+/// Only the name under which images are loaded. This project does not own it.
 const REGISTRY: &str = "ghcr.io/latchkey";
 
 /// The server's user, as in distroless images.
@@ -81,7 +82,6 @@ fn archive(name: &str, layers: &[Tree], run: &Value, time: u64) -> anyhow::Resul
     }
     let labels = json!({
         "org.opencontainers.image.licenses": "Apache-2.0",
-        "org.opencontainers.image.source": "https://github.com/latchkey/latchkey",
         "org.opencontainers.image.version": VERSION,
     });
     let mut run = run.clone();

@@ -9,6 +9,7 @@ mod manual;
 mod sbom;
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -35,7 +36,9 @@ fn main() -> anyhow::Result<()> {
     let manual = manual::tree()?;
     let mut release = Release::create(folder)?;
 
-    release.add(&format!("latchkey-{VERSION}-linux-{}", architecture()?), &program)?;
+    let binary = format!("latchkey-{VERSION}-linux-{}", architecture()?);
+    release.add(&binary, &program)?;
+    fs::set_permissions(folder.join(binary), fs::Permissions::from_mode(0o755))?;
     release.add("latchkey_plugin.wasm", &filter)?;
     release.add("image-filter.tar", &image::filter(&filter, time)?)?;
     let image = format!("image-latchkey-{}.tar", architecture()?);

@@ -1,4 +1,6 @@
-//! Man pages and completions, from the command line's own definition.
+//! The documentation, and man pages and completions from the command line's own definition.
+
+use std::path::Path;
 
 use anyhow::Context as _;
 use clap::CommandFactory as _;
@@ -6,6 +8,10 @@ use clap_complete::{Shell, generate};
 use latchkey::cli::Cli;
 
 use crate::archive::{Tree, gzip};
+use crate::{WORKSPACE, source};
+
+/// Has the layout of the repository, because messages and links name its paths.
+const DOCUMENTATION: &str = "usr/share/doc/latchkey";
 
 /// Where Debian's shells look for completions.
 const COMPLETIONS: [(Shell, &str); 3] = [
@@ -17,6 +23,12 @@ const COMPLETIONS: [(Shell, &str); 3] = [
 /// All of them, where a package installs them.
 pub(crate) fn tree() -> anyhow::Result<Tree> {
     let mut tree = Tree::default();
+    for folder in ["docs", "deploy"] {
+        tree.read_below(&Path::new(WORKSPACE).join(folder), &format!("{DOCUMENTATION}/{folder}/"))?;
+    }
+    for page in ["CHANGELOG.md", "CONTRIBUTING.md", "README.md", "SECURITY.md"] {
+        tree.file(&format!("{DOCUMENTATION}/{page}"), source(page)?);
+    }
     for (shell, path) in COMPLETIONS {
         let mut script = Vec::new();
         generate(shell, &mut Cli::command(), "latchkey", &mut script);

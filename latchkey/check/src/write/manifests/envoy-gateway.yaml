@@ -57,6 +57,8 @@ spec:
   - name: latchkey
     rootID: latchkey
     failOpen: false
+    # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
+    # The default name is not in a registry of this project. Do not pull it.
     code: { type: Image, image: { url: $image } } # CHANGE
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
     # CHANGE: docs/configuration.md explains each field.

@@ -18,6 +18,8 @@
           vm_config:
             vm_id: latchkey
             runtime: envoy.wasm.runtime.v8
+            # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
+            # The default name is not in a registry of this project. Do not pull it.
             code: { remote: { http_uri: { uri: $image, timeout: 30s } } } # CHANGE
             environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
           configuration:
