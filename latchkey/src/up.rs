@@ -86,7 +86,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> St
     let (service, hint) = match arguments.upstream {
         Some(_) => (
             gateway.upstream.to_string(),
-            "Use a path and a body that your service knows.".to_owned(),
+            "Use a path and a body that your service knows, and that a rule matches.".to_owned(),
         ),
         None => (
             "a sample payment service".to_owned(),
@@ -94,6 +94,8 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> St
         ),
     };
     let api_key = if gateway.needs_api_key { " -H 'x-api-key: acme-demo-key'" } else { "" };
+    let folder = gateway.folder.display().to_string();
+    let quoted = folder.replace('\'', r"'\''");
     // Keys are kept, so each start needs its own.
     let key = format!("order-{}", getrandom::u32().unwrap_or_default());
     format!(
@@ -107,11 +109,14 @@ Send this twice. The second response is a replay.
 {hint}
 
 Dashboard  {dashboard}
-Data       {}
+           After a 500 or a timeout, a key waits there for your decision, and retries get 409.
+Data       {folder}
+Own rules  Copy example-rules.json from there, and pass it with --config.
+Token      (cd '{quoted}' && set -a && . ./latchkey.env && latchkey token create --data-dir . --name me --role operator)
+           `latchkey keys` needs one. From then on, you also sign in with it.
 
 Ctrl-C stops everything.
 
-",
-        gateway.folder.display()
+"
     )
 }

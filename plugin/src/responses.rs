@@ -406,8 +406,9 @@ fn rule_changed(backoff: Backoff) -> Problem {
     Problem::new(
         Kind::RuleChanged,
         503,
-        "This attempt was not sent: the gateway cannot compare it with an earlier one, which may have been \
-         processed. Retry with the same key. If the error stays, tell the operator of the gateway.",
+        "This attempt was not sent: the gateway's secret or rule has changed, so it cannot compare it with \
+         an earlier one, which may have been processed. Retry with the same key. If the error stays, tell \
+         the operator of the gateway.",
     )
     .retry_after(backoff.after(1))
 }

@@ -4,6 +4,7 @@
 //! [`latchkey_core`] decide, and swaps. It is the same for every store.
 
 #![forbid(unsafe_code)]
+#![cfg_attr(not(feature = "remote"), allow(dead_code))]
 // They panic when the output is closed or its disk is full. Use `tracing`.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
@@ -19,7 +20,9 @@ pub mod memory;
 mod migration;
 pub mod observations;
 pub mod open;
+#[cfg(feature = "remote")]
 pub mod postgres;
+#[cfg(feature = "remote")]
 pub mod redis;
 pub mod sqlite;
 pub mod statistics;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+#[cfg(feature = "remote")]
 use crate::postgres::PostgresStore;
+#[cfg(feature = "remote")]
 use crate::redis::RedisStore;
 use crate::sqlite::{SqliteStore, first_format};
 use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migration};
@@ -60,7 +62,15 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
             let opened = tokio::task::spawn_blocking(move || SqliteStore::open(&url)).await;
             Arc::new(opened.map_err(|error| StoreError::Unavailable(error.to_string()))??)
         }
+        #[cfg(feature = "remote")]
         "postgres" | "postgresql" => Arc::new(PostgresStore::connect(url).await?),
+        #[cfg(not(feature = "remote"))]
+        _ => {
+            return Err(StoreError::Unfit(
+                "this build has only SQLite. Use `cargo xtask build`".into(),
+            ));
+        }
+        #[cfg(feature = "remote")]
         _ => {
             let store = RedisStore::connect(url).await?;
             if store.has_first_format().await? && !store.is_in_use().await? {
@@ -79,6 +89,7 @@ pub async fn connect_migrated(
     url: &StoreUrl,
     secrets: Vec<String>,
 ) -> Result<Arc<dyn Inventory>, StoreError> {
+    #[cfg(feature = "remote")]
     if REDIS.contains(&url.scheme.as_str()) {
         let store = RedisStore::connect(url).await?;
         if store.has_first_format().await? {

@@ -93,6 +93,12 @@ impl Document {
 
     /// The filter's configuration, read by the filter's own code.
     pub(crate) fn config(&self) -> Result<Config, InputError> {
+        if [".yaml", ".yml"].iter().any(|it| self.name.ends_with(it))
+            && !self.text.trim_start().starts_with('{')
+        {
+            let reason = "the filter's configuration is JSON. To check Envoy's, use `latchkey check --envoy`";
+            return Err(InputError::whole(&self.name, reason.to_owned()));
+        }
         Config::from_json(self.text.as_bytes()).map_err(|error| InputError::config(self, "", error))
     }
 

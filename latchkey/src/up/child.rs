@@ -53,7 +53,7 @@ impl Child {
         let mut lines = BufReader::new(process.stderr.take().context("no output")?).split(b'\n');
         let logging = tokio::spawn(async move {
             while let Ok(Some(line)) = lines.next_segment().await {
-                log(name, shorten(&String::from_utf8_lossy(&line)));
+                shorten(&String::from_utf8_lossy(&line)).lines().for_each(|it| log(name, it));
             }
         });
         Ok(Self { name, guard: process.stdin.take(), process, logging })

@@ -1,7 +1,7 @@
 //! The addresses, secrets and files of the gateway.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use latchkey_check::{Document, Endpoint, Values, human, local, variables};
@@ -14,6 +14,8 @@ use crate::embedded::{FILTER, FILTER_FILE};
 use crate::environment;
 
 pub(super) const ENVOY_FILE: &str = "envoy.yaml";
+
+const RULES: &str = include_str!("rules.json");
 
 /// What the server and Envoy start with.
 pub(super) struct Gateway {
@@ -68,6 +70,10 @@ impl Gateway {
         let write = || {
             std::fs::write(folder.join(FILTER_FILE), FILTER)?;
             std::fs::write(folder.join(ENVOY_FILE), &envoy.text)?;
+            std::fs::write(folder.join("example-rules.json"), RULES)?;
+            if arguments.upstream.is_some() {
+                remember(&folder.join("upstream"), &upstream.to_string())?;
+            }
             environment::keep(&folder.join(environment::FILE), &names)
         };
         let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
@@ -99,6 +105,19 @@ fn rules(arguments: &UpArguments) -> Result<Document> {
     }
     // Your service's clients must not get the sample's responses.
     let namespace = if arguments.upstream.is_some() { "local" } else { "sample" };
-    let text = include_str!("rules.json").replacen("local", namespace, 1);
+    let text = RULES.replacen("local", namespace, 1);
     Ok(Document { name: "rules.json".to_owned(), text })
+}
+
+/// Warns if the service has another address than the last time. It may be another service.
+fn remember(file: &Path, upstream: &str) -> std::io::Result<()> {
+    if let Some(last) = std::fs::read_to_string(file).ok().filter(|it| it != upstream) {
+        log(
+            "up",
+            &format!(
+                "keys from {last} are still replayed. For another service, pass another --data-dir"
+            ),
+        );
+    }
+    std::fs::write(file, upstream)
 }

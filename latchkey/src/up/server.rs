@@ -23,7 +23,7 @@ pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
     let mut secrets: Vec<_> = gateway.variables.iter().map(|(_, value)| value.as_str()).collect();
     command.envs(secrets.pop().map(|token| ("LATCHKEY_TOKEN", token)));
     command.env("LATCHKEY_SECRET", secrets.join(" ")).stdout(Stdio::piped());
-    let mut server = Child::start("server", &mut command, without_time)?;
+    let mut server = Child::start("server", &mut command, shorten)?;
     // It prints all its addresses at once.
     let mut printed = Vec::with_capacity(4096);
     if server.stdout().context("no output")?.read_buf(&mut printed).await? == 0 {
@@ -33,12 +33,16 @@ pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
     let link = printed.split_whitespace().last().unwrap_or_default();
     let hint = match link.contains("/login") {
         true => "The link signs in one browser, within 10 minutes. Each start prints a new one.",
-        false => "Sign in with a token from `latchkey token create`.",
+        false => "Sign in with your token.",
     };
     Ok((server, format!("{link}\n           {hint}")))
 }
 
-fn without_time(line: &str) -> &str {
+fn shorten(line: &str) -> &str {
+    // A new store is no mistake here.
+    if line.contains("stop the server") && line.contains("new") {
+        return "";
+    }
     let parts = line.split_once(' ').filter(|(time, _)| humantime::parse_rfc3339(time).is_ok());
     parts.map_or(line, |(_, rest)| rest.trim_start())
 }

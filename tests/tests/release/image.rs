@@ -16,13 +16,13 @@ use serde_json::Value;
 use crate::{VERSION, can_run, file, output};
 
 /// An unpacked image.
-struct Image {
-    root: PathBuf,
+pub(crate) struct Image {
+    pub(crate) root: PathBuf,
     config: Value,
 }
 
 impl Image {
-    fn unpack(archive: &Path, folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn unpack(archive: &Path, folder: &Path) -> anyhow::Result<Self> {
         let unpack = |archive: &Path, to: &Path| {
             fs::create_dir_all(to)?;
             output(Command::new("tar").arg("-xf").arg(archive).arg("-C").arg(to))

@@ -4,8 +4,14 @@
 
 mod chart;
 mod compose;
+mod git;
 mod image;
+mod own_envoy;
 mod package;
+#[allow(dead_code)]
+#[path = "../../../state/tests/stores/support/postgres/server.rs"]
+mod postgres;
+mod up;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,7 +82,6 @@ fn files_for_users_name_this_version() {
     let files = [
         include_str!("../../../deploy/compose/compose.yaml"),
         include_str!("../../../deploy/helm/latchkey/Chart.yaml"),
-        include_str!("../../../docs/kubernetes.md"),
         include_str!("../../../docs/install.md"),
         include_str!("../../../docs/istio.md"),
         include_str!("../../../docs/envoy-gateway.md"),

@@ -1,0 +1,112 @@
+//! The program and the libraries from git, outside this checkout.
+//!
+//! These builds share the target folder, so they only compile what differs.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+use anyhow::{Context as _, Result};
+use latchkey_tests::manual::{ROOT, commands};
+use latchkey_tests::ports;
+use latchkey_tests::tools::{Tools, output};
+
+use crate::up::{Home, guards_a_service};
+
+const TEMPORARY: &str = env!("CARGO_TARGET_TMPDIR");
+
+/// Only tests need these, but Cargo would compile most libraries again without them.
+const FEATURES: &str = "tokio/test-util,serde/alloc,serde_json/alloc,tracing/log";
+
+/// The URL of a repository with today's files, committed or not.
+static REPOSITORY: LazyLock<String> = LazyLock::new(|| {
+    let folder = format!("{TEMPORARY}/latchkey-under-test");
+    let script = "git init -q && git add -A && git update-ref HEAD \
+        $(git -c user.name=test -c user.email=test@localhost commit-tree -m test $(git write-tree))";
+    let mut git = shell(script, Path::new(ROOT));
+    git.envs(["GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"].map(|it| (it, "2001-01-01T00:00:00Z")));
+    output(git.env("GIT_DIR", &folder).env("GIT_WORK_TREE", ROOT).env_remove("GIT_INDEX_FILE"))
+        .unwrap();
+    format!("file://{folder}")
+});
+
+fn shell(script: &str, folder: &Path) -> Command {
+    let mut shell = Command::new("sh");
+    // What Cargo tells this test about its package would look like a change to the next build.
+    for (name, _) in std::env::vars()
+        .filter(|(it, _)| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
+    {
+        shell.env_remove(name);
+    }
+    shell.env("CARGO_TARGET_DIR", Path::new(TEMPORARY).parent().unwrap());
+    shell.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    shell.args(["-ec", script]).current_dir(folder);
+    shell
+}
+
+fn read(file: &str) -> Result<String> {
+    Ok(fs::read_to_string(Path::new(ROOT).join(file))?)
+}
+
+/// Makes a new program in `folder`, and adds the libraries as the manual says. Returns Cargo's checkout.
+fn new_program(folder: &Path) -> Result<PathBuf> {
+    fs::write(folder.join("Cargo.lock"), read("Cargo.lock")?)?;
+    fs::write(folder.join("Cargo.toml"), include_str!("git/shop.toml"))?;
+    let blocks = |page| -> Result<Vec<String>> {
+        let page = read(page)?;
+        Ok(page
+            .split("```rust\n")
+            .skip(1)
+            .filter_map(|it| it.split("```").next())
+            .map(str::to_owned)
+            .collect())
+    };
+    let all = [blocks("docs/clients.md")?, blocks("docs/services.md")?].concat();
+    for (name, code) in ["client.rs", "service.rs", "steps.rs"].iter().zip(all) {
+        fs::write(
+            folder.join(name),
+            code.replace("\nasync fn", "\npub async fn").replace("\nfn", "\npub fn"),
+        )?;
+    }
+    fs::write(folder.join("shop.rs"), include_str!("git/shop.rs"))?;
+    let add = commands(&read("docs/install.md")?, "Libraries for Rust")?.concat();
+    output(shell(&add, folder).env("REPOSITORY", &*REPOSITORY))?;
+    let metadata = output(&mut shell(
+        "cargo metadata --format-version 1 --filter-platform host-tuple",
+        folder,
+    ))?;
+    let checkout =
+        metadata.split('"').find_map(|it| it.strip_suffix("libraries/client/Cargo.toml"));
+    checkout.map(PathBuf::from).context("no checkout")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
+    let (program, root) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    // The filter and the dashboard were built from the same bytes, but Cargo compares times.
+    output(&mut shell(
+        "find . -type f -exec touch -t 200101010000 {} +",
+        &new_program(program.path())?,
+    ))?;
+    let page = read("docs/install.md")?;
+    let line =
+        page.lines().find(|it| it.starts_with("cargo install")).and_then(|it| it.split('#').next());
+    let quick = "--debug --config profile.dev.package.latchkey-core.opt-level=0";
+    let install = format!("{} --root . {quick} --features {FEATURES}", line.context("no command")?);
+    output(shell(&install, root.path()).env("REPOSITORY", &*REPOSITORY))?;
+    guards_a_service(&root.path().join("bin/latchkey")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_program_pays_once_with_the_code_in_the_manual() -> Result<()> {
+    let (home, service) = (Home::new()?, ports::free()?.to_string());
+    new_program(&home.folder)?;
+    output(&mut shell("cargo build", &home.folder))?;
+    let postgres = crate::postgres::Server::start();
+    let (_up, gateway) = home.up(&Tools::find()?.latchkey, &["--upstream", &service]).await?;
+    let mut shop = Command::new(Path::new(TEMPORARY).with_file_name("debug/shop"));
+    shop.args([postgres.url("postgres", ""), service, format!("http://{gateway}/payments")]);
+    assert_eq!(output(&mut shop)?, "response 1 after 2 attempts, 1 payments, 1 orders\n");
+    Ok(())
+}

@@ -1,0 +1,221 @@
+//! `latchkey up`, with each way to get the program.
+
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context as _, Result};
+use axum::routing::post;
+use latchkey_tests::browser::Browser;
+use latchkey_tests::client::Request;
+use latchkey_tests::ports;
+use latchkey_tests::processes::{Process, Watchdog};
+use latchkey_tests::tools::{Tools, output, program};
+use latchkey_tests::wait::{DEADLINE, until};
+use rustix::process::Signal;
+use tokio::sync::Notify;
+
+use crate::file;
+
+/// A user's home directory, with stock Envoy on the PATH.
+pub(crate) struct Home {
+    pub(crate) folder: PathBuf,
+    watchdog: Watchdog,
+}
+
+impl Home {
+    pub(crate) fn new() -> Result<Self> {
+        let folder = tempfile::Builder::new().prefix("ada's home").tempdir()?.keep();
+        std::os::unix::fs::symlink(Tools::find()?.envoy, folder.join("envoy"))?;
+        Ok(Self { watchdog: Watchdog::start(&folder, false)?, folder })
+    }
+
+    pub(crate) fn command(&self, path: impl AsRef<Path>) -> Command {
+        let mut command = program(path.as_ref());
+        let path = format!("{}:{}", self.folder.display(), std::env::var("PATH").unwrap());
+        command.current_dir(&self.folder).env("PATH", path);
+        command.env("HOME", &self.folder).env_remove("XDG_DATA_HOME");
+        command
+    }
+
+    pub(crate) fn start(&self, name: &str, command: &mut Command) -> Result<Process> {
+        std::fs::write(self.folder.join(format!("{name}.log")), "")?;
+        Process::start(name, command, &self.folder, &self.watchdog)
+    }
+
+    /// Returns `latchkey up` when it is ready, and its gateway.
+    pub(crate) async fn up(
+        &self,
+        latchkey: &Path,
+        flags: &[&str],
+    ) -> Result<(Process, SocketAddr)> {
+        let (mut command, gateway) = (self.command(latchkey), ports::free()?);
+        command.args([
+            "up",
+            "--listen",
+            &gateway.to_string(),
+            "--admin-listen",
+            &ports::free()?.to_string(),
+        ]);
+        let mut up = self.start("up", command.args(flags))?;
+        logs(&mut up, "Ctrl-C stops").await?;
+        Ok((up, gateway))
+    }
+}
+
+async fn logs(up: &mut Process, text: &str) -> Result<()> {
+    let look = async || {
+        let alive = up.check_alive();
+        Ok(if up.log()?.contains(text) { Some(Ok(())) } else { alive.err().map(Err) })
+    };
+    until(text, look).await.with_context(|| up.log_end())?
+}
+
+/// A user's service, which counts its payments. `/slow` responds when it is approved.
+#[derive(Default)]
+pub(crate) struct Service {
+    payments: AtomicUsize,
+    approval: Notify,
+}
+
+impl Service {
+    pub(crate) async fn start() -> Result<(Arc<Self>, String)> {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        let (service, address) = (Arc::<Self>::default(), listener.local_addr()?);
+        let shared = service.clone();
+        let pay = async move |uri: axum::http::Uri, _body: String| {
+            shared.payments.fetch_add(1, Ordering::SeqCst);
+            if uri.path() == "/slow" {
+                shared.approval.notified().await;
+            }
+        };
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(post(pay))).into_future());
+        Ok((service, address.to_string()))
+    }
+
+    pub(crate) fn payments(&self) -> usize {
+        self.payments.load(Ordering::SeqCst)
+    }
+}
+
+fn dashboard(log: &str) -> Result<&str> {
+    log.split_whitespace().find(|it| it.contains("/login?once=")).context("no link")
+}
+
+/// Does what `latchkey up` prints: pays twice, and opens the dashboard.
+pub(crate) async fn guards_a_service(latchkey: &Path) -> Result<()> {
+    let (home, (service, upstream)) = (Home::new()?, Service::start().await?);
+    let (mut up, _) = home.up(latchkey, &["--upstream", &upstream]).await?;
+    let log = up.log()?;
+    let (_, rest) = log.split_once("is a replay.\n").context("no command to pay")?;
+    let pay = || output(home.command("sh").arg("-c").args(rest.split("\n\n").next()));
+    let replayed = [pay()?, pay()?].map(|it| it.contains("idempotent-replayed: true"));
+    assert_eq!((replayed, service.payments()), ([false, true], 1), "{}", up.log()?);
+    logs(&mut up, "ms replayed").await?;
+    let browser = Browser::start().await?;
+    let page = browser.page().await?;
+    page.goto(dashboard(&log)?).await?;
+    page.sees_named("[data-figure=replay_rate] .faint", "1 of 2").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_binary_guards_a_service() -> Result<()> {
+    guards_a_service(&file(&format!("latchkey-{}-linux", crate::VERSION), "")?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_debian_package_guards_a_service() -> Result<()> {
+    if !crate::can_run(&["dpkg-deb", "--version"], "the Debian package") {
+        return Ok(());
+    }
+    let root = tempfile::tempdir()?;
+    output(
+        Command::new("dpkg-deb").arg("--extract").arg(file("latchkey", ".deb")?).arg(root.path()),
+    )?;
+    guards_a_service(&root.path().join("usr/bin/latchkey")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_unpacked_image_guards_a_service() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let image = crate::image::Image::unpack(&file("image-latchkey", ".tar")?, folder.path())?;
+    guards_a_service(&image.root.join("usr/bin/latchkey")).await
+}
+
+#[tokio::test]
+async fn the_sample_charges_once_for_two_presses_and_again_without_a_key() -> Result<()> {
+    let home = Home::new()?;
+    let (_up, gateway) = home.up(&Tools::find()?.latchkey, &[]).await?;
+    let browser = Browser::start().await?;
+    let page = browser.page().await?;
+    page.goto(&format!("http://{gateway}/")).await?;
+    page.sees_named("#total", "Nothing is paid yet.").await?;
+    for total in ["once, and paid €12", "twice, and paid €12", "3 times, and paid €24"] {
+        if total.starts_with('3') {
+            page.click("#unguarded").await?;
+        }
+        page.click("#pay").await?;
+        page.sees_named("#total", &format!("You pressed Pay {total}.")).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_payment_that_runs_at_ctrl_c_is_replayed_after_the_next_start() -> Result<()> {
+    let (home, (service, upstream)) = (Home::new()?, Service::start().await?);
+    let (latchkey, flags) = (Tools::find()?.latchkey, ["--upstream", &upstream]);
+    let (mut up, gateway) = home.up(&latchkey, &flags).await?;
+    let request = Request::post("/slow").key("order-1");
+    let interrupt = async {
+        until("it runs", async || Ok((service.payments() == 1).then_some(()))).await?;
+        up.signal(Signal::INT)?;
+        logs(&mut up, "waiting for running requests").await?;
+        service.approval.notify_one();
+        logs(&mut up, "stopped").await
+    };
+    let (first, ()) = tokio::try_join!(request.send(gateway), interrupt)?;
+    assert_eq!(first.status, 200);
+    std::os::unix::fs::symlink(&latchkey, home.folder.join("latchkey"))?;
+    let log = up.log()?;
+    output(home.command("sh").arg("-c").args(log.lines().find_map(|it| it.strip_prefix("Token"))))?;
+    drop(up);
+    let (mut up, gateway) =
+        home.up(&latchkey, &["--upstream", &ports::free()?.to_string()]).await?;
+    for text in ["are still replayed", "nothing listens", "Sign in with your token"] {
+        logs(&mut up, text).await?;
+    }
+    assert!(request.send(gateway).await?.is_replayed());
+    assert!(up.terminate(DEADLINE)?.success() && TcpStream::connect(gateway).is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_second_start_is_refused_and_a_kill_leaves_nothing_running() -> Result<()> {
+    let (home, latchkey) = (Home::new()?, Tools::find()?.latchkey);
+    let (up, gateway) = home.up(&latchkey, &[]).await?;
+    let refused = output(home.command(&latchkey).arg("up")).unwrap_err().to_string();
+    assert!(refused.contains("pass another --data-dir"), "{refused}");
+    let port: u16 = dashboard(&up.log()?)?.split([':', '/']).nth(4).context("no port")?.parse()?;
+    up.signal(Signal::KILL)?;
+    let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
+    until("all has ended", async || Ok((is_free(port) && is_free(gateway.port())).then_some(())))
+        .await
+}
+
+#[test]
+fn a_start_that_fails_says_what_to_do() -> Result<()> {
+    let (home, taken) = (Home::new()?, TcpListener::bind("127.0.0.1:0")?);
+    for (flags, advice) in [
+        (["--envoy", "./missing"], "cannot run ./missing. Check the path"),
+        (["--envoy", "true"], "true is not Envoy"),
+        (["--listen", &taken.local_addr()?.to_string()], "Pass another --listen"),
+        (["--config", "missing.json"], "missing.json"),
+    ] {
+        let error =
+            output(home.command(Tools::find()?.latchkey).arg("up").args(flags)).unwrap_err();
+        assert!(error.to_string().contains(advice), "{error}");
+    }
+    Ok(())
+}
