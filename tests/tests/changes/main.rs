@@ -6,10 +6,10 @@ mod check;
 mod errors;
 mod fleet;
 #[expect(dead_code, reason = "shared with another test")]
-#[path = "../certificates/identities.rs"]
+#[path = "../gateway/certificates/identities.rs"]
 mod identities;
 #[expect(dead_code, reason = "shared with another test")]
-#[path = "../clients/jwt.rs"]
+#[path = "../gateway/clients/jwt.rs"]
 mod jwt;
 mod ledger;
 mod rollout;

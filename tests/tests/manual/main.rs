@@ -1,4 +1,6 @@
 //! What a visitor reads first works: the README's commands, and the addresses on all pages.
 
 mod addresses;
+mod conformance;
 mod first_screen;
+mod nothing_left;

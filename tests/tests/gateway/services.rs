@@ -1,17 +1,12 @@
 //! Services with an inbox run each payment and each event once, whatever fails.
 
-#[path = "services/page.rs"]
 mod page;
-#[path = "services/program.rs"]
 mod program;
-#[path = "services/queue.rs"]
 mod queue;
 #[expect(dead_code, reason = "these tests need a part of it")]
-#[path = "../../state/tests/stores/support/postgres/server.rs"]
+#[path = "../../../state/tests/stores/support/postgres/server.rs"]
 mod server;
-#[expect(dead_code, reason = "these tests need a part of it")]
-#[path = "client_libraries/tools.rs"]
-mod tools;
+use crate::client_libraries::tools;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::Surroundings;
-use crate::istio::{bootstrap, patch, state};
-use crate::resources::{Resources, authorisation, cluster, filter, idle_timeout, manager, socket};
+use crate::platforms::Surroundings;
+use crate::platforms::istio::{bootstrap, patch, state};
+use crate::platforms::resources::{
+    Resources, authorisation, cluster, filter, idle_timeout, manager, socket,
+};
 
-#[expect(dead_code, reason = "other tests forge tokens")]
-#[path = "../clients/jwt.rs"]
-mod jwt;
+use crate::clients::jwt;
 
 /// The header of a client with a token.
 pub(crate) fn token() -> String {

@@ -7,17 +7,15 @@ use anyhow::ensure;
 use latchkey_tests::browser::Browser;
 use latchkey_tests::scenario::play;
 
-#[path = "client_libraries/front.rs"]
 mod front;
-#[path = "client_libraries/tools.rs"]
-mod tools;
+pub(crate) mod tools;
 
 use front::Front;
 use tools::output;
 
 include!("client_libraries/pay.rs");
 
-const PAGE: &str = include_str!("../../docs/clients.md");
+const PAGE: &str = include_str!("../../../docs/clients.md");
 
 /// The program in this language.
 fn snippet(language: &str) -> &'static str {

@@ -9,26 +9,19 @@ use latchkey_tests::stage::{Options, Stage, StoreKind};
 use latchkey_tests::tools::{Tools, envoy, program};
 use serde_json::Value;
 
-#[path = "platforms/envoy_gateway.rs"]
 mod envoy_gateway;
-#[path = "platforms/istio.rs"]
 mod istio;
-#[path = "platforms/istio_gateway.rs"]
 mod istio_gateway;
-#[path = "platforms/istio_sidecar.rs"]
 mod istio_sidecar;
-#[path = "platforms/requests.rs"]
 mod requests;
-#[path = "platforms/resources.rs"]
 mod resources;
-#[path = "platforms/updates.rs"]
 mod updates;
 
 use resources::Resources;
 use updates::Listeners;
 
 /// The page with the supported versions.
-const VERSIONS: &str = include_str!("../../docs/versions.md");
+const VERSIONS: &str = include_str!("../../../docs/versions.md");
 
 /// What a control plane knows besides the manifests.
 pub(crate) struct Surroundings {

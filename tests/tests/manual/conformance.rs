@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const PAGE: &str = include_str!("../../docs/conformance.md");
-const PROFILES: &str = include_str!("../../docs/profiles.md");
-const GUARANTEES: &str = include_str!("../../docs/guarantees.md");
+const PAGE: &str = include_str!("../../../docs/conformance.md");
+const PROFILES: &str = include_str!("../../../docs/profiles.md");
+const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
 
 /// How many situations the table numbers.
 const SITUATIONS: usize = 31;

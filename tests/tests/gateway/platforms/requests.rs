@@ -8,8 +8,8 @@ use latchkey_tests::scenario::{check_replay, check_status, is_in_progress, pay};
 use latchkey_tests::stage::Stage;
 use latchkey_tests::wait::until;
 
-use crate::istio_gateway::token;
-use crate::resources::DENIED;
+use crate::platforms::istio_gateway::token;
+use crate::platforms::resources::DENIED;
 
 /// Checks that payments to this address are guarded. Their references begin with `name`.
 pub(crate) async fn is_guarded(stage: &Stage, to: SocketAddr, name: &str) -> anyhow::Result<()> {

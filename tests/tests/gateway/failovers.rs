@@ -1,9 +1,9 @@
 //! The store fails over, or restarts, while clients pay. Through the whole product.
 
-#[path = "../../state/tests/stores/support/redis/cluster.rs"]
+#[path = "../../../state/tests/stores/support/redis/cluster.rs"]
 mod cluster;
 #[expect(dead_code, reason = "this test needs a part of it")]
-#[path = "../../state/tests/stores/support/redis/server.rs"]
+#[path = "../../../state/tests/stores/support/redis/server.rs"]
 mod server;
 
 use std::collections::BTreeMap;

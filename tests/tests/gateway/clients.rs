@@ -10,8 +10,7 @@ use latchkey_tests::scripted::{Scripted, path};
 use latchkey_tests::stage::Setup;
 use serde_json::{Value, json};
 
-#[path = "clients/jwt.rs"]
-mod jwt;
+pub(crate) mod jwt;
 
 const UNKNOWN: &str = "idempotency-client-unknown";
 

@@ -3,8 +3,8 @@
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Value, json};
 
-use crate::Surroundings;
-use crate::resources::{Resources, cluster, spec, use_local_filter};
+use crate::platforms::Surroundings;
+use crate::platforms::resources::{Resources, cluster, spec, use_local_filter};
 
 /// Istio's cluster for the Service of `latchkey serve`.
 pub(crate) fn state(surroundings: &Surroundings) -> Value {

@@ -4,9 +4,9 @@ use std::process::Command;
 
 use rusqlite::Connection;
 
-use crate::tools::{self, output};
+use crate::services::tools::{self, output};
 
-const PAGE: &str = include_str!("../../../docs/services.md");
+const PAGE: &str = include_str!("../../../../docs/services.md");
 
 /// Copies of one payment at the same time, then a failure and an attempt that comes late.
 const CHECK: &str = r#"

@@ -11,7 +11,6 @@ use latchkey_tests::scripted::path;
 use latchkey_tests::stage::Setup;
 use serde_json::json;
 
-#[path = "certificates/identities.rs"]
 mod identities;
 
 use identities::{Identity, Proof, stand_before};

@@ -14,8 +14,8 @@ use sqlx::PgPool;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
-use crate::program;
-use crate::server::Server;
+use crate::services::program;
+use crate::services::server::Server;
 
 const EVENTS: usize = 300;
 const ACCOUNTS: usize = 20;

@@ -4,9 +4,9 @@ use anyhow::ensure;
 use latchkey_tests::certificates::{Authority, Certificate, uri};
 use serde_json::{Value, json};
 
-use crate::Surroundings;
-use crate::istio::{bootstrap, patch, state};
-use crate::resources::{
+use crate::platforms::Surroundings;
+use crate::platforms::istio::{bootstrap, patch, state};
+use crate::platforms::resources::{
     Resources, authorisation, cluster, filter, idle_timeout, manager, socket, spec,
 };
 

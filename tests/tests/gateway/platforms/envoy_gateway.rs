@@ -5,8 +5,8 @@ use latchkey_tests::client::Client;
 use serde_json::{Value, json};
 use serde_json_path::JsonPath;
 
-use crate::Surroundings;
-use crate::resources::{
+use crate::platforms::Surroundings;
+use crate::platforms::resources::{
     Resources, authorisation, cluster, filter, idle_timeout, manager, socket, spec,
     use_local_filter,
 };
