@@ -1,12 +1,13 @@
 //! Everything that a test or the demo runs: gateways, the server, its store, and payments.
 //!
 //! All of it is on loopback, on ports that stay the same over restarts, in one temporary folder
-//! that is removed at the end. Parts are killed and started again by hand; nothing restarts by
-//! itself.
+//! that is removed at the end. Parts are killed and started again by hand; nothing restarts
+//! automatically.
 
 mod envoy;
 mod gateway;
 mod peer;
+mod pool;
 mod postgres;
 mod rules;
 mod service;

@@ -1,6 +1,6 @@
 //! Users read plain modern English. This test finds phrases that are not, and says what to write.
 //!
-//! It reads the documentation, the files to copy, and the string literals of the sources.
+//! It reads the documentation, the files to copy, and the strings, comments and function names of the sources.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,21 +34,15 @@ const PHRASES: &[(&str, &str)] = &[
     ("in vain|for ever", "without effect, forever"),
 ];
 
-/// `clap` prints the comments in these files as `--help`.
-const HELP: [&str; 2] = ["latchkey/src/cli.rs", "latchkey/src/cli/"];
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 
-/// The files in `folder` with one of these extensions, without those of unit tests.
+/// The files in `folder` with one of these extensions.
 fn files(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        if path.file_stem().is_some_and(|name| name == "tests") {
-            continue;
-        }
         if path.is_dir() {
             found.extend(files(&path, extensions));
         } else if path.extension().is_some_and(|it| extensions.iter().any(|known| it == *known)) {
@@ -59,18 +53,21 @@ fn files(folder: &Path, extensions: &[&str]) -> Vec<PathBuf> {
     found
 }
 
-/// The string literals of a source, on the lines where they are. With `help` also its `///`.
-fn strings(source: &str, help: bool) -> String {
-    let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+/// The comments and function names of a source, and its strings unless they are a test's data.
+fn prose(source: &str, is_test: bool) -> String {
+    let tests =
+        if is_test { 0 } else { source.find("#[cfg(test)]\nmod tests {").unwrap_or(usize::MAX) };
     let (mut text, mut at) = (String::new(), 0);
     while let Some(first) = source[at..].chars().next() {
         let rest = &source[at..];
         let line = rest.find('\n').unwrap_or(rest.len());
         // How much to step over, and which part of it users read.
-        let (length, read) = if rest.starts_with("///") && help {
-            (line, &rest[3..line])
-        } else if rest.starts_with("//") {
-            (line, "")
+        let (length, read) = if rest.starts_with("//") {
+            (line, rest[..line].trim_start_matches(['/', '!']))
+        } else if let Some(name) = rest.strip_prefix("fn ") {
+            let name = name.split(['(', '<', '\n']).next().unwrap();
+            text += &format!(" | {} | ", name.replace('_', " "));
+            (3 + name.len(), "")
         } else if rest.starts_with("'\"'") || rest.starts_with("'\\\"'") {
             (rest[2..].find('\'').unwrap() + 3, "")
         } else if first == '"' {
@@ -84,7 +81,12 @@ fn strings(source: &str, help: bool) -> String {
                     end += if rest.as_bytes()[end] == b'\\' { 2 } else { 1 };
                 }
             }
-            (end + 1, &rest[..end])
+            if at < tests {
+                (end + 1, &rest[..end])
+            } else {
+                text.extend(rest[..end].matches('\n'));
+                (end + 1, "")
+            }
         } else {
             (first.len_utf8(), if first == '\n' { "\n" } else { "" })
         };
@@ -141,7 +143,7 @@ fn users_read_plain_english() {
         "libraries",
         "plugin",
         "state",
-        "tests/src",
+        "tests",
         "xtask",
     ];
     let sources = folders.iter().flat_map(|folder| files(&root.join(folder), &["rs"]));
@@ -150,31 +152,31 @@ fn users_read_plain_english() {
         let name = path.strip_prefix(&root).unwrap().to_str().unwrap();
         let mut text = fs::read_to_string(&path).unwrap();
         if name.ends_with(".rs") {
-            text = strings(&text, HELP.iter().any(|it| name.starts_with(it)));
+            text = prose(&text, name.contains("/tests") || name.contains("/fuzz/"));
         }
         for (line, phrase, instead) in old_phrases(&text) {
             report.push_str(&format!("{name}:{line}: \"{phrase}\". Write: {instead}\n"));
         }
     }
-    assert!(report.is_empty(), "old phrases in texts for users:\n{report}");
+    assert!(report.is_empty(), "old phrases:\n{report}");
 }
 
 #[test]
-fn only_strings_are_read_and_phrases_can_span_lines() {
+fn strings_comments_and_names_are_read_and_phrases_can_span_lines() {
     let source = r##"
         // anew
         let quote = '"'; // beside
         let text = "A client is \
             told"; let other = r#"say "anew""#;
-        /// Whoever
+        fn whoever_pays() {}
     "##;
-    let found = |help| -> Vec<_> {
-        old_phrases(&strings(source, help))
+    let found = |is_test| -> Vec<_> {
+        old_phrases(&prose(source, is_test))
             .iter()
             .map(|(line, phrase, _)| (*line, *phrase))
             .collect()
     };
-    assert_eq!(found(false), [(4, "is told"), (5, "anew")]);
-    assert_eq!(found(true).last(), Some(&(6, "whoever")));
+    assert_eq!(found(true), [(2, "anew"), (3, "beside"), (6, "whoever")]);
+    assert_eq!(found(false)[2..4], [(4, "is told"), (5, "anew")]);
     assert_eq!(old_phrases("| is | told |"), []);
 }

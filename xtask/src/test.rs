@@ -12,9 +12,8 @@ use crate::tools::{
 };
 use crate::{Outcome, fail};
 
-/// Each end-to-end test runs an Envoy with two workers, a server and a payments service. More
-/// than this many at once and their leases would be lost to waiting for a processor.
-const PARALLEL_TESTS_MAX: usize = 4;
+/// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
+const PARALLEL_TESTS_MAX: usize = 8;
 
 /// Runs them.
 pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
@@ -66,7 +65,7 @@ fn limit_parallelism(command: &mut Command) {
     const VARIABLE: &str = "RUST_TEST_THREADS";
     if std::env::var_os(VARIABLE).is_none() {
         let processors = available_parallelism().map_or(1, usize::from);
-        command.env(VARIABLE, processors.min(PARALLEL_TESTS_MAX).to_string());
+        command.env(VARIABLE, (2 * processors).min(PARALLEL_TESTS_MAX).to_string());
     }
 }
 

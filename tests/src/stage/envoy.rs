@@ -24,6 +24,18 @@ pub(super) fn command(envoy: &Path, name: &str, file: &Path) -> Command {
     command
 }
 
+/// A printed configuration with another admin endpoint.
+pub(super) fn with_admin(text: &str, admin: SocketAddr) -> String {
+    text.replace("port_value: 9901 }", &format!("port_value: {} }}", admin.port()))
+}
+
+/// Replaces a file that Envoy watches. Envoy reads it when another one is moved to its name.
+pub(super) fn replace(file: &Path, text: &str) -> anyhow::Result<()> {
+    let new = file.with_extension("new");
+    std::fs::write(&new, text)?;
+    Ok(std::fs::rename(new, file)?)
+}
+
 impl Stage {
     /// Starts another Envoy with a bootstrap of its own, whose clients connect to `address`.
     ///

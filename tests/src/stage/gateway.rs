@@ -7,17 +7,14 @@ use anyhow::{Context as _, ensure};
 use hyper::Method;
 use serde_json::Value;
 
-use super::envoy;
 use super::rules::configuration;
 use super::service::{Ready, Service};
-use super::setup::{Setup, with_listeners_apart};
+use super::setup::{Resources, Setup, with_listeners_apart};
+use super::{envoy, pool};
 use crate::client::Request;
 use crate::ports;
 use crate::processes::Watchdog;
 use crate::tools::{Tools, program};
-
-/// The line of Envoy's admin endpoint.
-const ADMIN: &str = "port_value: 9901 }";
 
 /// What a gateway is made of.
 pub(super) struct Parts<'a> {
@@ -37,7 +34,9 @@ pub(super) type Change<'a> = &'a dyn Fn(&mut Setup) -> anyhow::Result<()>;
 
 /// A gateway.
 pub struct Gateway {
-    service: Service,
+    /// `None` only while the gateway is dropped.
+    service: Option<Service>,
+    place: Option<pool::Place>,
     admin: SocketAddr,
     setup: Setup,
     /// The file that its listeners are read from, where they are.
@@ -67,32 +66,45 @@ impl Gateway {
         let printed = print.output().context("`latchkey envoy-config` does not run")?;
         let stderr = String::from_utf8_lossy(&printed.stderr);
         ensure!(printed.status.success(), "`latchkey envoy-config` failed: {stderr}");
-        let text = String::from_utf8(printed.stdout)?;
-        let text = text.replace(ADMIN, &format!("port_value: {} }}", admin.port()));
-        let mut setup = Setup::new(&text, configuration(), address, folder)?;
+        let printed = String::from_utf8(printed.stdout)?;
+        let mut setup = Setup::new(&printed, configuration(), address, folder)?;
         change(&mut setup)?;
         let mut text = configured(&setup, &setup.filter)?;
         if !filter {
             text = without_item(&text, "- name: latchkey")?;
         }
+        let listeners = folder.join(format!("{name}-listeners.yaml"));
+        let is_usual = !setup.dynamic_listeners
+            && state_tls.is_none()
+            && tools.filter == Tools::find()?.filter;
+        let resources = Resources::of(&text).filter(|it| printed.starts_with(it.head));
+        if let Some(resources) = resources.filter(|_| is_usual && pool::is_used()) {
+            let (place, service) = pool::take(name, setup.workers, &resources, address).await?;
+            return Ok(Self {
+                service: Some(service),
+                admin: place.admin,
+                place: Some(place),
+                setup,
+                listeners,
+            });
+        }
         let file = folder.join(format!("{name}.yaml"));
         let mut command = envoy::command(&tools.envoy, name, &file);
-        let listeners = folder.join(format!("{name}-listeners.yaml"));
         if setup.dynamic_listeners {
             let (apart, rest) = with_listeners_apart(&text, &listeners)?;
             std::fs::write(&listeners, apart)?;
             text = rest;
             command.args(["--drain-time-s", &setup.drain_s.to_string()]);
         }
-        std::fs::write(&file, text)?;
+        std::fs::write(&file, envoy::with_admin(&text, admin))?;
         command.args(["--concurrency", &setup.workers.to_string()]);
         let ready = Ready::Http { at: admin, path: "/ready" };
         let service = Service::start(name, address, ready, command, folder, watchdog).await?;
-        Ok(Self { service, admin, setup, listeners })
+        Ok(Self { service: Some(service), place: None, admin, setup, listeners })
     }
 
     /// Gives Envoy the same listeners with another configuration of the filter, as a control
-    /// plane does. It is taken, or refused, some time later.
+    /// plane does. Envoy accepts or rejects it later.
     ///
     /// # Errors
     /// When the listeners are not dynamic, or the file cannot be written.
@@ -116,10 +128,7 @@ impl Gateway {
         change(&mut setup)?;
         let text = configured(&setup, &setup.filter)?;
         let (apart, _) = with_listeners_apart(&text, &self.listeners)?;
-        // Envoy looks when a file is moved to the name, and never sees half of one.
-        let fresh = self.listeners.with_extension("new");
-        std::fs::write(&fresh, apart)?;
-        Ok(std::fs::rename(fresh, &self.listeners)?)
+        envoy::replace(&self.listeners, &apart)
     }
 
     /// What it was started with.
@@ -131,7 +140,7 @@ impl Gateway {
     /// Where clients reach it.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
-        self.service.address()
+        self.process().address()
     }
 
     /// Envoy's admin endpoint.
@@ -143,11 +152,11 @@ impl Gateway {
     /// Its process.
     #[must_use]
     pub const fn process(&self) -> &Service {
-        &self.service
+        self.service.as_ref().expect("a process")
     }
 
     pub(super) fn service(&mut self) -> &mut Service {
-        &mut self.service
+        self.service.as_mut().expect("a process")
     }
 
     /// The value of a statistic, 0 where Envoy has none of that name yet.
@@ -160,6 +169,14 @@ impl Gateway {
         let stats = response.json();
         let stats = stats["stats"].as_array().context("no statistics")?;
         Ok(stats.iter().find_map(|stat| stat["value"].as_u64()).unwrap_or(0))
+    }
+}
+
+impl Drop for Gateway {
+    fn drop(&mut self) {
+        if let Some((place, service)) = self.place.take().zip(self.service.take()) {
+            place.give_back(service);
+        }
     }
 }
 

@@ -64,6 +64,12 @@ impl Service {
         Ok(service)
     }
 
+    /// Empties its log, for another test that reaches it at `address`.
+    pub(super) fn reuse(&mut self, address: SocketAddr) -> std::io::Result<()> {
+        self.address = address;
+        std::fs::write(self.folder.join(format!("{}.log", self.name)), "")
+    }
+
     /// What it is called.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -115,6 +115,23 @@ fn missing(text: &str) -> String {
     format!("the configuration has no `{text}`")
 }
 
+/// A bootstrap, with its listeners and its clusters as files of their own.
+pub(super) struct Resources<'a> {
+    pub(super) head: &'a str,
+    pub(super) listeners: String,
+    pub(super) clusters: String,
+}
+
+impl<'a> Resources<'a> {
+    pub(super) fn of(bootstrap: &'a str) -> Option<Self> {
+        let (head, rest) = bootstrap.split_once(&format!("static_resources:\n{LISTENERS}"))?;
+        let (listeners, clusters) = rest.split_once(CLUSTERS)?;
+        let file = |text, kind| format!("resources:\n{text}\n").replace(NAME, kind);
+        let cluster = KIND.replace("listener.v3.Listener", "cluster.v3.Cluster");
+        Some(Self { head, listeners: file(listeners, KIND), clusters: file(clusters, &cluster) })
+    }
+}
+
 /// The listeners of a bootstrap as a file of their own, and the bootstrap that reads it at
 /// `path`.
 pub(super) fn with_listeners_apart(
