@@ -16,10 +16,10 @@ use crate::time::StoreTime;
 /// How many slots a window has.
 pub const SLOTS: u64 = 10;
 
-/// A re-execution for each first one: beyond, a budget would limit nothing.
+/// One re-execution for each first execution. A higher ratio would limit nothing.
 pub const RATIO_PERMILLE_MAX: u32 = 1000;
 
-/// More is no budget. With [`WINDOW_MAX_S`] it keeps what a window allows far from overflow.
+/// A higher rate would limit nothing. With [`WINDOW_MAX_S`], it also prevents overflow.
 pub const MIN_PER_S_MAX: u32 = 1_000_000;
 
 /// An hour, in s: a longer window would keep a spent budget spent for longer than an outage.
@@ -31,22 +31,23 @@ pub const WINDOW_MAX_S: u32 = 60 * 60;
 pub struct Limits {
     /// Re-executions for a thousand first executions.
     pub ratio_permille: u32,
-    /// Re-executions a second that need no first ones, so that little traffic can retry at all.
+    /// Re-executions per second that are always allowed, so that rules with little traffic can
+    /// retry.
     pub min_per_s: u32,
     /// The window's length, in s; at least 1.
     pub window_s: u32,
 }
 
-/// What a claim's re-execution is paid from. Without either it is free.
+/// The budgets that pay for a claim's re-execution. Without any, it is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budget {
     /// All clients of the rule together.
     pub rule: Option<Limits>,
-    /// Each client of the rule by itself.
+    /// Each client of the rule separately.
     pub client: Option<Limits>,
 }
 
-/// Whose an account is.
+/// Who owns an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// All clients of a rule together.
@@ -55,8 +56,8 @@ pub enum Scope {
     Client,
 }
 
-/// The name of an account. Other limits of the same rule are another account only where their
-/// window is another: slots of different lengths cannot be added up.
+/// The name of an account. It includes the window, because slots of different lengths cannot be
+/// added up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId {
     /// The deployment's namespace.
@@ -74,9 +75,9 @@ pub struct AccountId {
 pub struct Posting {
     /// The limits in force.
     pub limits: Limits,
-    /// First executions to deposit; before anything is withdrawn.
+    /// First executions to deposit before any withdrawal.
     pub firsts: u64,
-    /// What else.
+    /// The withdrawal or refund, if any.
     pub entry: Entry,
 }
 
@@ -85,13 +86,13 @@ pub struct Posting {
 pub enum Entry {
     /// Nothing.
     Deposit,
-    /// One re-execution is asked for.
+    /// Asks for one re-execution.
     Withdraw,
-    /// One that was granted was not made.
+    /// Returns a re-execution that was granted but did not run.
     Refund,
 }
 
-/// What came of a posting.
+/// The result of a posting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Posted {
     /// It was granted, or there was nothing to grant.
@@ -103,10 +104,10 @@ pub enum Posted {
 /// Why nothing was withdrawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Denied {
-    /// How many re-executions the window allows as it is.
+    /// How many re-executions the window currently allows.
     pub quota: u64,
-    /// When there would be one again if nothing else were posted, in µs from now. Where there
-    /// never would, when the window is over.
+    /// The time until the next one is allowed if nothing else is posted, in µs. At most until the
+    /// window ends.
     pub after_us: u64,
 }
 
@@ -135,7 +136,7 @@ impl Limits {
         self.window_s as u64 * (1_000_000 / SLOTS) + (self.window_s == 0) as u64
     }
 
-    /// How many re-executions a window with so many first ones allows.
+    /// How many re-executions a window allows for this number of first executions.
     #[must_use]
     pub const fn quota(&self, firsts: u64) -> u64 {
         let earned = firsts.saturating_mul(self.ratio_permille as u64) / 1000;
@@ -180,7 +181,7 @@ impl AccountId {
 // === impl Account ===
 
 impl Account {
-    /// Reads what [`Account`] is displayed as, or `None`.
+    /// Parses the text form of an [`Account`]. `None` if it is invalid.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let numbers: Vec<u64> =
@@ -209,7 +210,7 @@ impl Account {
         counts.fold((0, 0), |sums, slot| (sums.0 + slot.firsts, sums.1 + slot.retries))
     }
 
-    /// From when on nothing of it counts, where windows are of `window_s`.
+    /// When the account expires, for a window of `window_s`.
     #[must_use]
     pub fn expires_at(&self, window_s: u32) -> StoreTime {
         let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s };
@@ -250,9 +251,9 @@ impl Account {
         Posted::Denied(Denied { quota: limits.quota(sums.0), after_us })
     }
 
-    /// Counts in the slot of this number, which no other is younger than.
+    /// Counts in the slot with this number, which must be the newest.
     fn count(&mut self, number: u64, firsts: u64, retries: u64) {
-        // A clock that was set back stays in the youngest slot that there is.
+        // If the clock went back, stay in the newest slot.
         match self.0.last_mut().filter(|slot| slot.number >= number) {
             Some(slot) => {
                 slot.firsts += firsts;
@@ -263,7 +264,7 @@ impl Account {
     }
 }
 
-/// As stores keep it: number, firsts and retries of each slot, oldest first, all between spaces.
+/// The stored form: number, firsts and retries of each slot, oldest first, separated by spaces.
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, Slot { number, firsts, retries }) in self.0.iter().enumerate() {

@@ -19,20 +19,19 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
-/// The header by which an upstream has the last word on its answer: `final`, `retryable` or
-/// `ambiguous`.
+/// With this header, an upstream says what its response means: `final`, `retryable` or `ambiguous`.
 pub const OUTCOME_HEADER: &str = "idempotency-outcome";
 
-/// Envoy's router adds it to answers that came from its upstream, and to no others.
+/// Envoy's router adds it only to responses that came from its upstream.
 pub const SERVICE_TIME_HEADER: &str = "x-envoy-upstream-service-time";
 
 /// How a call reaches the upstream, which decides how to tell who answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// Straight to the upstream's cluster: the upstream's answers bear [`SERVICE_TIME_HEADER`].
+    /// Straight to the upstream's cluster. The upstream's responses have [`SERVICE_TIME_HEADER`].
     Direct,
-    /// Through an internal listener, whose own local replies look like an upstream's answers
-    /// from outside: [`DETAILS_HEADER`] decides.
+    /// Through an internal listener. Its local replies look like an upstream's responses, so
+    /// [`DETAILS_HEADER`] decides.
     Internal,
 }
 
@@ -51,7 +50,7 @@ pub struct UpstreamResponse<'a> {
     pub service_time: bool,
     /// [`OUTCOME_HEADER`].
     pub outcome: Option<&'a [u8]>,
-    /// The body, of which a local reply's text is short.
+    /// The body. In a local reply it is a short text.
     pub body: &'a [u8],
 }
 
@@ -66,7 +65,7 @@ pub enum Origin {
     Unknown,
 }
 
-/// What an answer means.
+/// What a response means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
     /// The outcome is final: store it and replay it.
@@ -78,18 +77,18 @@ pub enum Meaning {
 /// Statuses that do not mean what they usually do.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statuses {
-    /// Those of final outcomes.
+    /// Statuses of final outcomes.
     pub finals: Vec<u16>,
-    /// Those that say that nothing was done.
+    /// Statuses that say that nothing was done.
     pub retryable: Vec<u16>,
-    /// Those that may hide a success.
+    /// Statuses that may hide a success.
     pub ambiguous: Vec<u16>,
 }
 
 /// Who answered a call-out over `route`.
 #[must_use]
 pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
-    // A status that HTTP does not know cannot be told to anybody, nor understood.
+    // An invalid status has no meaning, and cannot be sent to a client.
     let Some(status @ 200..=599) = response.status else { return Origin::Unknown };
     let origin = match route {
         Route::Direct if response.service_time => Origin::Upstream(status),
@@ -104,7 +103,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     match origin {
         // The hop that redirected got the request.
         Origin::NeverSent if response.redirected => Origin::Unknown,
-        // An Envoy beside the service has lost it in the middle of the request.
+        // The service's sidecar lost its connection during the request.
         Origin::Upstream(503) if is_reset(response.body) => Origin::Unknown,
         Origin::Upstream(_) | Origin::NeverSent | Origin::Unknown => origin,
     }
@@ -117,15 +116,14 @@ fn is_reset(body: &[u8]) -> bool {
 
 const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers. ";
 
-/// `%RESPONSE_CODE_DETAILS%` of the inner listener, spaces written as underscores, and how often
-/// its router tried.
+/// Decides from the internal listener's `%RESPONSE_CODE_DETAILS%` (with underscores for spaces) and
+/// its router's number of tries.
 ///
-/// What did not come to the router was answered by a filter or the codec before it. What failed
-/// to connect was not sent, but only if it was the first try: a retry policy may have sent the
-/// request before.
+/// If the request did not reach the router, a filter or the codec responded. A failed connection
+/// means "not sent" only on the first try: a retry policy may have sent the request before.
 fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
-    // Envoy 1.40, by source and trial: each of these is decided before a request is given to
-    // an upstream connection, or after the upstream has refused the whole stream.
+    // Envoy 1.40 sets these before it sends the request, or after the upstream has rejected the
+    // whole stream. Checked in its source and by experiment.
     const NEVER_SENT: [&[u8]; 8] = [
         b"no_healthy_upstream",
         b"no_cluster",
@@ -168,7 +166,7 @@ fn local_text(status: u16, body: &[u8]) -> Origin {
 
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
-/// The upstream's own word goes before the rule's statuses, and those before the usual meaning.
+/// The upstream's header comes first, then the rule's statuses, then the usual meaning.
 #[must_use]
 pub fn meaning(
     origin: Origin,
@@ -188,7 +186,7 @@ pub fn meaning(
         Some(_) | None => {}
     }
     let meaning = statuses.meaning(status).unwrap_or_else(|| status::usual(status, on_ambiguous));
-    // A later hop that did nothing cannot speak for the one that redirected.
+    // Even if a later hop did nothing, the hop that redirected may have done the work.
     if response.redirected && meaning != Meaning::Final {
         return Meaning::Failed(FailKind::Ambiguous);
     }
@@ -282,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_is_none_may_have_been_executed() {
+    fn a_request_with_an_invalid_status_may_have_run() {
         for status in [0, 100, 199, 600, 700, 999] {
             assert_eq!(internal(status, "via_upstream", "1"), Origin::Unknown, "{status}");
             assert_eq!(direct(status, true, ""), Origin::Unknown, "{status}");

@@ -40,7 +40,7 @@ pub struct Config {
     pub on_unmatched: OnUnmatched,
     /// Whether first responses have `Idempotent-Replayed: false`.
     pub mark_first_responses: bool,
-    /// The first that matches holds.
+    /// The first rule that matches applies.
     pub rules: Vec<Rule>,
 }
 
@@ -92,10 +92,10 @@ pub struct Limits {
     pub client_percent: u32,
 }
 
-/// The path of what is wrong with no field in particular.
+/// The path of an error that concerns no single field.
 const WHOLE: &str = ".";
 
-/// The path that `serde_path_to_error` gives where the text is no JSON from its beginning.
+/// The path that `serde_path_to_error` returns if the text does not start as JSON.
 const UNKNOWN: &str = "?";
 
 /// What is wrong with a configuration, and where.

@@ -4,14 +4,14 @@
 /// survives restarts and adds up over a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Counter {
-    /// A record was made anew from what its execution knew, since the store had lost it.
+    /// The store lost a record, and its execution restored it.
     Restored,
     /// An execution may have been a duplicate: another started while its outcome was unknown,
     /// or it brought an outcome after another had taken its place. Once for each execution.
     SuspectedDuplicates,
     /// A retry took over from an execution whose lease was lost.
     TakeOvers,
-    /// A key came to be held.
+    /// A key became held.
     Holds,
     /// A record's retention ended before its outcome was known.
     ExpiredUnresolved,
@@ -56,7 +56,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// What `counter` stands at.
+    /// The value of `counter`.
     #[must_use]
     pub const fn get(&self, counter: Counter) -> u64 {
         match counter {

@@ -43,7 +43,7 @@ const VERSION_IGNORE: u32 = 6;
 /// as SHA-256.
 const LARGE_BYTES: usize = 4096;
 
-/// What says whether two requests are the same one.
+/// Shows whether two requests are the same.
 #[derive(Clone, Debug)]
 pub struct Fingerprint {
     /// Which parts and framing it was made with.
@@ -115,7 +115,7 @@ pub struct Recipe {
     pub query_exclude: Vec<String>,
 }
 
-/// A request, as far as a recipe may look.
+/// The parts of a request that a recipe can use.
 #[derive(Clone, Copy, Debug)]
 pub struct Parts<'a> {
     /// `:method`.
@@ -316,9 +316,8 @@ impl Secret {
         self.keyed(b"fingerprint", &digest.digest)
     }
 
-    /// A UUID of version 8 (RFC 9562 §5.8) out of the identity: the same for every execution
-    /// of a key, of a form and length that providers accept, and not to be guessed from
-    /// outside.
+    /// A version 8 UUID (RFC 9562 §5.8) made from the identity. It is the same for every execution
+    /// of a key, providers accept its format, and outsiders cannot guess it.
     #[must_use]
     pub fn derived_key(&self, identity: &Identity) -> String {
         let digest = self.keyed(b"derived key", &identity.0);

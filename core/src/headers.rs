@@ -7,12 +7,11 @@ use std::borrow::Cow;
 
 use crate::config::{ClientName, KeyRule, Rule, UpstreamKey};
 
-/// What our own answers and requests carry. A client's or an upstream's values of these never
-/// pass.
+/// Headers that Latchkey sets. Values from clients and upstreams never pass.
 pub mod ours {
     /// `true` on a replay, and on nothing else.
     pub const REPLAYED: &str = "idempotent-replayed";
-    /// What was unusual about an answer: `unstored`, or `bypassed`.
+    /// What was unusual about a response: `unstored` or `bypassed`.
     pub const STATUS: &str = "idempotency-status";
     /// The derived key, to the upstream.
     pub const KEY: &str = "idempotency-key";
@@ -24,16 +23,16 @@ pub mod ours {
     pub const FENCE: &str = "idempotency-fence";
 }
 
-/// What lets scripts of other origins read our fields (Fetch, CORS protocol), and those that say
-/// when to retry, which are not readable to them otherwise either.
+/// Lets scripts of other origins read Latchkey's headers, and those about retries (Fetch, CORS
+/// protocol).
 pub const EXPOSE: (&str, &str) = (
     "access-control-expose-headers",
     "idempotent-replayed, idempotency-status, retry-after, ratelimit, ratelimit-policy, \
      x-should-retry",
 );
 
-/// By these a client, where Envoy takes it for an internal one, could have its request retried,
-/// hedged or cut short under one claim (Envoy's router filter, "HTTP headers").
+/// If Envoy treats a client as internal, these headers let it control the router, for example to
+/// cut its request short (Envoy's router filter, "HTTP headers").
 const ENVOY_CONTROLS: [&str; 5] = [
     "x-envoy-upstream-alt-stat-name",
     "x-envoy-upstream-rq-timeout-alt-response",
@@ -42,7 +41,7 @@ const ENVOY_CONTROLS: [&str; 5] = [
     "x-envoy-decorator-operation",
 ];
 
-/// Those of them that have a request sent more than once.
+/// Headers that make Envoy send a request more than once.
 pub const RETRY_CONTROLS: [&str; 6] = [
     "x-envoy-retry-on",
     "x-envoy-retry-grpc-on",
@@ -52,8 +51,8 @@ pub const RETRY_CONTROLS: [&str; 6] = [
     "x-envoy-upstream-rq-per-try-timeout-ms",
 ];
 
-/// By this Envoy's router sends a request once, whatever the route's policy says: its number goes
-/// before the policy's, and hedged tries count as retries.
+/// Makes Envoy's router send a request once. It overrides the route's policy, and hedged tries
+/// count as retries.
 pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
 
 /// Asks for a response that every retry can read. Without this header, any encoding is allowed.
@@ -72,7 +71,7 @@ const HOP_BY_HOP: [&str; 9] = [
     "proxy-authorization",
 ];
 
-/// Fields of an answer that are not stored, beside those of one connection.
+/// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
 const NOT_STORED: [&str; 30] = [
     // One client's credentials and challenges.
     "proxy-authenticate",
@@ -124,7 +123,7 @@ pub fn is_valid(name: &str, value: &[u8]) -> bool {
     !name.is_empty() && name.bytes().all(is_token) && value.iter().copied().all(is_text)
 }
 
-/// Whether `name`, in lower case, is ours alone to set.
+/// Whether only Latchkey may set `name`, in lower case.
 #[must_use]
 pub fn is_ours(name: &str) -> bool {
     matches!(
@@ -176,10 +175,10 @@ fn is_client(name: &str, rule: &Rule) -> bool {
     rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
 }
 
-/// Whether a request's header `name`, in lower case, goes to the upstream with a detached
-/// call. Envoy's own fields never do: a client could have a call retried or hedged with them.
-/// `content-length` is made anew, the key is replaced by the derived one unless the rule says
-/// otherwise, and pseudo headers are set by the call. [`NOT_ENCODED`] replaces `accept-encoding`.
+/// Whether a detached call forwards the request header `name`, in lower case. Envoy's own headers
+/// never pass: a client could cause retries with them. The call sets `content-length`, pseudo
+/// headers and [`NOT_ENCODED`] itself. The derived key replaces the client's, unless the rule says
+/// otherwise.
 #[must_use]
 pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
@@ -194,9 +193,8 @@ pub fn forwarded(name: &str, key: &KeyRule) -> bool {
         || is_ours(name))
 }
 
-/// Whether a request's header `name`, in lower case, stays where Envoy's router makes the call:
-/// the router sees to the connection's fields itself, and `x-envoy-` fields that control
-/// nothing may be meant for filters.
+/// Whether an attached request keeps the header `name`, in lower case. The router handles
+/// connection headers itself, and other filters may need harmless `x-envoy-` headers.
 #[must_use]
 pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
@@ -220,8 +218,8 @@ fn keeps_key(key: &KeyRule) -> bool {
     }
 }
 
-/// Whether an answer's header `name`, in lower case, may be told to the client that caused
-/// the execution. `connection` lists what the answer's own Connection field names.
+/// Whether the client that caused the execution gets the response header `name`, in lower case.
+/// `connection` has the names in the response's `Connection` header.
 #[must_use]
 pub fn answered(name: &str, connection: &[String]) -> bool {
     !(name.starts_with(':')
@@ -234,8 +232,8 @@ pub fn answered(name: &str, connection: &[String]) -> bool {
         || is_ours_in_responses(name))
 }
 
-/// Whether an answer's header `name`, in lower case, is stored and replayed; cookies only where
-/// the rule asks for it (`set_cookie`).
+/// Whether the response header `name`, in lower case, is stored and replayed. Cookies need
+/// `set_cookie`.
 #[must_use]
 pub fn stored(name: &str, set_cookie: bool) -> bool {
     if matches!(name, "set-cookie" | "set-cookie2") {
@@ -260,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replay_keeps_what_says_what_was_made() {
+    fn a_replay_keeps_headers_that_describe_the_result() {
         let kept =
             ["location", "etag", "content-type", "link", "vary", "cache-control", "x-payment-id"];
         for name in kept {
@@ -288,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_connection_names_goes_no_further() {
+    fn headers_named_in_connection_are_dropped() {
         let named = connection_names(b"close, X-Hop");
         assert!(!answered("x-hop", &named));
         assert!(answered("x-other", &named));
@@ -331,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_router_is_left_what_is_its_own() {
+    fn only_attached_requests_keep_the_routers_headers() {
         let rule = key("idempotency-key", UpstreamKey::Derived);
         for name in ["content-length", "connection", "te", "x-envoy-external-address", ":path"] {
             assert!(kept_attached(name, &rule) && !forwarded(name, &rule), "{name}");

@@ -8,7 +8,7 @@ pub fn encode(bytes: &[u8]) -> String {
     lower::encode_string(bytes)
 }
 
-/// The bytes that `text` spells in hexadecimal of either case, or `None` if it spells none.
+/// Decodes hexadecimal in upper or lower case. `None` if it is invalid.
 #[must_use]
 pub fn decode(text: &str) -> Option<Vec<u8>> {
     mixed::decode_vec(text).ok()

@@ -89,7 +89,7 @@ pub enum KeyError {
 /// without quotes and escapes.
 ///
 /// # Errors
-/// [`KeyError`] where the field is there but is not one valid key.
+/// If the field exists, but is not one valid key.
 pub fn parse(
     lines: &[&[u8]],
     syntax: KeySyntax,
@@ -111,10 +111,10 @@ pub fn parse(
     checked(text, length_max).map(Some)
 }
 
-/// Reads the key from the field of a body that the names of `path` lead to.
+/// Reads the key from the body's field at `path`.
 ///
 /// # Errors
-/// [`KeyError`] where the field is there but is not one valid key.
+/// If the field exists, but is not one valid key.
 pub fn parse_body(
     content_type: &[u8],
     body: &[u8],

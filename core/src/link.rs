@@ -1,4 +1,4 @@
-//! How long a link is, and what time limit fits it.
+//! The latency of a network link, and the timeouts that fit it.
 
 pub use crate::config::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 
@@ -8,8 +8,8 @@ pub const TIMEOUT_MS: u32 = 500;
 /// A lease is renewed after a third of it. The rest must outlast two lost calls, and a third one.
 pub const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
 
-/// How long a write may be under way, in µs of the store's clock. Less than what servers take for an
-/// outage, so that no write from before one appears after it.
+/// How long a write may take, in µs of the store's clock. It is shorter than any outage that
+/// servers notice, so no write from before an outage appears after it.
 pub const WRITE_LIVES_US: u64 = 1_000_000;
 
 /// A larger value travels apart from others. This takes 26 ms at 10 Mbit/s.
@@ -20,7 +20,7 @@ pub const LARGE_BYTES: usize = 32 * 1024;
 pub struct RoundTrip(Option<u64>);
 
 impl RoundTrip {
-    /// A call was answered after so many µs.
+    /// Records how long a call took.
     pub fn observe(&mut self, took_us: u64) {
         let risen = self.0.map(|us| us + took_us.saturating_sub(us) / 32);
         self.0 = Some(risen.map_or(took_us, |us| us.min(took_us)));

@@ -14,7 +14,7 @@ pub enum Stored {
     Mark(Mark),
 }
 
-/// Takes a name for a time.
+/// Reserves a name for a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// When it expires.

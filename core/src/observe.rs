@@ -25,7 +25,7 @@ pub const ALIKE_US: u64 = 60_000_000;
 pub struct PastRun {
     /// When it ended.
     at_us: u64,
-    /// What the gateway's log calls it.
+    /// Its id in the gateway's log.
     pub request_id: String,
     fingerprint: String,
     failed: bool,

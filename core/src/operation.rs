@@ -25,14 +25,14 @@ pub enum Event {
         /// On the store's clock; what arrives later does nothing, so that a delayed copy
         /// cannot act after its sender has moved on.
         void_after: StoreTime,
-        /// What.
+        /// The operation.
         event: FilterEvent,
     },
     /// What an operator does.
     Operator {
         /// The fence and revision that the operator saw.
         seen: Seen,
-        /// What.
+        /// The operation.
         event: OperatorEvent,
     },
 }
@@ -47,9 +47,9 @@ pub enum FilterEvent {
     Renew(Ticket),
     /// Brings the final outcome.
     Complete {
-        /// By which execution.
+        /// The execution that reports it.
         ticket: Ticket,
-        /// What it is.
+        /// The outcome.
         outcome: Sealed,
     },
     /// Says that the execution ended otherwise.
@@ -66,13 +66,13 @@ pub struct Claim {
     pub candidates: Vec<Candidate>,
     /// The rule's terms.
     pub terms: Terms,
-    /// What operators call the key.
+    /// How operators identify the key.
     pub subject: Subject,
     /// Other names that the key can have, since its rule has changed.
     pub previous: Vec<Subject>,
     /// Which gateway asks.
     pub gateway: String,
-    /// What a re-execution would have to be paid from. Without any it is free, or was paid.
+    /// The budgets that must pay for a re-execution. Empty if it is free or already paid.
     pub budget: Budget,
     /// Whether its client has waited for another execution. If that one failed, its client gets
     /// a failure too: the next attempt is for the client to start.
@@ -103,7 +103,7 @@ impl Claim {
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ticket {
-    /// Who.
+    /// The execution's id.
     pub execution: ExecutionId,
     /// From the claim.
     pub fence: Fence,
@@ -115,7 +115,7 @@ pub struct Ticket {
     pub candidate: Candidate,
     /// The record's.
     pub terms: Terms,
-    /// What operators call the key.
+    /// How operators identify the key.
     pub subject: Subject,
     /// Which gateway runs it.
     pub gateway: String,
@@ -124,7 +124,7 @@ pub struct Ticket {
 /// The end of an execution without a final outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fail {
-    /// Which.
+    /// The execution's id.
     pub execution: ExecutionId,
     /// Its fence; `None` only where its claim was never answered.
     pub fence: Option<Fence>,
@@ -136,7 +136,7 @@ pub struct Fail {
     pub status: Option<u16>,
     /// How long the next execution has to wait, in µs.
     pub retry_after_us: u64,
-    /// What operators call the key.
+    /// How operators identify the key.
     pub subject: Subject,
 }
 
@@ -188,19 +188,19 @@ pub enum OperatorEvent {
         /// Also where an execution is running.
         force: bool,
     },
-    /// Drops a record that needs nobody any more.
+    /// Deletes a finished record.
     Forget,
 }
 
-/// What is answered.
+/// The reply to an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// To a claim: execute.
     Claimed(Claimed),
     /// To a claim: do not.
     Refused(Verdict),
-    /// To a claim: it would be executed again if that were paid. Asked again without a budget,
-    /// it is. A filter that gets this asks again in a call for retries.
+    /// To a claim: a budget must pay first. The same claim without a budget succeeds. A filter that
+    /// gets this asks again in a call for retries.
     Unpaid,
     /// To a claim: it would run, but the store has lost data, so it may have run before.
     Suspended,
@@ -213,11 +213,11 @@ pub enum Reply {
     },
     /// To a completion or failure: recorded.
     Settled,
-    /// The execution is no longer the one that counts; this is what its client gets.
+    /// The execution no longer owns the key. Its client gets this verdict.
     Fenced(Verdict),
     /// To a failure: there is no record.
     Gone,
-    /// The operation came after its time and did nothing.
+    /// The operation arrived too late and did nothing.
     Void,
     /// To an operator.
     Operator(OperatorReply),
@@ -234,7 +234,7 @@ pub enum Detour {
     FirstFraming,
 }
 
-/// Leave to execute.
+/// The right to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimed {
     /// The execution's fence.
@@ -254,25 +254,25 @@ pub struct Claimed {
     pub terms: Terms,
 }
 
-/// What a client whose request is not executed is told. `O` is the outcome: sealed, until a gateway
-/// has opened it.
+/// What a client gets if its request does not run. `O` is the outcome, which is sealed until a
+/// gateway opens it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<O = Sealed> {
     /// An execution is running.
     InProgress {
-        /// For how long it has, in µs.
+        /// How long it has been running, in µs.
         age_us: u64,
         /// How long its lease has left, in µs; 0 if it is lost.
         lease_left_us: u64,
     },
-    /// It is done; this is the answer.
+    /// It is done, with this outcome.
     Completed(O),
     /// It may be executed, but not yet.
     RetryLater {
         /// In how many µs.
         after_us: u64,
     },
-    /// It was tried as often as it may be.
+    /// The key is out of attempts.
     Exhausted {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
@@ -293,9 +293,9 @@ pub enum Verdict<O = Sealed> {
     },
     /// This execution has already claimed, and has ended.
     Spent,
-    /// It may be executed again, but too many were within the window. The key is as it was.
+    /// The retry budget is spent. The key is unchanged.
     OverBudget {
-        /// Whose budget is spent.
+        /// Which budget is spent.
         scope: Scope,
         /// How much it allows, and when there may be more.
         denied: Denied,
@@ -327,7 +327,7 @@ impl<O> Verdict<O> {
     }
 }
 
-/// What an operator is told.
+/// The reply to an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OperatorReply {
     /// The next retry executes.
@@ -342,12 +342,12 @@ pub enum OperatorReply {
     Forgotten,
     /// An execution is running, and `force` was not given.
     Live,
-    /// What the record is does not allow it.
+    /// The record's state does not allow it.
     Refused,
     /// The record has just changed, and can be deleted in a few seconds.
     TooSoon,
     /// The record is no longer what the operator saw.
     Changed,
-    /// There is no such record.
+    /// The record does not exist.
     NotFound,
 }

@@ -17,9 +17,8 @@ use crate::fingerprint::Candidate;
 use crate::seal::Sealed;
 use crate::time::StoreTime;
 
-/// How many past executions a record remembers. Each is needed for as long as a copy of one of
-/// its messages can be under way, which is a state time-out; a key would have to execute this
-/// often within one to be forgotten too early.
+/// How many past executions a record remembers. It needs each for one state timeout, while copies
+/// of its messages can still arrive.
 pub const HISTORY_MAX: usize = 16;
 
 /// One try at executing a request: 128 random bits, chosen by the gateway. It claims once.
@@ -50,8 +49,8 @@ pub enum OnAmbiguous {
 pub struct Terms {
     /// The record keeps the strictest that any claim brought.
     pub on_ambiguous: OnAmbiguous,
-    /// How many executions may have had an effect; at least 1. The record keeps the least that
-    /// any claim brought.
+    /// How many executions may have had an effect, at least 1. The record keeps the lowest value of
+    /// all claims.
     pub attempts_max: u32,
     /// How long a claim holds without renewal, in µs.
     pub lease_us: u64,
@@ -63,12 +62,12 @@ pub struct Terms {
     pub derives_key: Option<bool>,
 }
 
-/// What operators know a key by.
+/// How operators identify a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Subject {
     /// The deployment's namespace.
     pub namespace: String,
-    /// The rule that the first claim came by.
+    /// The rule of the first claim.
     pub rule: String,
     /// The client's name.
     pub client: String,
@@ -108,7 +107,7 @@ impl std::fmt::Debug for Response {
     }
 }
 
-/// How an operation ended, for ever.
+/// The final result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// With a response that can be replayed.
@@ -144,7 +143,7 @@ pub enum CompletedBy {
 /// What is remembered of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// What operators call it.
+    /// How operators identify the key.
     pub subject: Subject,
     /// The first claim's fingerprint and derived key.
     pub candidate: Candidate,
@@ -160,9 +159,9 @@ pub struct Record {
     pub attempt: u32,
     /// How many executions may have had an effect: those that failed without one do not count.
     pub sent: u32,
-    /// From 1, and rises with every transition but a renewal. Operators compare (fence,
-    /// revision), which never comes again: a new record has a higher fence, and one that was
-    /// restored has the clock's µs for its revision.
+    /// Starts at 1, and rises with every transition except a renewal. Operators compare fence and
+    /// revision. That pair never repeats: a new record has a higher fence, and a restored one takes
+    /// its revision from the clock.
     pub revision: u64,
     /// When the key was first claimed.
     pub created_at: StoreTime,
@@ -170,11 +169,11 @@ pub struct Record {
     pub changed_at: StoreTime,
     /// Earlier executions, oldest first, and the present one if it is suspected.
     pub history: History,
-    /// What is going on.
+    /// The key's state.
     pub state: State,
 }
 
-/// What is going on with a key.
+/// The state of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
     /// An execution owns it.
@@ -197,7 +196,7 @@ pub enum State {
         last_status: Option<u16>,
         /// No execution before this.
         not_before: StoreTime,
-        /// Whether the last execution may have succeeded all the same.
+        /// Whether the last execution may still have succeeded.
         unknown: bool,
         /// Whether an operator released it.
         released: bool,
@@ -214,7 +213,7 @@ pub enum State {
 /// An execution that is no longer the latest, or that is suspected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Past {
-    /// Which.
+    /// The execution's id.
     pub execution: ExecutionId,
     /// Its fence.
     pub fence: Fence,
@@ -274,11 +273,10 @@ impl History {
 // === impl Record ===
 
 impl Record {
-    /// Until when the present lease holds, or `None` where nobody has one.
+    /// When the current lease ends. `None` without a lease.
     ///
-    /// `resumed_at` is when the store was last found to have resumed after an outage (0 if
-    /// never): an outage is not a lost lease, so nothing is taken over until its owner has had
-    /// a whole lease to come back.
+    /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one
+    /// whole lease to come back.
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {

@@ -16,8 +16,7 @@ pub struct RetryAfter {
     pub most_s: u32,
 }
 
-/// How waits grow with attempts: full jitter, from 1 s to `base_s` × 2^attempt, which `cap_s`
-/// ends.
+/// How waits grow with attempts: full jitter, from 1 s to `base_s` × 2^attempt, at most `cap_s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
     /// In s, at least 1.
@@ -29,19 +28,18 @@ pub struct Backoff {
 // === impl RetryAfter ===
 
 impl RetryAfter {
-    /// From `least_s`, or 1, to as many seconds more as `spread_s`.
+    /// A range that starts at `least_s` (at least 1), and is `spread_s` long.
     #[must_use]
     pub const fn spread(least_s: u32, spread_s: u32) -> Self {
         let least_s = if least_s == 0 { 1 } else { least_s };
         Self { least_s, most_s: least_s.saturating_add(spread_s) }
     }
 
-    /// The second for a client whose lot is `lot`: lots that are spread evenly over all numbers
-    /// give seconds that are spread evenly over the range.
+    /// Picks a value from the range. A uniformly random `lot` gives a uniformly random result.
     #[must_use]
     pub fn draw(&self, lot: u64) -> u32 {
         let seconds = u64::from(self.most_s.saturating_sub(self.least_s)) + 1;
-        // The high half of the product: `lot` as a fraction of all there are, times `seconds`.
+        // The high half of the product: `lot` as a fraction of its range, times `seconds`.
         let drawn = (u128::from(lot) * u128::from(seconds)) >> u64::BITS;
         self.least_s.saturating_add(u32::try_from(drawn).unwrap_or(0))
     }
@@ -66,14 +64,14 @@ impl Backoff {
     }
 }
 
-/// What an upstream's `Retry-After` asks for (RFC 9110 §10.2.3), in µs: whole seconds, or a date,
-/// which counts from the answer's own `Date`, since clocks differ. `None` where it says neither.
+/// Reads an upstream's `Retry-After` (RFC 9110 §10.2.3), in µs. A date counts from the response's
+/// own `Date`, since clocks differ. `None` if it is invalid.
 #[must_use]
 pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>) -> Option<u64> {
     let text = |bytes| std::str::from_utf8(bytes).ok().map(str::trim_ascii);
     let retry_after = text(retry_after)?;
     if !retry_after.is_empty() && retry_after.bytes().all(|byte| byte.is_ascii_digit()) {
-        // More digits than a number has are a long time.
+        // A number that overflows means a long time.
         let seconds = retry_after.parse().unwrap_or(u64::MAX);
         return Some(seconds.saturating_mul(1_000_000));
     }

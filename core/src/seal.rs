@@ -29,7 +29,7 @@ pub struct Sealed {
     pub text: Vec<u8>,
 }
 
-/// It may be large, and says nothing.
+/// The encrypted text may be large, and is useless in a log.
 impl std::fmt::Debug for Sealed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Sealed({}, {} bytes)", self.status, self.text.len())
@@ -50,7 +50,7 @@ pub struct Lock<'a> {
 impl Lock<'_> {
     /// Encrypts `outcome`. The `salt` must be new, or that of the same outcome.
     ///
-    /// Returns `None` if `secrets` has not the fingerprint's.
+    /// Returns `None` if the fingerprint's secret is not in `secrets`.
     #[must_use]
     pub fn seal(self, secrets: &[Secret], salt: [u8; 16], outcome: Outcome) -> Option<Sealed> {
         let status = outcome.status();

@@ -50,7 +50,7 @@ pub struct Stamp {
 pub struct Loss {
     /// The id of the store that had the data.
     pub store: u64,
-    /// How it showed.
+    /// How it was detected.
     pub cause: Cause,
     /// The store has what was written until then.
     pub from_us: u64,
@@ -65,7 +65,7 @@ pub struct Loss {
     pub acknowledged: bool,
 }
 
-/// How a loss showed.
+/// How a loss was detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
@@ -217,7 +217,7 @@ impl Loss {
         stamps.into_iter().filter_map(Stamp::open_loss).cloned().reduce(Self::and)
     }
 
-    /// Whether rules in `namespace` have to heed it.
+    /// Whether it affects rules in `namespace`.
     #[must_use]
     pub fn affects(&self, namespace: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only.contains(namespace))

@@ -2,13 +2,13 @@
 
 /// A point in time on the store's clock: microseconds since the Unix epoch.
 ///
-/// Only the store's clock counts for records; gateways reckon with their own monotonic clocks
-/// and with durations that the store tells them.
+/// Only the store's clock counts for records. Gateways use their own monotonic clocks, and
+/// durations from the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreTime(pub u64);
 
 impl StoreTime {
-    /// This point, `us` microseconds later; the end of time where that overflows.
+    /// This time plus `us` microseconds. Saturates on overflow.
     #[must_use]
     pub const fn plus(self, us: u64) -> Self {
         Self(self.0.saturating_add(us))

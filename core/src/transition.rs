@@ -1,7 +1,8 @@
 //! Everything that can happen to a record, as one pure function.
 //!
 //! A server takes the record that it expects, calls [`apply`], and swaps the record in the store
-//! for the result. If the store has another record, the server asks again with that one.
+//! for the result. If the store has another record, the server asks again with that one. [`swap`]
+//! says when the server may reply.
 //!
 //! [`Safeguard`] names these. The exhaustive model shows what goes wrong without each:
 //!
@@ -42,7 +43,7 @@ use crate::time::StoreTime;
 pub struct Env {
     /// The store's clock.
     pub now: StoreTime,
-    /// When the store was last found to have resumed after an outage; 0 if never.
+    /// When the store's last outage ended, or 0.
     pub resumed_at: StoreTime,
     /// Whether the store has a loss that is not acknowledged.
     pub has_loss: bool,
@@ -69,20 +70,20 @@ pub(crate) enum Safeguard {
     DeletedAtRest,
 }
 
-/// What came of an operation.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// The record afterwards.
     pub record: Option<Record>,
     /// Whether it differs from the one before, so that it has to be written.
     pub changed: bool,
-    /// What is answered.
+    /// The reply to the sender.
     pub reply: Reply,
     /// What is counted.
     pub counts: Counts,
 }
 
-/// Applies `event` to `record`, `None` being an absent one.
+/// Applies `event` to `record`, which is `None` if it does not exist.
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let expired = record.as_ref().and_then(|record| expired(record, env.now));
@@ -114,7 +115,7 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     apply(None, event, env)
 }
 
-/// What an operation by anyone but the owner would be told, without changing anything.
+/// The verdict for any execution except the owner. Changes nothing.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
     match &record.state {
@@ -141,7 +142,7 @@ pub fn expired(record: &Record, now: StoreTime) -> Option<Counts> {
     })
 }
 
-/// How long the present lease has left, in µs; 0 where it is lost or nobody has one.
+/// How long the current lease has left, in µs. 0 if it is lost or missing.
 fn lease_left_us(record: &Record, env: &Env) -> u64 {
     let resumed_at =
         if env.holds(Safeguard::OutageIsNotALostLease) { env.resumed_at } else { StoreTime(0) };
@@ -179,12 +180,12 @@ impl Env {
 // === impl Step ===
 
 impl Step {
-    /// The record is as it was.
+    /// A step that needs no write.
     fn unchanged(record: Option<Record>, reply: Reply) -> Self {
         Self { record, changed: false, reply, counts: Counts::default() }
     }
 
-    /// The record is another one.
+    /// A step that needs a write.
     fn changed(record: Option<Record>, reply: Reply) -> Self {
         Self { record, changed: true, reply, counts: Counts::default() }
     }
@@ -201,7 +202,7 @@ impl Record {
     /// Enters `state`: every transition but a renewal goes through here.
     fn enter(&mut self, state: State, env: &Env) {
         if let State::Completed { .. } = state {
-            // Nobody needs it any more, and the outcome opens with it.
+            // The key decrypts the outcome, and is no longer needed.
             self.subject.key = String::new();
         }
         self.state = state;
@@ -209,7 +210,7 @@ impl Record {
         self.changed_at = env.now;
     }
 
-    /// Counts the latest execution as a suspected duplicate, unless it was.
+    /// Counts the latest execution as a suspected duplicate, at most once.
     fn suspect_latest(&mut self, counts: &mut Counts) {
         if self.history.suspect(self.execution, self.fence) {
             counts.add(Counter::SuspectedDuplicates, 1);

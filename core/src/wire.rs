@@ -71,13 +71,13 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
 /// Reads a result of a reply.
 ///
 /// # Errors
-/// If it is invalid. The operation's fate is unknown then.
+/// If it is invalid. The operation's result is unknown then.
 pub fn read_result(result: &[u8]) -> Result<OperationResult, WireError> {
     let result = state_v1::Result::decode(result);
     decode_result(result.map_err(|error| WireError::Undecodable(error.to_string()))?)
 }
 
-/// Why a message is not one of ours.
+/// Why a message is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
     /// It is not protobuf.
@@ -89,10 +89,10 @@ pub enum WireError {
     /// Its sender could run requests, but not store their outcomes.
     #[error("the filter is too old for this server. Upgrade it")]
     OldFilter,
-    /// A field that is needed is not there.
+    /// A required field is missing.
     #[error("`{0}` is missing")]
     Missing(&'static str),
-    /// A field is there but cannot be what it says.
+    /// A field has an invalid value.
     #[error("`{0}` is out of range")]
     OutOfRange(&'static str),
 }

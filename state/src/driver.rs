@@ -1,11 +1,11 @@
 //! Between the core, which decides, and a store, which keeps values.
 //!
 //! For each operation the driver takes the record that it expects, asks
-//! [`latchkey_core::transition::apply`], and swaps the record in the store for the result. If the store
-//! has another one, the driver asks again with that. These rules keep it right; the exhaustive model
-//! in the core's tests shows what goes wrong without each of them:
+//! [`latchkey_core::transition::apply`], and swaps the record in the store for the result. If the
+//! store has another one, the driver asks again with that. The exhaustive model in the core's tests
+//! shows what goes wrong without each of these rules:
 //!
-//! * A reply that changes nothing needs a value that the store returned during this request.
+//! * Replies follow [`latchkey_core::transition::swap`].
 //! * Records are remembered only for the execution that owns them, or if they have no lease ([`owned`]).
 //! * Only the store says that an operation came too late.
 //! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`clocks`]).

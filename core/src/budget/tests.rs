@@ -1,4 +1,4 @@
-//! The account against a book of everything that was ever posted.
+//! Compares the account with a list of all postings.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -72,7 +72,7 @@ fn what_is_granted_bit_by_bit_comes_back_bit_by_bit() {
 }
 
 #[test]
-fn where_there_will_never_be_any_one_waits_for_a_window() {
+fn an_empty_quota_means_waiting_for_a_whole_window() {
     let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s: 2 };
     let denied = Denied { quota: 0, after_us: 2 * SECOND_US };
     assert_eq!(withdraw(&mut Account::default(), limits, 0), Posted::Denied(denied));
@@ -103,7 +103,7 @@ fn a_rule_and_its_clients_have_accounts_of_their_own() {
 }
 
 #[test]
-fn what_was_written_down_reads_the_same_and_nothing_else_does() {
+fn accounts_round_trip_and_invalid_text_is_rejected() {
     let mut account = Account::default();
     post(&mut account, LIMITS, 12, Entry::Deposit, 0);
     withdraw(&mut account, LIMITS, 3 * SECOND_US);

@@ -18,7 +18,7 @@ use super::Meaning;
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
 
-/// The work was done, or this request was rejected for good.
+/// The work was done, or this request was permanently rejected.
 const FINAL: Meaning = Meaning::Final;
 /// The work was surely not done, and can succeed later.
 const NOT_DONE: Meaning = Meaning::Failed(FailKind::Retryable);

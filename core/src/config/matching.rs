@@ -10,12 +10,12 @@ use regex_lite::Regex;
 
 pub use target::{Target, overrides_method, plain_host};
 
-/// Which requests a rule guards: those that every part agrees to.
+/// Which requests a rule guards. All parts must match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Match {
     /// One of these methods, in capitals.
     pub methods: Vec<String>,
-    /// One of these hosts; all where there are none.
+    /// One of these hosts. Empty means all hosts.
     pub hosts: Vec<Host>,
     /// The path, without its query, in lower case if case is ignored. `None`: no path, only routes
     /// that name the rule.
@@ -29,7 +29,7 @@ pub struct Match {
 pub enum Host {
     /// Just this one.
     Exact(String),
-    /// Those that end in this, which begins with a dot.
+    /// Hosts with this suffix, which starts with a dot.
     Below(String),
 }
 
@@ -76,7 +76,7 @@ impl Match {
 // === impl Host ===
 
 impl Host {
-    /// From how it is written: `api.example`, or `*.example` for all below it.
+    /// Parses `api.example`, or `*.example` for all its subdomains.
     #[must_use]
     pub fn new(written: &str) -> Self {
         let written = written.strip_suffix('.').unwrap_or(written).to_ascii_lowercase();
@@ -108,7 +108,7 @@ impl PathMatch {
         match self {
             Self::Prefix(prefix) => path.get(..prefix.len()).is_some_and(|it| equal(it, prefix)),
             Self::Exact(exact) => equal(path, exact),
-            // Envoy lets no path through that is not ASCII.
+            // Envoy only accepts ASCII paths.
             Self::Regex(it) => it.regex.is_match(&String::from_utf8_lossy(path)),
         }
     }
@@ -122,7 +122,7 @@ impl PathRegex {
     /// # Errors
     /// What is wrong with it.
     pub fn new(pattern: &str, ignore_case: bool) -> Result<Self, String> {
-        // By itself first: `a)|(b` would close the group that anchors it.
+        // Compile it alone first: `a)|(b` would close the group that anchors it.
         let compile = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
         compile(pattern)?;
         let flag = if ignore_case { "i" } else { "" };

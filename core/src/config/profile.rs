@@ -1,7 +1,7 @@
 //! Defaults for clients of known APIs, and for senders of events.
 //!
-//! They are written as a rule's own fields are, and stand under them. What is a decision about safety
-//! (`client`, `execute`, `on_ambiguous`) has no default here either.
+//! They have the format of a rule, and the rule's own fields override them. Decisions about safety
+//! (`client`, `execute`, `on_ambiguous`) have no default here either.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -43,7 +43,7 @@ pub enum Source {
 
 const DAY_S: u32 = 24 * 60 * 60;
 
-/// Puts the defaults of `rules` under what `config` says of them.
+/// Adds the defaults of `rules` to `config`. Fields that it already has stay.
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
     let written = config.get_mut("rules").and_then(Value::as_array_mut);
     for (rule, written) in rules.iter().zip(written.into_iter().flatten()) {
@@ -100,7 +100,7 @@ fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
     }
 }
 
-/// Adds what `defaults` has and `value` has not.
+/// Adds the fields of `defaults` that are missing in `value`.
 fn merge(value: &mut Value, defaults: Value) {
     if let (Value::Object(value), Value::Object(defaults)) = (value, defaults) {
         for (name, default) in defaults {
@@ -143,7 +143,7 @@ impl Source {
     fn defaults(self) -> Value {
         let header = |name: &str| json!({ "header": name });
         let body = |field: &str| json!({ "body": field });
-        // How long each goes on delivering an event, or can be told to.
+        // How long each sender can redeliver an event, automatically or on request.
         let (key, days) = match self {
             Self::StandardWebhooks => (header("webhook-id"), 7),
             Self::StripeEvents => (body("id"), 30),
@@ -157,7 +157,7 @@ impl Source {
             "key": { "syntax": "opaque", "upstream": "client", "scope": "url" },
             // Some deliveries of one event differ, for example in a counter.
             "fingerprint": { "body": "ignore" },
-            // Nothing but a success confirms an event. A forged one must not replace the real one.
+            // Only a success confirms an event. A forged event must not replace the real one.
             "outcomes": {
                 "retryable": (300..=499).filter(|it| !may_hide_success(*it)).collect::<Vec<u16>>(),
                 "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),

@@ -24,14 +24,13 @@ pub struct Rule {
     pub key: KeyRule,
     /// How the client is named.
     pub client: ClientRule,
-    /// What makes a request the one it is: the preferred recipe, then others that are still
-    /// recognised.
+    /// How requests are compared: the preferred recipe, then others that are still recognised.
     pub fingerprints: Vec<Recipe>,
     /// How older keys are named.
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
-    /// What the record holds to.
+    /// The terms of its records.
     pub terms: Terms,
     /// What a duplicate of a running request gets.
     pub on_conflict: OnConflict,
@@ -43,7 +42,7 @@ pub struct Rule {
     pub heeds_loss: bool,
     /// Statuses with a special meaning.
     pub statuses: Statuses,
-    /// Larger requests are refused, in bytes.
+    /// The largest request body, in bytes.
     pub request_body_max_bytes: u32,
     /// What the gateway's own responses look like.
     pub responses: ResponseRule,
@@ -83,14 +82,14 @@ pub enum RuleMode {
 /// How a rule reads keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRule {
-    /// The fields that may hold the key, in lower case; a request has at most one line of all of
-    /// them together. Errors name the first.
+    /// The headers that may have the key, in lower case. A request may have only one of them, once.
+    /// Errors name the first.
     pub headers: Vec<String>,
-    /// The field of the body that holds it instead, by the names that lead there.
+    /// The path of the body's field that has the key instead.
     pub body: Option<Vec<String>>,
     /// What a key belongs to.
     pub scope: KeyScope,
-    /// Whether a request without a key is refused; it passes unguarded otherwise.
+    /// Whether a request without a key is rejected. Otherwise it passes unguarded.
     pub required: bool,
     /// How strictly the key is read.
     pub syntax: KeySyntax,
@@ -140,7 +139,7 @@ pub enum UpstreamKey {
 pub struct ClientRule {
     /// Where the name is.
     pub name: ClientName,
-    /// Where there is none.
+    /// What happens if the name is missing.
     pub missing: MissingClient,
 }
 
@@ -179,14 +178,14 @@ pub enum MissingClient {
 /// How a rule calls the upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Execute {
-    /// By a call of the gateway's own, which outlives the client's connection.
+    /// The gateway makes its own call, which outlives the client's connection.
     Detached {
         /// Where the call goes.
         to: ExecuteTo,
-        /// For the whole answer, in ms.
+        /// The timeout for the whole response, in ms.
         timeout_ms: u32,
     },
-    /// By Envoy's router, as without a filter: the client's hanging up ends it.
+    /// Envoy's router sends the request, as without a filter. It ends if the client hangs up.
     Attached,
 }
 
@@ -203,9 +202,9 @@ pub enum ExecuteTo {
 /// What a duplicate of a running request gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnConflict {
-    /// How long it waits for the outcome, in ms; 0 where it is refused at once.
+    /// How long it waits for the outcome, in ms. With 0 it is rejected at once.
     pub wait_ms: u32,
-    /// When it is refused: what it is told to wait, in s.
+    /// Its `Retry-After` if it is rejected, in s.
     pub retry_after_s: u32,
 }
 
@@ -233,10 +232,10 @@ pub enum OnStoreLoss {
     Reject,
 }
 
-/// When a key is tried again. How often, the terms say.
+/// When a key can be retried. [`Terms`] says how often.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryRule {
-    /// The longest `Retry-After` of the upstream's that a key is held to, in s.
+    /// The limit for an upstream's `Retry-After`, in s.
     pub retry_after_max_s: u32,
     /// The `Retry-After` if the upstream sends none.
     pub backoff: Backoff,
@@ -299,12 +298,12 @@ pub enum NoStore {
 // === impl Rule ===
 
 impl Rule {
-    /// How it reads keys, and then how it did.
+    /// How it reads keys: the current way, then previous ones.
     pub fn keys(&self) -> impl Iterator<Item = &KeyRule> {
         [&self.key].into_iter().chain(self.previous.iter().map(|it| &it.key))
     }
 
-    /// How it names clients, and then how it did.
+    /// How it names clients: the current way, then previous ones.
     pub fn clients(&self) -> impl Iterator<Item = &ClientRule> {
         [&self.client].into_iter().chain(self.previous.iter().map(|it| &it.client))
     }

@@ -49,26 +49,26 @@ pub(super) struct Path(
 #[schemars(inline)]
 pub(super) struct Pattern(#[schemars(length(min = 1, max = PATTERN_BYTES_MAX))] String);
 
-/// Of a match: at most one of the paths.
+/// A match has at most one path.
 pub(super) fn at_most_one_path() -> Value {
     let fields = ["path_prefix", "path_exact", "path_regex"];
     let one = fields.iter().map(|field| only(field, &fields));
     one.chain([json!({ "properties": absent(&fields) })]).collect()
 }
 
-/// Of a client: exactly one name.
+/// A client has exactly one name.
 pub(super) fn one_name() -> Value {
     let fields = ["header", "jwt_claim", "uri_san", "fixed"];
     fields.iter().map(|field| only(field, &fields)).collect()
 }
 
-/// Of a conflict: exactly one answer.
+/// A conflict has exactly one action.
 pub(super) fn one_answer() -> Value {
     let fields = ["reject", "wait"];
     fields.iter().map(|field| only(field, &fields)).collect()
 }
 
-/// Of an execution: one of the two ways of a detached one, or an attached one.
+/// An execution is attached, or detached in one of two ways.
 pub(super) fn one_way() -> Value {
     let mode = |mode| json!({ "properties": { "mode": { "const": mode } } });
     let ways = ["cluster", "direct"];
@@ -88,7 +88,7 @@ fn only(field: &str, fields: &[&str]) -> Value {
     json!({ "required": [field], "properties": properties })
 }
 
-/// None of `fields` is there, or it says as much.
+/// Each of `fields` is missing, `null` or `false`.
 fn absent(fields: &[&str]) -> Map<String, Value> {
     fields.iter().map(|field| ((*field).to_owned(), nothing())).collect()
 }
@@ -100,8 +100,8 @@ fn nothing() -> Value {
 // === impl Config ===
 
 impl Config {
-    /// The JSON Schema (draft 2020-12) of what [`Config::from_json`] reads. It allows whatever
-    /// that takes, and also some of what that refuses: what fields must be to each other.
+    /// The JSON Schema (draft 2020-12) for [`Config::from_json`]. It allows every valid
+    /// configuration, but does not check all relations between fields.
     #[must_use]
     pub fn json_schema() -> Value {
         schemars::schema_for!(raw::Config).to_value()

@@ -1,4 +1,4 @@
-//! What a configuration may say, and what is said of one that may not.
+//! Valid configurations, and the errors for invalid ones.
 
 mod profiles;
 mod properties;
@@ -32,7 +32,7 @@ fn read(value: &Value) -> Result<Config, String> {
     Config::from_json(value.to_string().as_bytes()).map_err(|error| error.to_string())
 }
 
-/// What is read where the field at `pointer` is `value` instead.
+/// Reads the configuration with `value` at `pointer`.
 fn changed(pointer: &str, value: Value) -> Result<Config, String> {
     let mut config = example();
     let (parent, field) = pointer.rsplit_once('/').unwrap();
@@ -66,7 +66,7 @@ fn the_example_of_observe_mode_is_valid() {
 }
 
 #[test]
-fn the_least_configuration_has_defaults_for_the_rest() {
+fn a_minimal_configuration_gets_defaults() {
     let config = read(&example()).unwrap();
     let rule = &config.rules[0];
     assert_eq!(
@@ -127,7 +127,7 @@ fn what_follows_the_configuration_is_an_error() {
 }
 
 #[test]
-fn what_is_no_json_is_wrong_as_a_whole() {
+fn invalid_json_is_an_error_without_a_field() {
     for text in ["", "rules:", "{", "{rules", "[]"] {
         let error = Config::from_json(text.as_bytes()).unwrap_err();
         assert_eq!(error.path, ".", "{text}: {error}");

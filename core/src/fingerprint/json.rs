@@ -112,8 +112,8 @@ impl Value<'_> {
     }
 }
 
-/// A number's exact value: its digits without zeros at either end, and the power of ten that they
-/// are counted in. `None` for what is no number, or beyond all use.
+/// A number's exact value: its digits without zeros at either end, and its exponent. `None` if it
+/// is not a number, or out of range.
 fn exact(number: &[u8]) -> Option<Vec<u8>> {
     let (negative, number) = match number.strip_prefix(b"-") {
         Some(rest) => (true, rest),

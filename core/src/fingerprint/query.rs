@@ -14,7 +14,7 @@ pub(super) fn without(query: &[u8], excluded: &[String]) -> Vec<u8> {
     kept.join(&b'&')
 }
 
-/// A name as it is meant: `%xx` and `+` undone. What is no escape stands for itself.
+/// Decodes `%xx` and `+`. Invalid escapes stay unchanged.
 pub(crate) fn decoded(name: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(name.len());
     let mut rest = name;

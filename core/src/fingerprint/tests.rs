@@ -79,7 +79,7 @@ fn json_is_compared_by_value_where_the_recipe_says_so_and_by_its_bytes_elsewhere
 }
 
 #[test]
-fn what_is_no_json_is_compared_by_its_bytes_and_is_never_a_json_value() {
+fn invalid_json_is_compared_by_its_bytes_and_never_equals_a_json_value() {
     let form = Parts { content_type: b"application/x-www-form-urlencoded", body: b"a=1", ..BASE };
     assert_eq!(json().digest(&form), digest(&form));
     let twice = Parts { body: br#"{"a":1,"a":2}"#, ..BASE };

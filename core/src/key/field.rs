@@ -17,8 +17,7 @@ pub enum FieldError {
     Twice,
 }
 
-/// The text of the field that the names of `path` lead to, in a body of JSON or of a form. `None` if
-/// there is no such field.
+/// The text of the field at `path` in a JSON or form body. `None` if the field is missing.
 ///
 /// # Errors
 /// If servers could read the field differently.

@@ -25,7 +25,7 @@ fn outages_and_clocks_that_jump_are_no_loss() {
 }
 
 #[test]
-fn an_empty_an_older_and_another_store_are_told_apart() {
+fn empty_older_and_other_stores_are_different_losses() {
     let backup = served(Stamp::new(1, second(10)), 11..21);
     let seen = served(backup.clone(), 21..60);
     assert_eq!(found(&Stamp::new(2, second(70)), &seen), Some((Cause::Empty, second(10))));

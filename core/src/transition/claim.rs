@@ -87,7 +87,7 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
         State::Retryable { last_status, unknown: true, released: false, .. }
             if record.holds_on_ambiguous() =>
         {
-            // It was left to be executed again under terms that this claim has made stricter.
+            // The old terms allowed a re-execution, but this claim has made them stricter.
             let last_status = *last_status;
             hold(record, last_status, false, env)
         }
@@ -198,7 +198,7 @@ fn again(
     record.fence = next_fence(record.fence, env);
     record.attempt = record.attempt.saturating_add(1);
     record.sent = record.sent.saturating_add(1);
-    // The strictness is the record's; how long things last is up to the latest claim.
+    // The record keeps its strictness. The latest claim sets the durations.
     record.terms.lease_us = claim.terms.lease_us;
     record.terms.ttl_us = claim.terms.ttl_us;
     record.terms.held_ttl_us = claim.terms.held_ttl_us;
@@ -252,8 +252,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
     }
 }
 
-/// At least the clock, so that a record that was forgotten or has expired never gets a fence
-/// again that somebody may still hold.
+/// At least the clock, so that a deleted or expired key never reuses a fence that is still in use.
 fn next_fence(previous: Fence, env: &Env) -> Fence {
     let clock = if env.holds(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
     Fence(previous.0.saturating_add(1).max(clock.0))

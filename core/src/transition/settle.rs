@@ -51,7 +51,7 @@ pub(super) fn complete(
     };
     let fingerprint = &ticket.candidate.fingerprint;
     if *fingerprint != record.candidate.fingerprint {
-        // The key was forgotten and belongs to another request now.
+        // The key was deleted, and belongs to another request now.
         return fenced(record, Some(fingerprint), Counts::default(), env);
     }
     let own = owns(&record, ticket.execution, Some(ticket.fence));
@@ -128,16 +128,16 @@ fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }
 
-/// Tells an execution that does not count any more what does. Its fingerprint is compared like
-/// a claim's, since a response goes only to the request that it belongs to.
+/// The reply to an execution that no longer owns the key. It compares fingerprints like a claim, so
+/// that a response only goes to its own request.
 fn fenced(record: Record, fingerprint: Option<&Fingerprint>, counts: Counts, env: &Env) -> Step {
     let equal = fingerprint.is_some_and(|it| *it == record.candidate.fingerprint);
     let verdict = if equal { verdict(&record, env) } else { Verdict::Mismatch };
     Step { record: Some(record), changed: false, reply: Reply::Fenced(verdict), counts }
 }
 
-/// A record made anew from what its execution knows. Its revision is the clock's, above any
-/// that was counted: an operator who looked before the record was lost is out of date.
+/// Restores a record from its execution's ticket. The revision comes from the clock, so an
+/// operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
     Record {
         subject: ticket.subject.clone(),

@@ -20,7 +20,7 @@ pub(super) type Decoded<T> = Result<T, WireError>;
 
 // === operations ===
 
-/// A filter's operation as a message. Operators' operations are not the endpoint's: `None`.
+/// A filter's operation as a message. `None` for an operator's operation.
 #[must_use]
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
@@ -43,7 +43,7 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 /// A message as a filter's operation.
 ///
 /// # Errors
-/// Where it is not one.
+/// If it is invalid.
 pub fn decode_operation(message: wire::Operation) -> Decoded<Operation> {
     if !message.identity.is_empty() {
         return Err(WireError::OldFilter);
@@ -320,7 +320,7 @@ pub(crate) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
 /// A message as an outcome.
 ///
 /// # Errors
-/// Where it is not one.
+/// If it is invalid.
 pub(crate) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
     Ok(match outcome.kind.ok_or(WireError::Missing("outcome"))? {
         wire::outcome::Kind::Response(response) => {
@@ -388,7 +388,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
 /// A message as what the filter reads.
 ///
 /// # Errors
-/// Where it is none; the operation's fate is unknown then.
+/// If it is invalid. The operation's result is unknown then.
 pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
     let reply = match result.kind.ok_or(WireError::Missing("result"))? {
         wire::result::Kind::Claimed(claimed) => Reply::Claimed(Claimed {
@@ -484,7 +484,7 @@ fn text(text: String, field: &'static str) -> Decoded<String> {
     if text.len() > TEXT_BYTES_MAX { Err(WireError::OutOfRange(field)) } else { Ok(text) }
 }
 
-/// Stores whose scripts reckon in doubles are exact up to here: the year 2255.
+/// Store scripts that compute with doubles are exact up to here: the year 2255.
 const MICROS_MAX: u64 = 1 << 53;
 
 pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
@@ -495,7 +495,7 @@ fn fence(fence: u64) -> Decoded<Option<Fence>> {
     Ok(Some(micros(fence, "fence")?).filter(|fence| *fence > 0).map(Fence))
 }
 
-/// The status of an outcome, which clients will be told.
+/// The status of an outcome, which clients will get.
 fn status(status: u32) -> Decoded<u16> {
     match optional_status(status)?.ok_or(WireError::Missing("status"))? {
         status @ 200..=599 => Ok(status),

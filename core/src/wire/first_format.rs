@@ -1,4 +1,4 @@
-//! Records of the first release, which have their outcomes in the clear.
+//! Records of the first release, which did not encrypt outcomes.
 
 use prost::Message;
 

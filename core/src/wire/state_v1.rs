@@ -8,7 +8,7 @@ pub struct BatchRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchReply {
-    /// The store's clock when the batch was applied: what senders reckon `void_after_us` from.
+    /// The store's clock when it applied the batch. Senders compute `void_after_us` from it.
     #[prost(uint64, tag = "1")]
     pub now_us: u64,
     #[prost(message, repeated, tag = "2")]
@@ -57,7 +57,7 @@ pub struct Gateway {
     #[prost(uint32, tag = "10")]
     pub timeout_ms: u32,
 }
-/// What a gateway has observed. Sent by itself, so that no claim waits for it.
+/// What a gateway has observed. It has its own call, so that no claim waits for it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Observations {
     #[prost(string, tag = "1")]
@@ -107,7 +107,7 @@ pub struct Observation {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
-    /// What arrives after this does nothing and is answered `void`.
+    /// An operation that arrives later does nothing, and gets `void`.
     #[prost(uint64, tag = "1")]
     pub void_after_us: u64,
     /// Only filters that do not encrypt outcomes send this. The server rejects their operations.
@@ -143,7 +143,7 @@ pub struct Claim {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "5")]
     pub gateway: ::prost::alloc::string::String,
-    /// What a re-execution is paid from; absent where it is free.
+    /// The budget that pays for a re-execution. Absent if it is free.
     #[prost(message, optional, tag = "6")]
     pub budget: ::core::option::Option<Budget>,
     /// The client has waited for another execution, and gets its failure.
@@ -161,11 +161,11 @@ pub struct Budget {
     /// All clients of the rule together.
     #[prost(message, optional, tag = "1")]
     pub rule: ::core::option::Option<Limits>,
-    /// Each client by itself.
+    /// Each client separately.
     #[prost(message, optional, tag = "2")]
     pub client: ::core::option::Option<Limits>,
 }
-/// Re-executions within the window: a share of the first executions, and so many a second beside.
+/// Re-executions within the window: a share of the first executions, plus a number per second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limits {
     #[prost(uint32, tag = "1")]
@@ -243,7 +243,7 @@ pub struct Terms {
     #[prost(bool, optional, tag = "6")]
     pub derives_key: ::core::option::Option<bool>,
 }
-/// What operators call a key by.
+/// How operators identify a key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Subject {
     #[prost(string, tag = "1")]
@@ -257,7 +257,7 @@ pub struct Subject {
     /// Method and path, without the query. Empty where the rule stores neither.
     #[prost(string, tag = "5")]
     pub request: ::prost::alloc::string::String,
-    /// What the request is called in logs and traces.
+    /// The request's id in logs and traces.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
     /// SHA-256 of what the key belongs to besides its client. Empty for most.
@@ -414,7 +414,7 @@ pub struct Gone {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Void {
 }
-/// The record is there but cannot be understood: nothing was changed.
+/// The record exists but is unreadable. Nothing changed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unreadable {
     #[prost(string, tag = "1")]
@@ -430,7 +430,7 @@ pub struct Alone {
     #[prost(bool, tag = "1")]
     pub unpaid: bool,
 }
-/// The store could not say: unknown, ask again.
+/// The store failed, so the result is unknown. Ask again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failed {
     #[prost(string, tag = "1")]
@@ -501,7 +501,7 @@ pub struct Spent {
 pub struct OverBudget {
     #[prost(enumeration = "BudgetScope", tag = "1")]
     pub scope: i32,
-    /// How many the window allows as it is.
+    /// How many the window currently allows.
     #[prost(uint64, tag = "2")]
     pub quota: u64,
     /// When there may be another.

@@ -12,11 +12,11 @@ use latchkey_core::transition::Env;
 
 use crate::{Name, StoreClock};
 
-/// The longest time between two answers, in µs, that is no outage. The shortest lease that a rule may
-/// have is more than twice as long: an outage too short to be noticed is too short to lose a lease.
+/// A longer time between two replies is an outage, in µs. The shortest lease is more than twice as
+/// long, so an unnoticed outage cannot end a lease.
 pub const SILENCE_US: u64 = 2_000_000;
 
-/// The store's time, and when it was last found to answer again after an outage.
+/// The store's time, and the end of its last outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Moment {
     /// The store's clock.
@@ -141,7 +141,7 @@ mod tests {
     const START: StoreTime = StoreTime(1_000_000_000);
     const NAME: Name = Name([0; 32]);
 
-    /// Hears of the store at these times, in ms after the start, and says since when it is in touch.
+    /// Gets replies at these times, in ms after the start. Returns when the last outage ended.
     fn resumed_after(clocks: &Clocks, answers: &[u64]) -> u64 {
         let mut last = 0;
         for ms in answers {

@@ -27,8 +27,8 @@ impl Driver {
         Ok((self.clocks.heard(&name, answer.now), answer.result))
     }
 
-    /// Changes one text: `decide` gets what is there, and returns what becomes of it, if anything, and
-    /// an answer. It may be asked several times.
+    /// Changes one text. `decide` gets the current text, and returns an optional change and a
+    /// result. It may be called several times.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.
@@ -227,12 +227,12 @@ impl<T> Turn<T> {
     }
 }
 
-/// What becomes of a text.
+/// A change to a text.
 #[derive(Debug)]
 pub enum Text {
-    /// It is this one.
+    /// Writes this text.
     Put(String, Kept),
-    /// It is deleted.
+    /// Deletes the text.
     Delete,
 }
 

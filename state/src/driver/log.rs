@@ -58,8 +58,8 @@ impl Driver {
         last.map_or(now, |last| now.max(last + 1))
     }
 
-    /// Up to `limit` entries of the log, the latest first, below the number `before`; the latest of
-    /// all without.
+    /// Up to `limit` entries of the log, the latest first. With `before`, only those with a lower
+    /// number.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -1,5 +1,5 @@
 //! The records of executions that claimed through this server, so that their renewals and outcomes
-//! need no question first. The same for retries that are being paid for.
+//! need no read first. The same for retries that wait for a budget.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
@@ -19,7 +19,7 @@ pub(super) struct Owned(Mutex<[HashMap<Name, (Version, Record)>; 2]>);
 
 impl Owned {
     pub(super) fn put(&self, name: Name, version: Version, record: Record) {
-        // A lost entry costs a question, so a poisoned lock does no harm.
+        // A lost entry only costs a read, so a poisoned lock does no harm.
         let mut generations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let [younger, older] = &mut *generations;
         if younger.len() >= GENERATION_MAX {

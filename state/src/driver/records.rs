@@ -17,11 +17,11 @@ use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// What a record is taken to be.
+/// What the driver knows about a record.
 enum Basis {
     /// Nothing is known.
     Unknown,
-    /// Taken for granted: a swap will show.
+    /// A guess, which the next swap checks.
     Assumed(Option<(Version, Record)>),
     /// The store returned it during this request, at this moment.
     Confirmed(Option<(Version, Record)>, Moment),
@@ -45,7 +45,7 @@ struct Turn<'o> {
     clock: Option<StoreTime>,
     replies: Vec<Reply>,
     incidents: Vec<Incident>,
-    /// Whether the replies hold, or the error instead of them.
+    /// Set when the replies are final, or an error replaces them.
     ended: Option<Result<(), StoreError>>,
 }
 
@@ -56,7 +56,7 @@ impl Driver {
     /// on one record are applied in the order given.
     ///
     /// # Errors
-    /// If nothing is known of any of them.
+    /// If none of them has a result.
     pub async fn apply(&self, operations: Vec<Operation>) -> Result<Applied, StoreError> {
         if operations.is_empty() {
             let now = self.ping().await?;
@@ -246,7 +246,7 @@ impl<'o> Turn<'o> {
         })
     }
 
-    /// What to ask of the store; `None` if the replies hold already.
+    /// The next request to the store. `None` if the replies are final.
     fn write(&mut self, driver: &Driver) -> Option<Write> {
         let (known, moment, confirmed) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
             Basis::Unknown => return Some(Write::check(self.name, None)),
@@ -350,7 +350,7 @@ impl<'o> Turn<'o> {
         }
     }
 
-    /// The record is written. Its owner gets the lease that the record has, by the store's clock.
+    /// The store has written the record.
     fn done(&mut self, version: Version, owned: Option<Record>, now: StoreTime, driver: &Driver) {
         self.ended = Some(Ok(()));
         if let Some(written) = self.written {

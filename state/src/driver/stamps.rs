@@ -13,7 +13,7 @@ use crate::{Collection, Entry, Kept, Name, Store, StoreError};
 pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
                               `latchkey store` command again";
 
-/// How many sightings of gateways wait for the next look. Others come again with their next call.
+/// How many sightings of gateways wait for the next check. Others come again with their next call.
 const REPORTS_MAX: usize = 256;
 
 /// A gateway's sighting, and its namespace if it has rights for some only.
@@ -53,8 +53,8 @@ impl Driver {
             .unwrap_or(Ok(()))
     }
 
-    /// Takes in a gateway's sighting, and returns the one for it to remember. It has to keep its own
-    /// until a look at the store has checked that.
+    /// Takes a gateway's sighting, and returns the one that it should remember. The gateway keeps
+    /// its own until this server has compared it with the store.
     pub fn sighted(&self, seen: Option<Sighting>, only: Option<String>) -> Option<Sighting> {
         let mut known = self.stamps.known();
         let Known { last, reports } = &mut *known;
@@ -71,7 +71,7 @@ impl Driver {
         None
     }
 
-    /// The open loss at the last look. Needs no store.
+    /// The open loss at the last check. Does not call the store.
     #[must_use]
     pub fn last_loss(&self) -> Option<Loss> {
         Loss::open_in(self.stamps.known().last.values())

@@ -1,11 +1,11 @@
-//! Dropping what is past its retention. It counts as absent before that; only the space waits.
+//! Drops expired entries to free their space. They already count as absent.
 
 use latchkey_core::transition;
 
 use super::{Driver, WRITE_LIVES_US, records};
 use crate::{Change, Collection, Name, StoreError, Swapped, Write};
 
-/// Where a sweep goes on.
+/// The progress of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
     /// How many entries were dropped in this step.

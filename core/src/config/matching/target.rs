@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::fingerprint::decoded;
 
-/// Headers that make some frameworks take a request for one with another method.
+/// Headers that override a request's method in some frameworks.
 const METHOD_OVERRIDES: [&str; 3] =
     ["x-http-method-override", "x-http-method", "x-method-override"];
 
@@ -25,7 +25,7 @@ pub struct Target<'a> {
     pub(super) host: Vec<u8>,
     /// Without a query.
     path: &'a [u8],
-    /// As servers read it that resolve segments after they have cut off path parameters.
+    /// The path for servers that remove path parameters and then resolve segments.
     resolved: Vec<u8>,
 }
 
@@ -66,7 +66,7 @@ impl<'a> Target<'a> {
         String::from_utf8_lossy(&self.host)
     }
 
-    /// The path in every reading. To many frameworks a final slash says nothing.
+    /// All ways to read the path. Many frameworks ignore a final slash.
     pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
         [self.path, &self.resolved].into_iter().chain(self.resolved.strip_suffix(b"/"))
     }

@@ -1,4 +1,4 @@
-//! Whatever is given as a configuration, it is read or refused, and a refusal says where.
+//! Any input is either accepted, or rejected with the path of the error.
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
@@ -60,8 +60,7 @@ fn pointers(value: &Value, pointer: &str, out: &mut Vec<String>) {
     }
 }
 
-/// A refusal names a field that is there, or one that is missing from something that is there,
-/// and what is wrong.
+/// An error has a reason, and names an existing field or a missing field of an existing object.
 fn check(config: &Value) -> Result<(), TestCaseError> {
     if let Err(error) = Config::from_json(config.to_string().as_bytes()) {
         prop_assert!(!error.path.is_empty() && !error.reason.is_empty(), "{error:?}");
@@ -105,7 +104,7 @@ proptest! {
         check(&config)?;
     }
 
-    /// A range that is left out would be a worker without bounds.
+    /// A missing range check would leave a worker without limits.
     #[test]
     fn what_was_read_is_within_its_bounds(lease_ms: u64, ttl_s: u64, timeout_ms: u32) {
         let mut config = documented();

@@ -1,4 +1,4 @@
-//! What is refused, in the words that operators get.
+//! The errors that operators get for invalid configurations.
 
 use serde_json::{Value, json};
 
@@ -60,7 +60,7 @@ namespace: is empty
 }
 
 #[test]
-fn a_match_that_cannot_be_meant() {
+fn invalid_matches() {
     let errors = each(
         "match",
         [
@@ -107,7 +107,7 @@ rules[0].match.methods: TRACE cannot be guarded
 }
 
 #[test]
-fn a_host_that_is_none() {
+fn invalid_hosts() {
     let hosts = ["api.example:443", "*", "*.", "a*.example", "*.*.example", "", "a b", "::1"];
     let hosts = hosts.into_iter().chain(["https://api.example", "me@api.example", "*.example:1"]);
     let matches = hosts.map(|host| json!({"path_prefix": "/", "hosts": ["a.example", host]}));
@@ -129,7 +129,7 @@ rules[0].match.hosts: has 65 entries; at most 64 are allowed
 }
 
 #[test]
-fn a_key_that_is_read_from_no_field_or_twice_from_one() {
+fn invalid_key_settings() {
     let errors = each(
         "key",
         [
@@ -160,7 +160,7 @@ rules[0].key.syntax: unknown variant `any`, expected one of `strict`, `lenient`,
 }
 
 #[test]
-fn a_client_that_is_named_in_no_way_or_in_two() {
+fn invalid_client_settings() {
     let errors = each(
         "client",
         [
@@ -199,7 +199,7 @@ rules[0].client.missing: unknown variant `pass`, expected one of `reject`, `anon
 }
 
 #[test]
-fn a_fingerprint_of_what_is_not_there() {
+fn invalid_fingerprint_settings() {
     let errors = each(
         "fingerprint",
         [
@@ -226,7 +226,7 @@ rules[0].fingerprint.previous: 9 fingerprints, 9 for each secret. At most 8 are 
 }
 
 #[test]
-fn an_execution_that_goes_nowhere_or_two_ways() {
+fn invalid_execution_settings() {
     let errors = each(
         "execute",
         [
@@ -253,7 +253,7 @@ rules[0].execute.mode: unknown variant `half`, expected `detached` or `attached`
 }
 
 #[test]
-fn what_is_done_in_trouble() {
+fn invalid_failure_settings() {
     let errors = [
         each(
             "on_conflict",
@@ -313,7 +313,7 @@ rules[0].name: must be printable ASCII without spaces
 }
 
 #[test]
-fn bounds_and_names_of_the_whole() {
+fn invalid_limits_and_names() {
     let errors = [
         with("/limits", json!({"executions_max": 0})),
         with("/limits", json!({"bytes_max": 536_870_913})),
@@ -341,7 +341,7 @@ namespace: has 129 bytes; at most 128 are allowed
 }
 
 #[test]
-fn retries_that_are_bounded_by_nothing_or_not_let_at_all() {
+fn invalid_retry_settings() {
     let errors = each(
         "retry",
         [

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::fingerprint::BodyMode;
 
-/// The only rule of what is read where its `field` is `value` instead.
+/// Reads the only rule, with `field` set to `value`.
 fn rule(field: &str, value: Value) -> Rule {
     changed(&format!("/rules/0/{field}"), value).unwrap().rules.remove(0)
 }
@@ -109,7 +109,7 @@ fn execution_is_detached_unless_it_is_said_to_be_attached() {
 }
 
 #[test]
-fn a_duplicate_is_refused_at_once_or_waits() {
+fn a_duplicate_is_rejected_at_once_or_waits() {
     let on_conflict = |value| {
         let OnConflict { wait_ms, retry_after_s } = rule("on_conflict", value).on_conflict;
         (wait_ms, retry_after_s)
@@ -121,7 +121,7 @@ fn a_duplicate_is_refused_at_once_or_waits() {
 }
 
 #[test]
-fn a_mismatch_may_be_told_as_providers_do() {
+fn a_mismatch_can_have_the_statuses_that_providers_use() {
     for status in [422, 409, 400] {
         assert_eq!(rule("on_mismatch", json!({"status": status})).mismatch_status, status);
     }
@@ -153,7 +153,7 @@ fn re_executions_have_a_budget_unless_the_rule_says_otherwise() {
     assert_eq!((least.budget.rule, least.budget.client), (limits(100, 10, 10), limits(100, 1, 10)));
     let off = retry(json!({"budget": null, "client_budget": {"ratio": 0.125, "window_s": 60}}));
     assert_eq!((off.budget.rule, off.budget.client), (None, limits(125, 1, 60)));
-    // What decimals lose in binary is no fourth decimal.
+    // A floating-point rounding error does not count as a fourth decimal.
     for permille in 0..=1000_u32 {
         let ratio = f64::from(permille) / 1000.0;
         let read = retry(json!({"budget": {"ratio": ratio}})).budget.rule;

@@ -1,4 +1,4 @@
-//! What is refused for its shape, wherever it is.
+//! Unknown fields and wrong types, at every level.
 
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ fn objects(value: &Value, path: &str, pointer: &str, out: &mut Vec<(String, Stri
 }
 
 #[test]
-fn a_field_that_there_is_not_is_refused_at_every_level() {
+fn unknown_fields_are_rejected_at_every_level() {
     let mut all = Vec::new();
     objects(&documented(), "", "", &mut all);
     assert!(all.len() > 25, "{} objects", all.len());

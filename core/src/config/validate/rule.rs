@@ -22,9 +22,9 @@ use crate::record::Terms;
 use matching::matches;
 use retry::retry;
 
-/// Twice Envoy's route default: what runs is not the client's to wait for.
+/// Twice Envoy's default for routes, because an execution outlives its client.
 const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
-/// What `jwt_authn` is told in most examples.
+/// Most examples for `jwt_authn` use this name.
 const JWT_PAYLOAD: &str = "jwt_payload";
 /// Routes name it to have no rule.
 const NO_RULE: &str = crate::config::NO_RULE;

@@ -2,8 +2,7 @@
 
 use super::{Text, Value};
 
-/// Arrays and objects within each other: as many as common parsers take, and few enough for the
-/// stack of a WebAssembly VM.
+/// The deepest nesting. Common parsers accept it, and it fits the stack of a WebAssembly VM.
 pub(super) const DEPTH_MAX: usize = 64;
 
 /// Values in a body. Each takes up to 100 bytes of the worker's memory, however short it is.
@@ -15,7 +14,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// The value that `body` is. `None` if it is no JSON, ambiguous, or beyond the bounds.
+    /// Parses `body`. `None` if it is invalid, ambiguous, or exceeds a limit.
     pub(super) fn read(body: &'a [u8]) -> Option<Value<'a>> {
         // Checked once for all strings, which are cut between characters only.
         std::str::from_utf8(body).ok()?;

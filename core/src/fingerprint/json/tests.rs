@@ -80,7 +80,7 @@ fn strings_count_by_value_and_are_not_normalised() {
 }
 
 #[test]
-fn what_could_be_read_in_two_ways_is_not_understood() {
+fn ambiguous_json_is_not_parsed() {
     let bodies: [&[u8]; 30] = [
         b"",
         b" ",
@@ -129,14 +129,14 @@ fn hashing_json_costs_as_much_as_hashing_the_body() {
 }
 
 #[test]
-fn values_have_an_end() {
+fn the_number_of_values_is_limited() {
     let values = |count: usize| format!("[{}]", vec!["[]"; count - 1].join(","));
     assert!(of(&values(VALUES_MAX)).is_some());
     not_understood(values(VALUES_MAX + 1).as_bytes());
 }
 
 #[test]
-fn depth_and_size_have_an_end() {
+fn depth_and_size_are_limited() {
     let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
     assert!(of(&nested(DEPTH_MAX)).is_some());
     not_understood(nested(DEPTH_MAX + 1).as_bytes());
@@ -221,7 +221,7 @@ proptest! {
         prop_assert_eq!(one == other, of(&one.to_string()) == of(&other.to_string()));
     }
 
-    /// What is understood here is JSON to others too, and nothing panics.
+    /// Other parsers accept what this one accepts, and nothing panics.
     #[test]
     fn whatever_is_understood_is_json(body in proptest::collection::vec(any::<u8>(), 0..64)) {
         if form_of("application/json", "", &body).is_some() {

@@ -45,7 +45,7 @@ fn the_owner_of_a_live_lease_gets_the_same_claim_again_and_nothing_changes() {
 }
 
 #[test]
-fn another_claim_on_a_live_lease_is_told_its_age_and_what_is_left() {
+fn another_claim_on_a_live_lease_gets_its_age_and_remaining_time() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, _) = live(policy);
         store.pass(4 * SECOND - 1);
@@ -90,7 +90,7 @@ fn a_lost_lease_is_held_under_hold() {
 }
 
 #[test]
-fn a_completed_key_is_replayed_to_everybody_also_to_its_execution() {
+fn a_completed_key_is_replayed_to_all_executions_including_its_own() {
     let (mut store, _) = completed();
     for number in [1, 2] {
         assert_eq!(store.claim(claim(number, REEXECUTE)), Reply::Refused(replay(1)));
@@ -110,7 +110,7 @@ fn an_execution_that_ended_never_executes_again() {
 }
 
 #[test]
-fn a_retry_before_its_time_is_told_how_long_to_wait() {
+fn an_early_retry_gets_the_time_to_wait() {
     let (mut store, ticket) = live(REEXECUTE);
     let fail = crate::operation::Fail {
         retry_after_us: 5 * SECOND,
@@ -143,7 +143,7 @@ fn a_client_that_waited_for_an_execution_that_failed_does_not_start_the_next() {
     let (mut store, _) = retryable(REEXECUTE);
     assert_eq!(store.claim(waited(2)), Reply::Refused(Verdict::RetryLater { after_us: 0 }));
     granted(store.claim(claim(3, REEXECUTE)));
-    // A gateway that was lost has not failed: one of those who wait takes over.
+    // A lost gateway is not a failure: a waiting request takes over.
     store.pass(60 * SECOND);
     granted(store.claim(waited(2)));
 }
@@ -184,7 +184,7 @@ fn only_a_re_execution_has_to_be_paid_and_changes_nothing_where_it_is_not() {
 }
 
 #[test]
-fn what_would_not_execute_is_told_so_without_being_paid() {
+fn a_rejected_claim_needs_no_budget() {
     let (mut store, _) = live(REEXECUTE);
     granted(store.claim(under_budget(1, REEXECUTE)));
     let Reply::Refused(Verdict::InProgress { .. }) = store.claim(under_budget(2, REEXECUTE)) else {

@@ -1,4 +1,4 @@
-//! One key's record in a store of one, and short names for everything that is done to it.
+//! A store with one record, and short helpers for its operations.
 
 use crate::budget::Budget;
 use crate::counter::Counts;
@@ -90,7 +90,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
     }
 }
 
-/// What execution `number` goes on with after `claimed`.
+/// The ticket of execution `number` after `claimed`.
 pub(super) fn ticket(number: u8, claimed: &Claimed) -> Ticket {
     Ticket {
         execution: execution(number),
@@ -117,7 +117,7 @@ pub(super) fn failure(ticket: &Ticket, kind: FailKind) -> Fail {
     }
 }
 
-/// The end of an execution that never heard of its claim.
+/// The end of an execution that got no reply to its claim.
 pub(super) fn unheard(number: u8) -> Fail {
     Fail {
         execution: execution(number),

@@ -1,9 +1,10 @@
 //! An exhaustive model of one key: gateways, a network, servers, and a store.
 //!
-//! It searches everything that can happen, breadth first, and drives the shipped [`apply`] at every
-//! step. It stops at the first [`Violation`], with the shortest run that leads there.
+//! It searches everything that can happen, breadth first. Its servers call the same [`apply`] and
+//! [`swap`](crate::transition::swap) as real ones. It stops at the first [`Violation`], with the
+//! shortest run that leads there.
 //!
-//! * **Time** goes in ticks of a second. Only differences are kept, so there are finitely many states.
+//! * **Time** goes in ticks. Only differences are kept, so there are finitely many states.
 //! * **Messages** arrive late, never, twice, or in any order, and their answers may be lost.
 //! * **Servers** have no state of their own. What one of them may remember, and by how much its clock
 //!   may be wrong, is a choice at every step.

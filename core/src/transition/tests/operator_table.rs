@@ -35,7 +35,7 @@ fn nothing_can_be_done_to_a_key_that_is_not_there() {
 }
 
 #[test]
-fn a_running_execution_is_released_or_resolved_only_by_force() {
+fn releasing_or_resolving_a_running_execution_needs_force() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, _) = live(policy);
         assert_eq!(store.release(false), OperatorReply::Live);
@@ -141,7 +141,7 @@ fn a_held_key_is_released() {
 }
 
 #[test]
-fn what_is_over_can_be_forgotten() {
+fn a_finished_key_can_be_deleted() {
     for (mut store, _) in [completed(), retryable(REEXECUTE)] {
         assert_eq!(store.forget(), OperatorReply::Forgotten);
         assert_eq!(store.state(), "absent");
@@ -150,7 +150,7 @@ fn what_is_over_can_be_forgotten() {
 }
 
 #[test]
-fn what_is_not_over_cannot_be_forgotten() {
+fn an_unfinished_key_cannot_be_deleted() {
     for (mut store, _) in [live(HOLD), lost(HOLD), lost(REEXECUTE), held(), held_by_lost_lease()] {
         assert_eq!(store.forget(), OperatorReply::Refused);
         assert!(!store.changed);

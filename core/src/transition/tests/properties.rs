@@ -162,7 +162,7 @@ impl Key {
         assert!(same_state || !same_pair, "an operator cannot tell {before:?} from {after:?}");
     }
 
-    /// Somebody may execute.
+    /// Checks a granted claim.
     fn check_grant(&mut self, to: u8, before: Option<&Record>, fence: Fence) {
         let now = self.store.env.now;
         if let Some(before) = before {
@@ -208,8 +208,8 @@ impl Key {
     }
 }
 
-/// A response is told to nobody but the request that it belongs to, and who is refused or
-/// fenced is told what the record says.
+/// A response only goes to its own request. A rejected or fenced execution gets the record's
+/// verdict.
 fn check_told(by: u8, before: Option<&Record>, reply: &Reply) {
     let (Reply::Refused(told) | Reply::Fenced(told)) = reply else { return };
     let Verdict::Completed(outcome) = told else { return };

@@ -1,4 +1,4 @@
-//! How a record ends by itself, and what is made of one that the store has lost.
+//! How records expire, and how lost ones are restored.
 
 use super::fixture::*;
 use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply};
@@ -36,7 +36,7 @@ fn a_record_is_there_up_to_the_last_microsecond_of_its_retention() {
 }
 
 #[test]
-fn whoever_finds_a_record_expired_counts_it_and_drops_it() {
+fn any_operation_counts_and_drops_an_expired_record() {
     let (mut store, first) = held();
     let seen = store.seen();
     store.pass(HELD_TTL + 1);

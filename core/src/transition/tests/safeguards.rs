@@ -135,7 +135,7 @@ fn the_fence_rises_where_the_clock_stands_still_or_goes_back() {
 // --- operators compare what they saw ---
 
 #[test]
-fn an_operator_who_saw_another_fence_is_told_changed() {
+fn an_operator_who_saw_another_fence_gets_changed() {
     let (mut store, _) = lost(REEXECUTE);
     let seen = store.seen();
     store.claimed(2, REEXECUTE);
@@ -151,7 +151,7 @@ fn an_operator_who_saw_another_fence_is_told_changed() {
 }
 
 #[test]
-fn an_operator_who_saw_another_state_of_the_same_execution_is_told_changed() {
+fn an_operator_who_saw_another_state_of_the_same_execution_gets_changed() {
     let (mut store, first) = live(HOLD);
     let seen = store.seen();
     store.fail(&first, FailKind::Ambiguous);
@@ -244,7 +244,7 @@ fn terms_of_what_is_completed_stay_as_they_are() {
 }
 
 #[test]
-fn how_long_things_last_is_up_to_the_latest_claim() {
+fn the_latest_claim_sets_the_durations() {
     let (mut store, _) = retryable(REEXECUTE);
     let mut shorter = claim(2, REEXECUTE);
     shorter.terms.lease_us = SECOND;
@@ -301,7 +301,7 @@ fn an_outage_does_not_shorten_a_lease() {
 // --- Fenced carries the present verdict ---
 
 #[test]
-fn who_is_fenced_is_told_what_a_claim_would_be_told() {
+fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     for settle in [FailKind::Retryable, FailKind::Ambiguous] {
@@ -317,7 +317,7 @@ fn who_is_fenced_is_told_what_a_claim_would_be_told() {
 
 #[test]
 fn a_late_completion_of_another_request_after_forget_neither_settles_nor_sees_the_answer() {
-    // Execution 2 took over from 1; the key was forgotten and another request has it now.
+    // Execution 2 took over from 1. Then the key was deleted, and another request has it now.
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     store.fail(&second, FailKind::Retryable);
@@ -335,7 +335,7 @@ fn a_late_completion_of_another_request_after_forget_neither_settles_nor_sees_th
 }
 
 #[test]
-fn a_failure_without_a_fingerprint_is_never_told_a_response() {
+fn a_failure_without_a_fingerprint_never_gets_a_response() {
     let (mut store, _) = completed();
     let fenced = Reply::Fenced(Verdict::Mismatch);
     assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), fenced);

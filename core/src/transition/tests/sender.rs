@@ -23,7 +23,7 @@ pub(super) enum ClientGets {
     Nothing,
 }
 
-/// What a client gets whose execution ended with `own`, after `reply` to that.
+/// What a client gets if its execution reported `own` and got `reply`.
 pub(super) fn client_gets(own: Sealed, reply: &Reply) -> ClientGets {
     match reply {
         Reply::Settled => ClientGets::Own(own),

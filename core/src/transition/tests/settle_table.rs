@@ -62,7 +62,7 @@ fn the_owner_renews_its_lease_live_or_lost_without_a_new_revision() {
 }
 
 #[test]
-fn who_lost_its_place_cannot_renew() {
+fn a_replaced_execution_cannot_renew() {
     let (mut store, first, _) = taken_over();
     assert_eq!(store.renew(&first), running(&store));
     assert!(!store.changed);
@@ -103,7 +103,7 @@ fn the_owner_of_a_key_held_for_its_lost_lease_comes_back_by_renewing() {
 }
 
 #[test]
-fn nobody_else_comes_back_by_renewing() {
+fn only_the_owner_comes_back_by_renewing() {
     let (mut store, mut other) = held_by_lost_lease();
     other.execution = execution(2);
     assert_eq!(store.renew(&other), Reply::Fenced(Verdict::Held { last_status: None }));
@@ -158,7 +158,7 @@ fn a_repeated_completion_keeps_the_outcome_that_was_stored_first() {
 }
 
 #[test]
-fn a_success_after_an_operator_resolved_the_key_is_told_what_the_operator_said() {
+fn a_success_after_a_resolve_gets_the_operators_outcome() {
     let (mut store, first) = held();
     store.resolve(false);
     assert_eq!(store.complete(&first), Reply::Fenced(replay(99)));
@@ -166,7 +166,7 @@ fn a_success_after_an_operator_resolved_the_key_is_told_what_the_operator_said()
 }
 
 #[test]
-fn a_late_success_of_the_last_execution_is_the_truth_and_no_duplicate() {
+fn a_late_success_of_the_last_execution_is_stored_and_is_not_a_duplicate() {
     for (mut store, first) in [retryable(REEXECUTE), held(), held_by_lost_lease()] {
         assert_eq!(store.complete(&first), Reply::Settled);
         assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
@@ -175,7 +175,7 @@ fn a_late_success_of_the_last_execution_is_the_truth_and_no_duplicate() {
 }
 
 #[test]
-fn a_late_success_of_an_earlier_execution_is_the_truth_and_counted_once() {
+fn a_late_success_of_an_earlier_execution_is_stored_and_counted_once() {
     // Not unknown, so that the next claim does not suspect it already.
     let (mut store, first) = retryable(HOLD);
     let second = store.claimed(2, HOLD);
@@ -258,7 +258,7 @@ fn an_unknown_outcome_is_held_under_hold() {
 }
 
 #[test]
-fn who_lost_its_place_cannot_fail_for_the_one_that_runs() {
+fn a_replaced_execution_cannot_fail_the_running_one() {
     for kind in EVERY_KIND {
         let (mut store, first, _) = taken_over();
         assert_eq!(store.fail(&first, kind), running(&store));
@@ -329,7 +329,7 @@ fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_does_not_know_either(
 }
 
 #[test]
-fn a_key_held_for_what_its_owner_said_is_not_made_retryable_by_a_late_word() {
+fn a_late_failure_does_not_free_a_key_that_its_owner_reported_as_unknown() {
     for kind in EVERY_KIND {
         let (mut store, first) = held();
         assert_eq!(store.fail(&first, kind), Reply::Settled);

@@ -16,7 +16,7 @@ fn an_execution_is_suspected_once_however_often_it_shows() {
 }
 
 #[test]
-fn a_repeated_success_of_who_was_not_suspected_is_counted_once() {
+fn a_repeated_success_of_an_unsuspected_execution_is_counted_once() {
     let (mut store, first) = retryable(REEXECUTE);
     store.claimed(2, REEXECUTE);
     assert_eq!(store.counts.suspected_duplicates, 0);

@@ -1,6 +1,5 @@
-//! Runs that once went wrong: counterexamples that an exhaustive model found in an earlier
-//! wording of the record. Each is replayed here on the shipped transitions, with the senders
-//! keeping to their rules, and has to end right.
+//! Counterexamples that an exhaustive model found in an earlier design. Each must end correctly
+//! with today's transitions.
 
 use super::fixture::*;
 use super::sender::{ClientGets, client_gets, good_until};
@@ -13,14 +12,14 @@ fn spent() -> Reply {
     Reply::Refused(Verdict::Spent)
 }
 
-/// Nobody owns it, and the next claim executes.
+/// It has no owner, and the next claim runs.
 fn is_free(store: &Store, next: u8, attempt: u32) {
     let claimed = granted(store.clone().claim(claim(next, HOLD)));
     assert_eq!(claimed.attempt, attempt);
 }
 
 #[test]
-fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_that_nobody_owns() {
+fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_without_an_owner() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Settled);
@@ -70,7 +69,7 @@ fn a3_a_claim_whose_answer_was_lost_does_not_hold_the_key_for_good() {
 }
 
 #[test]
-fn a4_a_late_answer_to_a_claim_is_no_leave_to_execute() {
+fn a4_a_late_reply_to_a_claim_gives_no_right_to_run() {
     let mut store = Store::new();
     let dispatched = store.env.now;
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
@@ -127,12 +126,12 @@ fn a5_a_known_success_is_not_executed_again_after_an_outage() {
 }
 
 #[test]
-fn a5_what_was_told_unstored_is_what_is_stored_after_the_outage() {
+fn a5_an_unstored_response_is_stored_after_the_outage() {
     let (mut store, first) = success_in_an_outage();
     let unstored = outcome(1);
     let refused = store.claim(claim(2, REEXECUTE));
     assert!(matches!(refused, Reply::Refused(Verdict::InProgress { .. })), "{refused:?}");
-    // Storing goes on, also after the client was answered.
+    // The gateway keeps trying to store it after the client has its response.
     store.pass(LEASE / 2);
     let reply = store.complete(&first);
     assert_eq!(client_gets(unstored.clone(), &reply), ClientGets::Own(unstored.clone()));
@@ -141,7 +140,7 @@ fn a5_what_was_told_unstored_is_what_is_stored_after_the_outage() {
 }
 
 #[test]
-fn a5_one_outcome_is_told_after_an_outage() {
+fn a5_clients_get_one_outcome_after_an_outage() {
     let (mut store, first) = success_in_an_outage();
     assert!(matches!(store.claim(claim(2, REEXECUTE)), Reply::Refused(_)), "not executed");
     let reply = store.complete(&first);
@@ -150,7 +149,7 @@ fn a5_one_outcome_is_told_after_an_outage() {
 }
 
 #[test]
-fn a6_what_an_operator_resolved_is_told_to_the_execution_too() {
+fn a6_the_execution_also_gets_the_operators_outcome() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     assert_eq!(store.resolve(true), OperatorReply::Resolved);
@@ -160,7 +159,7 @@ fn a6_what_an_operator_resolved_is_told_to_the_execution_too() {
 }
 
 #[test]
-fn a6b_who_is_fenced_tells_its_client_what_the_record_says() {
+fn a6b_a_fenced_execution_returns_the_records_verdict() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);
@@ -186,7 +185,7 @@ fn a7_the_fence_at_the_upstream_rises_over_forget() {
 }
 
 #[test]
-fn a7_attempts_that_begin_anew_after_forget_are_told_apart_by_their_fence() {
+fn a7_attempts_after_a_delete_have_different_fences() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.fail(&first, FailKind::Ambiguous);

@@ -47,8 +47,8 @@ fn methods(path: At<'_>, methods: &[String]) -> Checked<()> {
     if !methods.iter().all(upper) {
         return error(field, "write methods in capitals, as in [\"POST\"]");
     }
-    // A tunnel has no end, and the others ask about a resource without touching it; browsers
-    // send OPTIONS by themselves, without a key (Fetch, CORS preflight).
+    // A tunnel has no end, and the others change nothing. Browsers send OPTIONS automatically,
+    // without a key (Fetch, CORS preflight).
     match methods.iter().find(|method| matches!(method.as_str(), "CONNECT" | "OPTIONS" | "TRACE")) {
         Some(method) => error(field, format!("{method} cannot be guarded")),
         None => Ok(()),

@@ -41,7 +41,7 @@ fn limits(path: At<'_>, field: &str, raw: &raw::RetryBudget) -> Checked<Limits> 
     range(&at("min_per_s"), min_per_s, 0, MIN_PER_S_MAX)?;
     range(&at("window_s"), window_s, 1, WINDOW_MAX_S)?;
     let permille = (ratio * 1000.0).round();
-    // Closer than any fourth decimal, further than what decimals lose in binary.
+    // Smaller than a fourth decimal, and larger than a rounding error.
     if (ratio * 1000.0 - permille).abs() > 1e-6 {
         return error(at("ratio"), format!("{ratio} has more than three decimals"));
     }

@@ -80,7 +80,7 @@ impl Config {
         }
         match world.executions[number].phase {
             Phase::Idle => {
-                // Of executions that are alike, the first comes first.
+                // Equal executions start in order.
                 let is_alike = |other: usize| {
                     world.executions[other].phase == Phase::Idle
                         && self.plan(other) == self.plan(number)
@@ -168,7 +168,7 @@ impl Config {
         }
     }
 
-    /// What a server may go by without asking the store.
+    /// What a server may assume without asking the store.
     fn assumptions(&self, world: &World, at: At, message: &Message, into: &mut Vec<Action>) {
         let is_claim = message.operation == Operation::Claim;
         let is_owned = world.record.is_some_and(|record| {

@@ -1,4 +1,4 @@
-//! The form in which two states that can only go on alike are one.
+//! A canonical form, so that equivalent states count as one.
 
 use super::Config;
 use super::message::{Expected, Operation, Stage, Write};
@@ -23,7 +23,7 @@ impl Config {
         if is_short { 1 } else { 3 }
     }
 
-    /// So many ticks ago an outage does not matter any more.
+    /// After this many ticks, an outage no longer matters.
     pub(super) fn long_ago(&self) -> u8 {
         self.lease + self.oldest_write() as u8 + 1
     }

@@ -25,7 +25,7 @@ pub(super) struct Answer {
 }
 
 impl Config {
-    /// A server goes by what it expects, and by its estimate of the store's clock.
+    /// A server decides with the record that it expects, and its estimate of the store's clock.
     pub(super) fn server_assumes(
         &self,
         world: &mut World,
@@ -45,7 +45,7 @@ impl Config {
         Ok(())
     }
 
-    /// A server gets the record from the store, with the store's clock, and goes by that.
+    /// A server decides with the record and the clock that the store has returned.
     pub(super) fn server_reads(
         &self,
         world: &mut World,

@@ -48,7 +48,7 @@ pub(super) struct Facts {
     pub(super) ran: bool,
     /// It was executed again under `reexecute`, so `hold` comes too late for it.
     pub(super) repeated: bool,
-    /// The store heard of it in this tick.
+    /// It reached the store in this tick.
     pub(super) heard: bool,
     /// It could have reached the store in some tick, and did not.
     pub(super) silent: bool,

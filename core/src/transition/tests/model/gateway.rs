@@ -42,8 +42,8 @@ impl Config {
         self.send(world, number, Operation::Claim);
     }
 
-    /// Sends the execution's end, for the first time or again. That it may be sent later needs no
-    /// step of its own: it may arrive later, or never.
+    /// Sends or repeats the execution's end. Sending later needs no extra step, because the message
+    /// may arrive later or never.
     pub(super) fn report(&self, world: &mut World, number: usize) {
         if let Phase::Reporting(end) = world.executions[number].phase
             && self.may_send(world, number)

@@ -22,7 +22,7 @@ enum Safeguard {
 #[derive(Debug, PartialEq)]
 enum Violation {
     RunsTwice,
-    /// A gateway that knows all names is refused, however often it asks.
+    /// A gateway that knows all names is rejected, however often it asks.
     Stuck,
 }
 

@@ -11,7 +11,7 @@ pub(super) enum AnySafeguard {
     Stores(StoreSafeguard),
 }
 
-/// What gateways keep to.
+/// The rules for gateways.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GatewaySafeguard {
     /// An execution sends its next operation when the last one was answered or is void.
@@ -34,7 +34,7 @@ pub(super) enum GatewaySafeguard {
     RefusedClaimsAreNotRepeated,
 }
 
-/// What servers keep to.
+/// The rules for servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServerSafeguard {
     /// A reply that changes nothing needs a record that the store returned during this request.

@@ -28,7 +28,7 @@ impl Config {
         let execution = &mut world.executions[number];
         execution.phase = Phase::Running;
         execution.facts.ran = true;
-        // Until the store hears of it again, its lease may end although nothing went wrong.
+        // Until it reaches the store again, its lease may end although nothing went wrong.
         execution.facts.silent = true;
         execution.facts.heard = false;
         if !execution.facts.forced {
