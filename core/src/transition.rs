@@ -19,6 +19,8 @@
 //! * A **late** success counts if nothing else is running or known.
 //! * If a record is held only because its lease was lost, its **owner can return**.
 //! * Only records **at rest** can be deleted, so that a fence never falls.
+//! * **Replies are current**: without a write, the store must have just returned the record.
+//! * After a write, the owner gets the **lease of the record**, by the store's clock.
 //!
 //! The store checks `void_after`. Budgets are in [`crate::budget`].
 
@@ -26,6 +28,7 @@ mod claim;
 pub mod names;
 mod operator;
 mod settle;
+pub mod swap;
 #[cfg(test)]
 mod tests;
 
@@ -68,6 +71,8 @@ pub(crate) enum Safeguard {
     LateSuccessKept,
     OwnerReturns,
     DeletedAtRest,
+    RepliesAreCurrent,
+    LeaseOfRecord,
 }
 
 /// The result of an operation.

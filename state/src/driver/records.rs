@@ -8,6 +8,7 @@ use latchkey_core::operation::{Detour, Event, FailKind, FilterEvent, Operation, 
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
+use latchkey_core::transition::swap::{self, Evidence, Next};
 use latchkey_core::transition::{self, Env, Step};
 use latchkey_core::wire::{decode_stored, encode_record};
 
@@ -248,28 +249,38 @@ impl<'o> Turn<'o> {
 
     /// The next request to the store. `None` if the replies are final.
     fn write(&mut self, driver: &Driver) -> Option<Write> {
-        let (known, moment, confirmed) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
+        let (known, moment, evidence) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
             Basis::Unknown => return Some(Write::check(self.name, None)),
-            Basis::Assumed(known) => (known, driver.clocks.estimate(&self.name), false),
-            Basis::Confirmed(known, moment) => (known, moment, true),
+            Basis::Assumed(known) => (known, driver.clocks.estimate(&self.name), Evidence::Assumed),
+            Basis::Confirmed(known, moment) => (known, moment, Evidence::Confirmed),
         };
         let (expected, record) = known.unzip();
         let expected = expected.or(self.mark.as_ref().map(|(version, _)| *version));
         let (record, changed, counts) = self.decide(record, moment);
-        if !changed && confirmed {
-            if let Some((version, record)) =
-                expected.zip(record).filter(|_| self.replies.contains(&Reply::Unpaid))
-            {
-                driver.owned.put(self.name, version, record);
+        match swap::next(changed, evidence, &moment.into()) {
+            Next::Write => {
+                let change = self.change(record);
+                let void_after = self.void_after().min(moment.now.plus(WRITE_LIVES_US));
+                Some(Write { name: self.name, expected, change, void_after, counts })
             }
-            self.ended = Some(Ok(()));
-            return None;
+            Next::Confirm => {
+                self.basis = Basis::Assumed(expected.zip(record));
+                Some(Write::check(self.name, expected))
+            }
+            Next::Reply => {
+                if let Some((version, record)) =
+                    expected.zip(record).filter(|_| self.replies.contains(&Reply::Unpaid))
+                {
+                    driver.owned.put(self.name, version, record);
+                }
+                self.ended = Some(Ok(()));
+                None
+            }
         }
-        if !changed {
-            // Nothing is said from memory: the store has to confirm it.
-            self.basis = Basis::Assumed(expected.zip(record));
-            return Some(Write::check(self.name, expected));
-        }
+    }
+
+    /// The change that stores `record`. Remembers what [`Self::done`] needs.
+    fn change(&mut self, record: Option<Record>) -> Change {
         let version = Version::random();
         self.written =
             record.as_ref().and_then(|it| Written::of(self.name, version, it, &self.replies));
@@ -284,8 +295,7 @@ impl<'o> Turn<'o> {
             None => (None, Change::Delete),
         };
         self.sent = Some((version, owned));
-        let void_after = self.void_after().min(moment.now.plus(WRITE_LIVES_US));
-        Some(Write { name: self.name, expected, change, void_after, counts })
+        change
     }
 
     /// Applies the operations to `record`, one after the other.
@@ -329,7 +339,7 @@ impl<'o> Turn<'o> {
         self.mark = None;
         match result {
             Swapped::Done => match (sent, std::mem::replace(&mut self.basis, Basis::Unknown)) {
-                (Some((version, record)), _) => self.done(version, record, now, driver),
+                (Some((version, record)), _) => self.done(version, record, moment, driver),
                 (None, Basis::Assumed(known)) => self.basis = Basis::Confirmed(known, moment),
                 (None, Basis::Unknown | Basis::Confirmed(..)) => {
                     self.basis = Basis::Confirmed(None, moment)
@@ -351,27 +361,14 @@ impl<'o> Turn<'o> {
     }
 
     /// The store has written the record.
-    fn done(&mut self, version: Version, owned: Option<Record>, now: StoreTime, driver: &Driver) {
+    fn done(&mut self, version: Version, owned: Option<Record>, moment: Moment, driver: &Driver) {
         self.ended = Some(Ok(()));
         if let Some(written) = self.written {
-            driver.recent.add(driver.part(&self.name), written, now);
+            driver.recent.add(driver.part(&self.name), written, moment.now);
         }
         let Some(record) = owned else { return };
-        let left = record.lease_left_us(now);
         for reply in &mut self.replies {
-            match reply {
-                Reply::Claimed(claimed) => claimed.lease_left_us = left,
-                Reply::Renewed { lease_left_us } => *lease_left_us = left,
-                Reply::Refused(_)
-                | Reply::Unpaid
-                | Reply::Suspended
-                | Reply::ClaimAgain(_)
-                | Reply::Settled
-                | Reply::Fenced(_)
-                | Reply::Gone
-                | Reply::Void
-                | Reply::Operator(_) => {}
-            }
+            swap::grant_lease(reply, &record, &moment.into());
         }
         driver.owned.put(self.name, version, record);
     }

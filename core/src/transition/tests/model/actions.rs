@@ -8,6 +8,7 @@ use super::operator::{ACTS, Act, Acting};
 use super::packed::PackedState;
 use super::safeguards::{GatewaySafeguard, ServerSafeguard};
 use super::world::World;
+use crate::transition::Safeguard;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
@@ -188,7 +189,7 @@ impl Config {
             if remembers_deleted && !is_claim {
                 into.push(Action::ServerAssumes(at, Expected::Deleted, off));
             }
-            if is_claim || !self.keeps(ServerSafeguard::RepliesAreCurrent) {
+            if is_claim || !self.keeps(Safeguard::RepliesAreCurrent) {
                 into.push(Action::ServerAssumes(at, Expected::Absent, off));
             }
             if remembers {

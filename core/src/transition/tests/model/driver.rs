@@ -2,11 +2,12 @@
 
 use super::Config;
 use super::message::{Clock, Expected, Message, Stage, Write};
-use super::safeguards::{GatewaySafeguard, ServerSafeguard};
+use super::safeguards::GatewaySafeguard;
 use super::violation::Violation;
 use super::world::World;
 use crate::operation::Reply;
 use crate::transition::Step;
+use crate::transition::swap::{self, Evidence, Next};
 
 /// Which message of which execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +37,14 @@ impl Config {
         let Some(message) = world.message(at) else { return Ok(()) };
         let clock = Clock { off, resumed: world.resumed };
         let step = self.decide_message(world, at, message, Write { expected, clock });
-        if step.changed {
-            world.set_stage(at, Stage::Writing(Write { expected, clock }));
-        } else if !self.keeps(ServerSafeguard::RepliesAreCurrent) {
-            let answer = Answer { arrives: true, claims_again: false };
-            return self.reply(world, at, message, &step.reply, answer);
+        match swap::next(step.changed, Evidence::Assumed, &self.env()) {
+            Next::Write => world.set_stage(at, Stage::Writing(Write { expected, clock })),
+            // The message waits for `server_reads`.
+            Next::Confirm => {}
+            Next::Reply => {
+                let answer = Answer { arrives: true, claims_again: false };
+                self.reply(world, at, message, &step.reply, answer)?;
+            }
         }
         Ok(())
     }
@@ -57,13 +61,16 @@ impl Config {
         let expected = if world.record.is_some() { Expected::Present } else { Expected::Absent };
         let write = Write { expected, clock };
         let step = self.decide_message(world, at, message, write);
-        if step.changed {
-            world.set_stage(at, Stage::Writing(write));
-            return Ok(());
+        match swap::next(step.changed, Evidence::Confirmed, &self.env()) {
+            Next::Write => world.set_stage(at, Stage::Writing(write)),
+            Next::Confirm => panic!("the server would ask the store forever"),
+            Next::Reply => {
+                let (by, before) = (at.by.into(), world.record);
+                self.check_operation(world, by, message.operation, before, &step.reply)?;
+                self.reply(world, at, message, &step.reply, answer)?;
+            }
         }
-        let (by, before) = (at.by.into(), world.record);
-        self.check_operation(world, by, message.operation, before, &step.reply)?;
-        self.reply(world, at, message, &step.reply, answer)
+        Ok(())
     }
 
     /// A write arrives at the store, which has the record that it expects.
@@ -78,11 +85,8 @@ impl Config {
         let before = world.record;
         let mut step = self.decide_message(world, at, message, write);
         self.write(world, &step, answer.arrives)?;
-        if self.keeps(ServerSafeguard::LeaseOfRecord)
-            && let Some(left_us) = lease_left_us(&mut step.reply)
-        {
-            let left = world.record.map_or(0, |record| record.lease_left());
-            *left_us = u64::from(left) * super::time::TICK_US;
+        if let Some(written) = &step.record {
+            swap::grant_lease(&mut step.reply, written, &self.env());
         }
         self.check_operation(world, at.by.into(), message.operation, before, &step.reply)?;
         self.reply(world, at, message, &step.reply, answer)
@@ -126,23 +130,6 @@ impl Config {
         }
         self.report(world, by);
         Ok(())
-    }
-}
-
-/// The lease that a reply grants.
-fn lease_left_us(reply: &mut Reply) -> Option<&mut u64> {
-    match reply {
-        Reply::Claimed(claimed) => Some(&mut claimed.lease_left_us),
-        Reply::Renewed { lease_left_us } => Some(lease_left_us),
-        Reply::Refused(_)
-        | Reply::Unpaid
-        | Reply::Suspended
-        | Reply::ClaimAgain(_)
-        | Reply::Settled
-        | Reply::Fenced(_)
-        | Reply::Gone
-        | Reply::Void
-        | Reply::Operator(_) => None,
     }
 }
 

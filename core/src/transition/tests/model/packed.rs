@@ -115,16 +115,6 @@ impl Packed {
             PackedState::Held { lost_lease } => State::Held { last_status: None, lost_lease },
         }
     }
-
-    /// How long the owner's lease has left, in ticks.
-    pub(super) fn lease_left(&self) -> u8 {
-        match self.state {
-            PackedState::InProgress { lease_left } => lease_left.max(0) as u8,
-            PackedState::Completed { .. }
-            | PackedState::Retryable { .. }
-            | PackedState::Held { .. } => 0,
-        }
-    }
 }
 
 // === impl PackedState ===

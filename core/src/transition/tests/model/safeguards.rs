@@ -37,16 +37,12 @@ pub(super) enum GatewaySafeguard {
 /// The rules for servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServerSafeguard {
-    /// A reply that changes nothing needs a record that the store returned during this request.
-    RepliesAreCurrent,
     /// A server remembers a record only for the execution that owns it.
     RemembersForOwners,
     /// Once the store has answered, only the clock in its answer counts.
     ClockOfAnswer,
     /// Only the store decides that an operation came too late.
     StoreDecidesVoid,
-    /// The owner gets the lease that the record has, by the clock in the store's answer.
-    LeaseOfRecord,
     /// A write is void soon after the time by which it was decided.
     WritesAreShortLived,
     /// So are operators' writes.

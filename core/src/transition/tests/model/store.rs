@@ -12,6 +12,16 @@ use crate::time::StoreTime;
 use crate::transition::{self, Env, Step};
 
 impl Config {
+    /// The store's clock, and the safeguard that is removed. It is the end of this tick, because
+    /// the model's gateways round leases up to whole ticks.
+    pub(super) fn env(&self) -> Env {
+        let mut env = Env::new(StoreTime(from_now(1).0 - 1), StoreTime(0));
+        if let Some(AnySafeguard::Transitions(safeguard)) = self.without {
+            env.without = Some(safeguard);
+        }
+        env
+    }
+
     /// What a server decides by `clock`.
     pub(super) fn decide(
         &self,
@@ -24,10 +34,7 @@ impl Config {
             resumed if resumed < self.long_ago() => from_now(-i32::from(resumed)),
             _ => StoreTime(0),
         };
-        let mut env = Env::new(read_clock(world, clock.off), resumed_at);
-        if let Some(AnySafeguard::Transitions(safeguard)) = self.without {
-            env.without = Some(safeguard);
-        }
+        let env = Env { now: read_clock(world, clock.off), resumed_at, ..self.env() };
         transition::apply(record.map(|record| record.unpack(self)), event, &env)
     }
 

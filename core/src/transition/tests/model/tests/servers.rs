@@ -2,10 +2,11 @@
 
 use super::super::safeguards::ServerSafeguard;
 use super::*;
+use crate::transition::Safeguard;
 
 #[test]
 fn replies_are_current() {
-    needs(ServerSafeguard::RepliesAreCurrent, EXACT, Violation::OrphanedClaim);
+    needs(Safeguard::RepliesAreCurrent, EXACT, Violation::OrphanedClaim);
 }
 
 #[test]
@@ -29,7 +30,7 @@ fn store_decides_void() {
 #[test]
 fn lease_of_record() {
     let config = Config { lease: 3, behind: 1, ..EXACT };
-    needs(ServerSafeguard::LeaseOfRecord, config, Violation::ConcurrentExecution);
+    needs(Safeguard::LeaseOfRecord, config, Violation::ConcurrentExecution);
 }
 
 #[test]

@@ -1,0 +1,61 @@
+//! When a server may send the reply of a transition, and which lease that reply grants.
+//!
+//! The server's driver and the exhaustive model both call this code.
+
+use super::{Env, Safeguard};
+use crate::operation::Reply;
+use crate::record::{Record, State};
+
+/// How a server knows the record that it gave to a transition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evidence {
+    /// The server remembered or guessed it.
+    Assumed,
+    /// The store returned it during this request.
+    Confirmed,
+}
+
+/// What a server does after a transition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Swap the record. If that succeeds, call [`grant_lease`] and reply.
+    Write,
+    /// Ask the store for the record, and decide again.
+    Confirm,
+    /// Send the reply.
+    Reply,
+}
+
+/// A server never replies from memory, because another server may have changed the record.
+#[must_use]
+pub fn next(changed: bool, evidence: Evidence, env: &Env) -> Next {
+    if changed {
+        Next::Write
+    } else if evidence == Evidence::Assumed && env.holds(Safeguard::RepliesAreCurrent) {
+        Next::Confirm
+    } else {
+        Next::Reply
+    }
+}
+
+/// Sets the lease in `reply` to what the `written` record has left. `env` must have the clock that
+/// the store returned for the write: the transition used an earlier time, or an estimate.
+pub fn grant_lease(reply: &mut Reply, written: &Record, env: &Env) {
+    if !matches!(written.state, State::InProgress { .. }) || !env.holds(Safeguard::LeaseOfRecord) {
+        return;
+    }
+    let left = written.lease_left_us(env.now);
+    match reply {
+        Reply::Claimed(claimed) => claimed.lease_left_us = left,
+        Reply::Renewed { lease_left_us } => *lease_left_us = left,
+        Reply::Refused(_)
+        | Reply::Unpaid
+        | Reply::Suspended
+        | Reply::ClaimAgain(_)
+        | Reply::Settled
+        | Reply::Fenced(_)
+        | Reply::Gone
+        | Reply::Void
+        | Reply::Operator(_) => {}
+    }
+}
