@@ -15,7 +15,7 @@ pub const MEDIA_TYPE: &str = "application/problem+json";
 /// Client libraries look at these before the status: Stripe's at the second, many others at the first.
 pub const SHOULD_RETRY: [&str; 2] = ["x-should-retry", "stripe-should-retry"];
 
-/// The [`SHOULD_RETRY`] fields, saying so.
+/// The [`SHOULD_RETRY`] headers with this value.
 pub fn should_retry(yes: bool) -> impl Iterator<Item = (String, Vec<u8>)> {
     let value = if yes { "true" } else { "false" };
     SHOULD_RETRY.into_iter().map(|name| (name.to_owned(), value.into()))
@@ -37,52 +37,113 @@ pub enum ErrorFormat {
     Events,
 }
 
-/// The kinds of problem.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Kind {
-    /// The rule requires a key (draft §2.7).
-    KeyMissing,
-    /// The key's field is not one valid key (RFC 9651 §4.2, draft §5).
-    KeyInvalid,
-    /// The key belongs to another request (draft §2.7).
-    KeyReused,
-    /// The first request with this key has not ended (draft §2.7).
-    RequestInProgress,
-    /// Whether the request was executed is not known, and will not be guessed.
-    OutcomeUnknown,
-    /// The operation is done, but its response was not kept.
-    ReplayUnavailable,
-    /// The client has no name to keep its keys under.
-    ClientUnknown,
-    /// The key may be tried again, but not yet.
-    RetryLater,
-    /// The key was tried as often as it may be.
-    AttemptsExhausted,
-    /// The key may be tried again, but too many others were.
-    OverBudget,
-    /// The state cannot be asked, and the request must not go unguarded.
-    StateUnavailable,
-    /// Nothing reached the upstream.
-    UpstreamUnavailable,
-    /// The gateway has as much to do as it may.
-    GatewayOverloaded,
-    /// The body is larger than the rule allows.
-    PayloadTooLarge,
-    /// A header's value cannot be passed on.
-    HeaderInvalid,
-    /// It is gRPC or an upgrade, whose answers cannot be replayed.
-    NotGuardable,
-    /// The route names a rule that the filter does not have.
-    RuleUnknown,
-    /// No rule matches the request, and such requests are refused.
-    RuleMissing,
-    /// The key was stored under a configuration that this gateway does not know.
-    RuleChanged,
-    /// Envoy does not hand request bodies to the filter.
-    BodyUnavailable,
+/// Defines [`Kind`] from one row for each kind.
+macro_rules! kinds {
+    ($(
+        $(#[$doc:meta])*
+        $kind:ident: $slug:literal, $outcome:literal, $title:literal, retryable: $retryable:literal;
+    )*) => {
+        /// The kinds of problem.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum Kind {
+            $($(#[$doc])* $kind,)*
+        }
+
+        impl Kind {
+            /// All kinds.
+            pub const ALL: [Self; [$($slug),*].len()] = [$(Self::$kind),*];
+
+            /// The last part of the type's URI, and the name in metrics.
+            #[must_use]
+            pub const fn slug(self) -> &'static str {
+                match self { $(Self::$kind => $slug,)* }
+            }
+
+            /// The name in the access log.
+            #[must_use]
+            pub const fn outcome(self) -> &'static str {
+                match self { $(Self::$kind => $outcome,)* }
+            }
+
+            /// A short text for people.
+            #[must_use]
+            pub const fn title(self) -> &'static str {
+                match self { $(Self::$kind => $title,)* }
+            }
+
+            /// Whether the same request with the same key can usually succeed later.
+            #[must_use]
+            pub const fn retryable(self) -> bool {
+                match self { $(Self::$kind => $retryable,)* }
+            }
+        }
+    };
 }
 
-/// A problem, ready to be told.
+kinds! {
+    /// The rule requires a key (draft §2.7).
+    KeyMissing: "idempotency-key-missing", "key_missing",
+        "Idempotency-Key is missing", retryable: false;
+    /// The key's field is not one valid key (RFC 9651 §4.2, draft §5).
+    KeyInvalid: "idempotency-key-invalid", "key_invalid",
+        "Idempotency-Key is invalid", retryable: false;
+    /// The key belongs to another request (draft §2.7).
+    KeyReused: "idempotency-key-reused", "key_reused",
+        "Idempotency-Key is already used", retryable: false;
+    /// The first request with this key has not ended (draft §2.7).
+    RequestInProgress: "idempotency-request-in-progress", "request_in_progress",
+        "A request with this Idempotency-Key is still running", retryable: true;
+    /// It is unknown whether the request ran.
+    OutcomeUnknown: "idempotency-outcome-unknown", "outcome_unknown",
+        "The result of the request is unknown", retryable: false;
+    /// The operation is done, but its response was not kept.
+    ReplayUnavailable: "idempotency-replay-unavailable", "replay_unavailable",
+        "The response was not stored", retryable: false;
+    /// The client has no name to keep its keys under.
+    ClientUnknown: "idempotency-client-unknown", "client_unknown",
+        "Unknown client", retryable: false;
+    /// The key may be tried again, but not yet.
+    RetryLater: "idempotency-retry-later", "retry_later",
+        "Retry the request later", retryable: true;
+    /// The key is out of attempts.
+    AttemptsExhausted: "idempotency-attempts-exhausted", "attempts_exhausted",
+        "Out of attempts", retryable: false;
+    /// The retry budget is spent.
+    OverBudget: "idempotency-over-budget", "over_budget",
+        "Too many retries", retryable: true;
+    /// The state is unavailable, and the request must not pass unguarded.
+    StateUnavailable: "idempotency-state-unavailable", "state_unavailable",
+        "Idempotency checks are unavailable", retryable: true;
+    /// Nothing reached the upstream.
+    UpstreamUnavailable: "idempotency-upstream-unavailable", "upstream_unavailable",
+        "The service cannot be reached", retryable: true;
+    /// The gateway has reached one of its limits.
+    GatewayOverloaded: "idempotency-gateway-overloaded", "gateway_overloaded",
+        "The gateway is overloaded", retryable: true;
+    /// The body is larger than the rule allows.
+    PayloadTooLarge: "idempotency-payload-too-large", "payload_too_large",
+        "The body is too large", retryable: false;
+    /// A header's value cannot be passed on.
+    HeaderInvalid: "idempotency-header-invalid", "header_invalid",
+        "Invalid header", retryable: false;
+    /// Responses to gRPC and upgrades cannot be replayed.
+    NotGuardable: "idempotency-not-guardable", "not_guardable",
+        "Idempotency-Key is not supported for this request", retryable: false;
+    /// The route names a rule that the filter does not have.
+    RuleUnknown: "idempotency-rule-unknown", "rule_unknown",
+        "The gateway is misconfigured", retryable: false;
+    /// No rule matches the request, and the configuration rejects such requests.
+    RuleMissing: "idempotency-rule-missing", "rule_missing",
+        "The gateway does not know this operation", retryable: false;
+    /// The key was stored under a configuration that this gateway does not know.
+    RuleChanged: "idempotency-rule-changed", "rule_changed",
+        "The gateway's configuration has changed", retryable: true;
+    /// Envoy does not hand request bodies to the filter.
+    BodyUnavailable: "idempotency-body-unavailable", "body_unavailable",
+        "The gateway cannot read request bodies", retryable: false;
+}
+
+/// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Which kind.
@@ -120,84 +181,6 @@ struct Error<'a> {
 // === impl Kind ===
 
 impl Kind {
-    /// All of them.
-    pub const ALL: [Self; 20] = [
-        Self::KeyMissing,
-        Self::KeyInvalid,
-        Self::KeyReused,
-        Self::RequestInProgress,
-        Self::OutcomeUnknown,
-        Self::ReplayUnavailable,
-        Self::ClientUnknown,
-        Self::RetryLater,
-        Self::AttemptsExhausted,
-        Self::OverBudget,
-        Self::StateUnavailable,
-        Self::UpstreamUnavailable,
-        Self::GatewayOverloaded,
-        Self::PayloadTooLarge,
-        Self::HeaderInvalid,
-        Self::NotGuardable,
-        Self::RuleUnknown,
-        Self::RuleMissing,
-        Self::RuleChanged,
-        Self::BodyUnavailable,
-    ];
-
-    /// The last part of the type's URI; also the name in metrics.
-    #[must_use]
-    pub const fn slug(self) -> &'static str {
-        match self {
-            Self::KeyMissing => "idempotency-key-missing",
-            Self::KeyInvalid => "idempotency-key-invalid",
-            Self::KeyReused => "idempotency-key-reused",
-            Self::RequestInProgress => "idempotency-request-in-progress",
-            Self::OutcomeUnknown => "idempotency-outcome-unknown",
-            Self::ReplayUnavailable => "idempotency-replay-unavailable",
-            Self::ClientUnknown => "idempotency-client-unknown",
-            Self::RetryLater => "idempotency-retry-later",
-            Self::AttemptsExhausted => "idempotency-attempts-exhausted",
-            Self::OverBudget => "idempotency-over-budget",
-            Self::StateUnavailable => "idempotency-state-unavailable",
-            Self::UpstreamUnavailable => "idempotency-upstream-unavailable",
-            Self::GatewayOverloaded => "idempotency-gateway-overloaded",
-            Self::PayloadTooLarge => "idempotency-payload-too-large",
-            Self::HeaderInvalid => "idempotency-header-invalid",
-            Self::NotGuardable => "idempotency-not-guardable",
-            Self::RuleUnknown => "idempotency-rule-unknown",
-            Self::RuleMissing => "idempotency-rule-missing",
-            Self::RuleChanged => "idempotency-rule-changed",
-            Self::BodyUnavailable => "idempotency-body-unavailable",
-        }
-    }
-
-    /// What the access log calls it: the type without its prefix.
-    #[must_use]
-    pub const fn outcome(self) -> &'static str {
-        match self {
-            Self::KeyMissing => "key_missing",
-            Self::KeyInvalid => "key_invalid",
-            Self::KeyReused => "key_reused",
-            Self::RequestInProgress => "request_in_progress",
-            Self::OutcomeUnknown => "outcome_unknown",
-            Self::ReplayUnavailable => "replay_unavailable",
-            Self::ClientUnknown => "client_unknown",
-            Self::RetryLater => "retry_later",
-            Self::AttemptsExhausted => "attempts_exhausted",
-            Self::OverBudget => "over_budget",
-            Self::StateUnavailable => "state_unavailable",
-            Self::UpstreamUnavailable => "upstream_unavailable",
-            Self::GatewayOverloaded => "gateway_overloaded",
-            Self::PayloadTooLarge => "payload_too_large",
-            Self::HeaderInvalid => "header_invalid",
-            Self::NotGuardable => "not_guardable",
-            Self::RuleUnknown => "rule_unknown",
-            Self::RuleMissing => "rule_missing",
-            Self::RuleChanged => "rule_changed",
-            Self::BodyUnavailable => "body_unavailable",
-        }
-    }
-
     /// What commerce protocols call it.
     fn commerce_code(self) -> String {
         let known = [
@@ -214,66 +197,12 @@ impl Kind {
     pub fn uri(self) -> String {
         format!("{TYPE_BASE}{}", self.slug())
     }
-
-    /// One for each kind, for people.
-    #[must_use]
-    pub const fn title(self) -> &'static str {
-        match self {
-            Self::KeyMissing => "Idempotency-Key is missing",
-            Self::KeyInvalid => "Idempotency-Key is invalid",
-            Self::KeyReused => "Idempotency-Key is already used",
-            Self::RequestInProgress => "A request with this Idempotency-Key is still running",
-            Self::OutcomeUnknown => "The result of the request is unknown",
-            Self::ReplayUnavailable => "The response was not stored",
-            Self::ClientUnknown => "Unknown client",
-            Self::RetryLater => "Retry the request later",
-            Self::AttemptsExhausted => "Out of attempts",
-            Self::OverBudget => "Too many retries",
-            Self::StateUnavailable => "Idempotency checks are unavailable",
-            Self::UpstreamUnavailable => "The service cannot be reached",
-            Self::GatewayOverloaded => "The gateway is overloaded",
-            Self::PayloadTooLarge => "The body is too large",
-            Self::HeaderInvalid => "Invalid header",
-            Self::NotGuardable => "Idempotency-Key is not supported for this request",
-            Self::RuleUnknown => "The gateway is misconfigured",
-            Self::RuleMissing => "The gateway does not know this operation",
-            Self::RuleChanged => "The gateway's configuration has changed",
-            Self::BodyUnavailable => "The gateway cannot read request bodies",
-        }
-    }
-
-    /// Whether the same request with the same key may, as a rule, succeed later unchanged.
-    #[must_use]
-    pub const fn retryable(self) -> bool {
-        match self {
-            Self::RequestInProgress
-            | Self::RetryLater
-            | Self::OverBudget
-            | Self::StateUnavailable
-            | Self::RuleChanged
-            | Self::UpstreamUnavailable
-            | Self::GatewayOverloaded => true,
-            Self::KeyMissing
-            | Self::KeyInvalid
-            | Self::KeyReused
-            | Self::OutcomeUnknown
-            | Self::ReplayUnavailable
-            | Self::ClientUnknown
-            | Self::AttemptsExhausted
-            | Self::PayloadTooLarge
-            | Self::HeaderInvalid
-            | Self::NotGuardable
-            | Self::RuleUnknown
-            | Self::RuleMissing
-            | Self::BodyUnavailable => false,
-        }
-    }
 }
 
 // === impl Problem ===
 
 impl Problem {
-    /// A problem of `kind`, told with `status`.
+    /// A problem of `kind` with `status`.
     #[must_use]
     pub fn new(kind: Kind, status: u16, detail: impl Into<String>) -> Self {
         let retryable = kind.retryable();
@@ -328,7 +257,7 @@ impl Problem {
         body.unwrap_or_default()
     }
 
-    /// The fields that go with it, but for Retry-After. Never stored, so never cached either.
+    /// Its headers, except `Retry-After`. A problem is never stored, so it must not be cached.
     #[must_use]
     pub fn headers(&self, format: ErrorFormat) -> Vec<(String, Vec<u8>)> {
         let media_type = match format {
