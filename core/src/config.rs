@@ -3,7 +3,7 @@
 //! Unknown fields are errors, every number has a range, and errors name the field. Envoy's config
 //! dump shows the configuration, so it has the names of environment variables instead of secrets.
 
-pub(crate) mod bounds;
+mod defaults;
 mod matching;
 mod profile;
 mod raw;
@@ -121,11 +121,19 @@ impl Config {
             |it: &raw::Rule| it.profile.is_some() || it.source.is_some() || !it.previous.is_empty();
         if raw.rules.iter().any(inherits) {
             let mut value = serde_json::from_slice(json)?;
-            profile::add_defaults(&raw.rules, &mut value);
+            defaults::add_defaults(&raw.rules, &mut value);
             // As text again: code that reads values too would make the filter a sixth larger.
             raw = read(value.to_string().as_bytes())?;
         }
         validate::config(raw)
+    }
+
+    /// The JSON Schema (draft 2020-12) for [`Config::from_json`]. It allows every valid
+    /// configuration, but does not check all relations between fields.
+    #[cfg(feature = "schema")]
+    #[must_use]
+    pub fn json_schema() -> serde_json::Value {
+        schemars::schema_for!(raw::Config).to_value()
     }
 
     /// The rule that guards a request to this target, and its index.

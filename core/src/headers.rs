@@ -14,7 +14,7 @@ pub mod ours {
     /// What was unusual about a response: `unstored` or `bypassed`.
     pub const STATUS: &str = "idempotency-status";
     /// The derived key, to the upstream.
-    pub const KEY: &str = "idempotency-key";
+    pub const KEY: &str = crate::key::KEY_HEADER;
     /// The derived key where [`KEY`] has the client's own, to the upstream.
     pub const OPERATION: &str = "idempotency-operation";
     /// The execution's number, to the upstream.

@@ -4,7 +4,6 @@ use sha2::{Digest, Sha256};
 
 use crate::hex;
 use crate::key::Key;
-use crate::record::Subject;
 
 /// The name of one client's key: SHA-256 over the length-framed namespace, client and raw key.
 ///
@@ -20,14 +19,6 @@ impl Identity {
     #[must_use]
     pub fn new(namespace: &str, client: &str, key: &Key) -> Self {
         Self(framed_digest([namespace, client, key.as_str()].map(str::as_bytes)))
-    }
-
-    /// The identity of the key that `subject` names.
-    #[must_use]
-    pub fn of(subject: &Subject) -> Self {
-        let Subject { namespace, client, key, scope, .. } = subject;
-        let parts = [namespace, client, key].map(|part| part.as_bytes());
-        Self(framed_digest(parts.into_iter().chain(scope.iter().map(<[u8; 32]>::as_slice))))
     }
 
     /// In hexadecimal, as operators see it.

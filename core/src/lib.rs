@@ -21,6 +21,7 @@
 )]
 #![forbid(unsafe_code)]
 
+mod bounds;
 pub mod budget;
 pub mod classify;
 pub mod config;
@@ -37,8 +38,9 @@ pub mod operation;
 pub mod problem;
 pub mod record;
 pub mod retry_after;
-pub mod seal;
 pub mod stamp;
 pub mod time;
 pub mod transition;
 pub mod wire;
+
+pub use wire::seal;

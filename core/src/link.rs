@@ -1,6 +1,6 @@
 //! The latency of a network link, and the timeouts that fit it.
 
-pub use crate::config::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
+pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 
 /// The default of `state.timeout_ms`.
 pub const TIMEOUT_MS: u32 = 500;

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::bounds::TTL_MAX_S;
 use crate::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
-use crate::config::bounds::TTL_MAX_S;
 use crate::config::{Execute, Rule};
 use crate::hex;
 use crate::identity::{Identity, framed_digest};

@@ -3,8 +3,7 @@
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::identity::Identity;
-use crate::record::{ExecutionId, Fence, Subject, Terms};
-use crate::seal::Sealed;
+use crate::record::{ExecutionId, Fence, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
 /// An operation on one key's record. Filters and operators ask for these, stores apply them.

@@ -14,7 +14,7 @@
 //! after the lease has ended. The next operation finds that.
 
 use crate::fingerprint::Candidate;
-use crate::seal::Sealed;
+use crate::identity::{Identity, framed_digest};
 use crate::time::StoreTime;
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
@@ -83,6 +83,16 @@ pub struct Subject {
     pub request_id: String,
 }
 
+impl Identity {
+    /// The identity of the key that `subject` names.
+    #[must_use]
+    pub fn of(subject: &Subject) -> Self {
+        let Subject { namespace, client, key, scope, .. } = subject;
+        let parts = [namespace, client, key].map(|part| part.as_bytes());
+        Self(framed_digest(parts.into_iter().chain(scope.iter().map(<[u8; 32]>::as_slice))))
+    }
+}
+
 /// An HTTP response, as it was stored and will be replayed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Response {
@@ -128,6 +138,28 @@ impl Outcome {
         match self {
             Self::Response(Response { status, .. }) | Self::Tombstone { status, .. } => *status,
         }
+    }
+}
+
+/// An outcome as the store has it.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Sealed {
+    /// The response's status, which operators see. A changed one does not open.
+    pub status: u16,
+    /// The version of the fingerprint that opens it.
+    pub version: u32,
+    /// The id of the secret that opens it.
+    pub secret: String,
+    /// Different for each outcome, so that no encryption key is used twice.
+    pub salt: [u8; 16],
+    /// The encrypted outcome.
+    pub text: Vec<u8>,
+}
+
+/// The encrypted text may be large, and is useless in a log.
+impl std::fmt::Debug for Sealed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Sealed({}, {} bytes)", self.status, self.text.len())
     }
 }
 

@@ -4,8 +4,10 @@
 //! and a test compares them. This module converts them to the core's types and checks them.
 
 mod budgets;
+mod checks;
 mod convert;
 mod first_format;
+pub mod seal;
 mod stored;
 
 #[expect(missing_docs, reason = "generated from proto/record.proto, which has the comments")]
@@ -20,11 +22,11 @@ pub mod record_v1;
 pub mod state_v1;
 
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
-pub(crate) use convert::{decode_outcome, encode_outcome};
 pub use first_format::FirstRecord;
 pub use prost::Message;
 pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
 
+pub use crate::bounds::{CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;
 
 /// Where filters call. It changes with the messages, so that an older server does not ignore a part of them.
@@ -33,12 +35,6 @@ pub const BATCH_PATH: &str = "/state/v2/batch";
 /// The longest text that a subject, a secret's id or a gateway's name may have, in bytes. Keys
 /// are the longest of them.
 pub const TEXT_BYTES_MAX: usize = crate::key::KEY_LENGTH_MAX_BYTES;
-
-/// The most candidates that a claim may carry: two fingerprint versions under four secrets.
-pub const CANDIDATES_MAX: usize = 8;
-
-/// The most other names that a claim may carry.
-pub const PREVIOUS_MAX: usize = 7;
 
 /// The longest reply, in bytes: the server's limit, and one large outcome.
 const REPLY_BYTES_MAX: usize = 8 << 20;

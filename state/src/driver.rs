@@ -20,6 +20,7 @@ mod owned;
 mod recent;
 mod records;
 mod stamps;
+mod stored;
 mod sweep;
 
 use std::sync::Arc;
@@ -37,7 +38,7 @@ pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use sweep::Swept;
-pub(crate) use {entries::value as text_value, log::name as log_name, records::kept};
+pub(crate) use {entries::value as text_value, log::name as log_name, stored::kept};
 
 use clocks::Clocks;
 use log::LastEntry;

@@ -7,11 +7,11 @@ mod rule;
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "schema")]
+use super::schema::Name;
 use super::{OnUnmatched, RuleMode};
 #[cfg(feature = "schema")]
-use super::{bounds::*, schema::Name};
-#[cfg(feature = "schema")]
-use crate::wire::CANDIDATES_MAX;
+use crate::bounds::*;
 
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{

@@ -5,8 +5,7 @@
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
 
-use super::bounds::{NAME_BYTES_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
-use super::{Config, raw};
+use crate::bounds::{NAME_BYTES_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
 
 /// Printable ASCII without spaces.
 #[derive(JsonSchema)]
@@ -95,15 +94,4 @@ fn absent(fields: &[&str]) -> Map<String, Value> {
 
 fn nothing() -> Value {
     json!({ "enum": [null, false] })
-}
-
-// === impl Config ===
-
-impl Config {
-    /// The JSON Schema (draft 2020-12) for [`Config::from_json`]. It allows every valid
-    /// configuration, but does not check all relations between fields.
-    #[must_use]
-    pub fn json_schema() -> Value {
-        schemars::schema_for!(raw::Config).to_value()
-    }
 }

@@ -3,12 +3,12 @@
 mod checks;
 mod rule;
 
-use super::bounds::{
-    BYTES_MAX, EXECUTIONS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS, STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
-};
 use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
+use crate::bounds::{
+    BYTES_MAX, CANDIDATES_MAX, EXECUTIONS_MAX, PREVIOUS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS,
+    STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
+};
 use crate::link::LEASE_MIN_STATE_TIMEOUTS;
-use crate::wire::{CANDIDATES_MAX, PREVIOUS_MAX};
 use checks::{at_most, count, name, range, unique};
 
 type Checked<T> = Result<T, ConfigError>;

@@ -3,7 +3,7 @@
 //! A claim first [`reserve`]s its other names, and then [`locate`]s the record by what all names hold.
 //! So a gateway that knows any one name finds either the record or a mark.
 
-use crate::config::bounds::EXECUTE_TIMEOUT_MAX_MS;
+use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
 use crate::identity::Identity;
 use crate::mark::{Mark, MarkKind, Stored};
 use crate::record::State;

@@ -2,8 +2,7 @@
 
 use super::{Env, Safeguard, Step, lease_left_us};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
-use crate::record::{CompletedBy, Record, State};
-use crate::seal::Sealed;
+use crate::record::{CompletedBy, Record, Sealed, State};
 use crate::time::StoreTime;
 
 /// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the

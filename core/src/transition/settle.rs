@@ -4,8 +4,7 @@ use super::{Env, Safeguard, Step, verdict};
 use crate::counter::{Counter, Counts};
 use crate::fingerprint::Fingerprint;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Verdict};
-use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, State};
-use crate::seal::Sealed;
+use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
 
 pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step {
     let Some(mut record) = record else {

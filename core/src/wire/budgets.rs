@@ -1,7 +1,7 @@
 //! Messages about retry budgets.
 
 use super::WireError;
-use super::convert::{Decoded, micros};
+use super::checks::{Decoded, micros};
 use super::state_v1 as wire;
 use crate::budget::{
     Budget, Denied, Limits, MIN_PER_S_MAX, RATIO_PERMILLE_MAX, Scope, WINDOW_MAX_S,

@@ -1,22 +1,18 @@
 //! Converts between the core's types and the state endpoint's messages.
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
+use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
 use super::state_v1 as wire;
-use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, TEXT_BYTES_MAX, WireError};
-use crate::config::bounds::{
-    ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, RETRY_AFTER_MAX_S, TTL_MAX_S,
-};
+use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError};
+use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, RETRY_AFTER_MAX_S, TTL_MAX_S};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::headers::is_valid;
 use crate::identity::Identity;
 use crate::operation::{
     Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
-use crate::record::{ExecutionId, Fence, OnAmbiguous, Outcome, Response, Subject, Terms};
-use crate::seal::Sealed;
+use crate::record::{OnAmbiguous, Outcome, Response, Sealed, Subject, Terms};
 use crate::time::StoreTime;
-
-pub(super) type Decoded<T> = Result<T, WireError>;
 
 // === operations ===
 
@@ -297,7 +293,7 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
     })
 }
 
-pub(crate) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
+pub(super) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
     let kind = match outcome {
         Outcome::Response(response) => {
             let header = |(name, value)| wire::Header { name, value };
@@ -321,7 +317,7 @@ pub(crate) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
 ///
 /// # Errors
 /// If it is invalid.
-pub(crate) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
+pub(super) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
     Ok(match outcome.kind.ok_or(WireError::Missing("outcome"))? {
         wire::outcome::Kind::Response(response) => {
             if !response.headers.iter().all(|it| is_valid(&it.name, &it.value)) {
@@ -468,45 +464,4 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::Spent(_) => Verdict::Spent,
         wire::verdict::Kind::OverBudget(it) => decode_over_budget(it)?,
     })
-}
-
-// === checks ===
-
-pub(super) fn execution(bytes: &[u8]) -> Decoded<ExecutionId> {
-    Ok(ExecutionId(fixed(bytes, "execution")?))
-}
-
-pub(super) fn fixed<const N: usize>(bytes: &[u8], field: &'static str) -> Decoded<[u8; N]> {
-    bytes.try_into().map_err(|_| WireError::OutOfRange(field))
-}
-
-fn text(text: String, field: &'static str) -> Decoded<String> {
-    if text.len() > TEXT_BYTES_MAX { Err(WireError::OutOfRange(field)) } else { Ok(text) }
-}
-
-/// Store scripts that compute with doubles are exact up to here: the year 2255.
-const MICROS_MAX: u64 = 1 << 53;
-
-pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
-    if us > MICROS_MAX { Err(WireError::OutOfRange(field)) } else { Ok(us) }
-}
-
-fn fence(fence: u64) -> Decoded<Option<Fence>> {
-    Ok(Some(micros(fence, "fence")?).filter(|fence| *fence > 0).map(Fence))
-}
-
-/// The status of an outcome, which clients will get.
-fn status(status: u32) -> Decoded<u16> {
-    match optional_status(status)?.ok_or(WireError::Missing("status"))? {
-        status @ 200..=599 => Ok(status),
-        _ => Err(WireError::OutOfRange("status")),
-    }
-}
-
-pub(super) fn optional_status(status: u32) -> Decoded<Option<u16>> {
-    match u16::try_from(status) {
-        Ok(0) => Ok(None),
-        Ok(status @ 100..=599) => Ok(Some(status)),
-        _ => Err(WireError::OutOfRange("status")),
-    }
 }

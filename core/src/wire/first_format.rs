@@ -3,13 +3,13 @@
 use prost::Message;
 
 use super::convert::{decode_outcome, encode_sealed};
+use super::seal::Lock;
 use super::stored::check_record;
 use super::{record_v1, state_v1};
 use crate::fingerprint::Secret;
 use crate::headers::is_valid;
 use crate::identity::Identity;
-use crate::record::{Outcome, Record, State};
-use crate::seal::{Lock, Sealed};
+use crate::record::{Outcome, Record, Sealed, State};
 use crate::time::StoreTime;
 
 /// A record of the first release.

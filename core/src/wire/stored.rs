@@ -3,9 +3,10 @@
 use prost::Message;
 
 use super::WireError;
+use super::checks::{execution, fixed, optional_status};
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
-    encode_subject, encode_terms, execution, fixed, optional_status,
+    encode_subject, encode_terms,
 };
 use super::record_v1 as wire;
 use crate::identity::Identity;

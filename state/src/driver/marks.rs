@@ -9,7 +9,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::{Home, locate, reserve};
 use latchkey_core::wire::encode_mark;
 
-use super::{Driver, ROUNDS_MAX, WRITE_LIVES_US, busy, records};
+use super::{Driver, ROUNDS_MAX, WRITE_LIVES_US, busy, stored};
 use crate::{Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Write};
 
 /// What a name held, and the mark that it holds now instead.
@@ -53,7 +53,7 @@ impl Driver {
                     let (expected, found) = match result {
                         Swapped::Done => return Ok(Marked { now, ..marked }),
                         Swapped::Changed(Some(it)) => {
-                            (Some(it.version), Some(records::read(&name, &it)?))
+                            (Some(it.version), Some(stored::read(&name, &it)?))
                         }
                         Swapped::Changed(None) | Swapped::Void => (None, None),
                     };

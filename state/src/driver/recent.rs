@@ -11,7 +11,7 @@ use latchkey_core::stamp::{Trace, suspect};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::encode_record;
 
-use super::{Driver, Incident, IncidentKind, WRITE_LIVES_US, records};
+use super::{Driver, Incident, IncidentKind, WRITE_LIVES_US, stored};
 use crate::{Change, Collection, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// How many executions are remembered: 10 MB, and 20 minutes of 100 payments per second.
@@ -86,7 +86,7 @@ impl Written {
     fn trace(&self, SwapResult { now, result }: SwapResult) -> (Trace, Option<(Version, Record)>) {
         let Swapped::Changed(value) = result else { return (Trace::Kept, None) };
         let read =
-            |value: Value| Some((value.version, records::read(&self.name, &value).ok()?.record()?));
+            |value: Value| Some((value.version, stored::read(&self.name, &value).ok()?.record()?));
         match value.map(|value| read(value).ok_or(())).transpose() {
             Ok(found) if now <= self.expires_at => {
                 (Trace::of(self.execution, self.fence, found.as_ref().map(|(_, it)| it)), found)
@@ -189,7 +189,7 @@ impl Driver {
                     let counts = suspect(&mut record, claim.execution, claim.fence);
                     let change = Change::Put(
                         Value::new(encode_record(record.clone())),
-                        records::kept(&record),
+                        stored::kept(&record),
                     );
                     let void_after = self.clocks.estimate(&claim.name).now.plus(WRITE_LIVES_US);
                     writes.push(Write {

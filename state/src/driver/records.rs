@@ -10,13 +10,12 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
 use latchkey_core::transition::swap::{self, Evidence, Next};
 use latchkey_core::transition::{self, Env, Step};
-use latchkey_core::wire::{decode_stored, encode_record};
+use latchkey_core::wire::encode_record;
 
 use super::recent::Written;
+use super::stored::{kept, read};
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
-use crate::{
-    Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
-};
+use crate::{Change, Collection, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// What the driver knows about a record.
 enum Basis {
@@ -206,14 +205,6 @@ impl Driver {
         };
         Ok((listed.into_iter().filter_map(record).collect(), next))
     }
-}
-
-/// Reads a record or a mark, and says in the log if it cannot be read.
-pub(super) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
-    decode_stored(&value.bytes).map_err(|error| {
-        tracing::error!(identity = ?name, %error, "unreadable record");
-        StoreError::Unreadable(error.to_string())
-    })
 }
 
 // === impl Turn ===
@@ -412,9 +403,4 @@ fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Inciden
         Some(Incident { identity: operation.identity, rule, client, kind })
     };
     kinds.map(incident).into_iter().flatten()
-}
-
-/// Open records are listed and have no end of their own: the sweep drops and counts them.
-pub(crate) fn kept(record: &Record) -> Kept {
-    if record.unresolved() { Kept::Listed } else { Kept::Until(record.expires_at()) }
 }

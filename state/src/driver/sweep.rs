@@ -2,7 +2,7 @@
 
 use latchkey_core::transition;
 
-use super::{Driver, WRITE_LIVES_US, records};
+use super::{Driver, WRITE_LIVES_US, stored};
 use crate::{Change, Collection, Name, StoreError, Swapped, Write};
 
 /// The progress of a sweep.
@@ -28,7 +28,7 @@ impl Driver {
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
         let drop = |(name, value): &(Name, crate::Value)| {
             let now = self.clocks.estimate(name).now;
-            let counts = transition::expired(&records::read(name, value).ok()?.record()?, now)?;
+            let counts = transition::expired(&stored::read(name, value).ok()?.record()?, now)?;
             let (expected, void_after) = (Some(value.version), now.plus(WRITE_LIVES_US));
             Some(Write { name: *name, expected, change: Change::Delete, void_after, counts })
         };

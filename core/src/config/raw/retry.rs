@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "schema")]
-use crate::budget::{MIN_PER_S_MAX, WINDOW_MAX_S};
+use crate::bounds::*;
 #[cfg(feature = "schema")]
-use crate::config::bounds::*;
+use crate::budget::{MIN_PER_S_MAX, WINDOW_MAX_S};
 use crate::retry_after;
 
 /// How often and when a request can run again.

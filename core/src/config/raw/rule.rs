@@ -3,20 +3,20 @@
 use serde::{Deserialize, Serialize};
 
 use super::Retry;
+#[cfg(feature = "schema")]
+use crate::bounds::*;
 use crate::config::{
     AnswerWhen, KeyScope, MissingClient, NoStore, OnStateFailure, OnStoreLoss, Profile, RuleMode,
     Source, UnkeyedRetries, UpstreamKey,
 };
 #[cfg(feature = "schema")]
-use crate::config::{NO_RULE, bounds::*, schema::*};
+use crate::config::{NO_RULE, schema::*};
 use crate::fingerprint::BodyMode;
 #[cfg(feature = "schema")]
 use crate::key::KEY_LENGTH_MAX_BYTES;
 use crate::key::KeySyntax;
 use crate::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
-#[cfg(feature = "schema")]
-use crate::wire::{CANDIDATES_MAX, PREVIOUS_MAX};
 
 /// How matching requests are guarded.
 #[derive(Debug, Serialize, Deserialize)]

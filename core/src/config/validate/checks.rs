@@ -1,8 +1,8 @@
 //! Checks for many fields.
 
 use super::Checked;
+use crate::bounds::NAME_BYTES_MAX;
 use crate::config::ConfigError;
-use crate::config::bounds::NAME_BYTES_MAX;
 
 pub(super) fn error<T>(path: impl Into<String>, reason: impl Into<String>) -> Checked<T> {
     Err(ConfigError { path: path.into(), reason: reason.into() })

@@ -5,19 +5,18 @@ mod retry;
 
 use super::Checked;
 use super::checks::{at_most, error, header, name, range};
-use crate::classify::Statuses;
-use crate::config::bounds::{
+use crate::bounds::{
     ATTEMPTS_MAX, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX, LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS,
     LEASE_MIN_MS, MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES,
     RETRY_AFTER_MAX_S, STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
 };
+use crate::classify::Statuses;
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
     OnStoreLoss, Previous, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Recipe};
-use crate::headers::ours;
-use crate::key::KEY_LENGTH_MAX_BYTES;
+use crate::key::{KEY_HEADER, KEY_LENGTH_MAX_BYTES};
 use crate::record::Terms;
 use matching::matches;
 use retry::retry;
@@ -126,7 +125,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
 fn key(path: At<'_>, raw: &raw::Key) -> Checked<KeyRule> {
     range(&path("key.length_max"), raw.length_max, 1, KEY_LENGTH_MAX_BYTES)?;
     at_most(&path("key.also"), raw.also.len(), HEADERS_MAX)?;
-    let preferred = raw.header.as_deref().unwrap_or(ours::KEY);
+    let preferred = raw.header.as_deref().unwrap_or(KEY_HEADER);
     let mut headers = vec![header(&path("key.header"), preferred)?];
     for (at, also) in raw.also.iter().enumerate() {
         let field = path(&format!("key.also[{at}]"));

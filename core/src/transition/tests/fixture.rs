@@ -7,8 +7,7 @@ use crate::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen,
     Ticket, Verdict,
 };
-use crate::record::{ExecutionId, Fence, OnAmbiguous, Record, Subject, Terms};
-use crate::seal::Sealed;
+use crate::record::{ExecutionId, Fence, OnAmbiguous, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 use crate::transition::{self, Env, REST_US, Step};
 

@@ -39,6 +39,7 @@ mod store;
 mod tests;
 mod time;
 mod upstream;
+mod view;
 mod violation;
 mod world;
 

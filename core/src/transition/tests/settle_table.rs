@@ -2,8 +2,7 @@
 
 use super::fixture::*;
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
-use crate::record::{CompletedBy, State};
-use crate::seal::Sealed;
+use crate::record::{CompletedBy, Sealed, State};
 
 const EVERY_KIND: [FailKind; 3] = [FailKind::NeverSent, FailKind::Retryable, FailKind::Ambiguous];
 

@@ -2,7 +2,7 @@
 
 use super::super::checks::{at_most, count, error, name};
 use super::{At, Checked};
-use crate::config::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
+use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
 use crate::config::{Host, Match, PathMatch, PathRegex, raw};
 
 pub(super) fn matches(path: At<'_>, raw: raw::Match) -> Checked<Match> {

@@ -1,8 +1,8 @@
 //! Checks a rule's retry settings.
 
 use super::{At, Checked, error, range};
+use crate::bounds::{RATIO_MAX, RETRY_AFTER_MAX_S};
 use crate::budget::{Budget, Limits, MIN_PER_S_MAX, WINDOW_MAX_S};
-use crate::config::bounds::{RATIO_MAX, RETRY_AFTER_MAX_S};
 use crate::config::{RetryRule, raw};
 use crate::retry_after::Backoff;
 

@@ -4,9 +4,9 @@ use super::Config;
 use super::driver::{Answer, At};
 use super::execution::{End, Phase};
 use super::message::{Clock, Expected, Message, Operation, Stage};
-use super::operator::{ACTS, Act, Acting};
 use super::packed::PackedState;
 use super::safeguards::{GatewaySafeguard, ServerSafeguard};
+use super::view::{ACTS, Act, Acting};
 use super::world::World;
 use crate::transition::Safeguard;
 

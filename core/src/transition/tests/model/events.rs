@@ -7,8 +7,7 @@ use super::time::{PackedFence, RETENTION, TICK_US};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket};
-use crate::record::{ExecutionId, OnAmbiguous, Subject, Terms};
-use crate::seal::Sealed;
+use crate::record::{ExecutionId, OnAmbiguous, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
 /// The number of the operator who resolves a key.

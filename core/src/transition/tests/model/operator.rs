@@ -3,55 +3,11 @@
 use super::Config;
 use super::events::{OPERATOR, outcome};
 use super::execution::Phase;
-use super::message::Clock;
-use super::packed::{Packed, PackedState};
-use super::time::PackedFence;
+use super::view::{Act, Acting, View};
 use super::violation::Violation;
 use super::world::World;
 use crate::operation::{Event, OperatorEvent, Seen};
 use crate::transition::Step;
-
-/// What the operator saw.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct View {
-    pub(super) fence: PackedFence,
-    pub(super) revision: u16,
-    execution: u8,
-    state: Shown,
-}
-
-/// A record's state, as the operator sees it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-enum Shown {
-    #[default]
-    InProgress,
-    Completed,
-    Retryable,
-    Held,
-}
-
-/// A server writes what the operator asked for. It has decided by this clock, and by the record that
-/// the store has now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Acting {
-    pub(super) act: Act,
-    pub(super) clock: Clock,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Act {
-    Release { force: bool },
-    Resolve { force: bool },
-    Delete,
-}
-
-pub(super) const ACTS: [Act; 5] = [
-    Act::Release { force: false },
-    Act::Release { force: true },
-    Act::Resolve { force: false },
-    Act::Resolve { force: true },
-    Act::Delete,
-];
 
 impl Config {
     /// A server decides about what the operator asks for.
@@ -103,20 +59,5 @@ impl Config {
             return Err(Violation::OperatorOutdated);
         }
         Ok(())
-    }
-}
-
-// === impl View ===
-
-impl View {
-    pub(super) fn of(record: &Packed) -> Self {
-        let state = match record.state {
-            PackedState::InProgress { .. } => Shown::InProgress,
-            PackedState::Completed { .. } => Shown::Completed,
-            PackedState::Retryable { .. } => Shown::Retryable,
-            PackedState::Held { .. } => Shown::Held,
-        };
-        let Packed { fence, revision, execution, .. } = *record;
-        Self { fence, revision, execution, state }
     }
 }

@@ -5,7 +5,7 @@ use super::actions::Action;
 use super::driver::Answer;
 use super::execution::Phase;
 use super::message::{Message, Operation};
-use super::operator::View;
+use super::view::View;
 use super::violation::Violation;
 use super::world::{Outage, World};
 use crate::operation::Reply;

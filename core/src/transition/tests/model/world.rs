@@ -3,9 +3,9 @@
 use super::Config;
 use super::execution::{Execution, Phase};
 use super::message::{Message, Stage};
-use super::operator::{Acting, View};
 use super::packed::Packed;
 use super::time::PackedFence;
+use super::view::{Acting, View};
 
 /// How many executions there can be.
 pub(super) const EXECUTIONS: usize = 3;

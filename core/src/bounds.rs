@@ -58,3 +58,9 @@ pub(crate) const HOSTS_MAX: usize = 64;
 pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;
 /// A regular expression is tried on every request.
 pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
+
+/// The most candidates that a claim may carry: two fingerprint versions under four secrets.
+pub const CANDIDATES_MAX: usize = 8;
+
+/// The most other names that a claim may carry.
+pub const PREVIOUS_MAX: usize = 7;

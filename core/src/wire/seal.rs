@@ -9,32 +9,12 @@ use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use chacha20poly1305::{ChaCha20Poly1305, Nonce};
 use prost::Message;
 
+use super::convert::{decode_outcome, encode_outcome};
+use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
 use crate::identity::Identity;
 use crate::record::Outcome;
-use crate::wire::{decode_outcome, encode_outcome, state_v1};
-
-/// An outcome as the store has it.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Sealed {
-    /// The response's status, which operators see. A changed one does not open.
-    pub status: u16,
-    /// The version of the fingerprint that opens it.
-    pub version: u32,
-    /// The id of the secret that opens it.
-    pub secret: String,
-    /// Different for each outcome, so that no encryption key is used twice.
-    pub salt: [u8; 16],
-    /// The encrypted outcome.
-    pub text: Vec<u8>,
-}
-
-/// The encrypted text may be large, and is useless in a log.
-impl std::fmt::Debug for Sealed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Sealed({}, {} bytes)", self.status, self.text.len())
-    }
-}
+pub use crate::record::Sealed;
 
 /// What an outcome belongs to. It opens only with all of it.
 #[derive(Clone, Copy, Debug)]

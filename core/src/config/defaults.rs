@@ -1,0 +1,63 @@
+//! Fills in what a rule inherits from its profile and source.
+
+use serde_json::{Value, json};
+
+use super::profile::{Profile, Source, merge};
+use super::raw;
+
+/// Adds the defaults of `rules` to `config`. Fields that it already has stay.
+pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
+    let written = config.get_mut("rules").and_then(Value::as_array_mut);
+    for (rule, written) in rules.iter().zip(written.into_iter().flatten()) {
+        for (at, previous) in rule.previous.iter().enumerate() {
+            complete_previous(rule, written, at, previous);
+        }
+        let profile = rule.profile.map(Profile::defaults);
+        let source = rule.source.map(Source::defaults);
+        for mut defaults in [profile, source].into_iter().flatten() {
+            keep_own_statuses(written, &mut defaults);
+            merge(written, defaults);
+        }
+    }
+}
+
+/// Gives an entry of `previous` the fields that have not changed, and its own defaults.
+fn complete_previous(
+    rule: &raw::Rule,
+    written: &mut Value,
+    at: usize,
+    previous: &raw::Previous,
+) -> Option<()> {
+    let unchanged = ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
+    let entry = written.get_mut("previous")?.get_mut(at)?.as_object_mut()?;
+    let profile = if entry.contains_key("profile") { previous.profile } else { rule.profile };
+    let source = if entry.contains_key("source") { previous.source } else { rule.source };
+    let defaults = [profile.map(Profile::defaults), source.map(Source::defaults)];
+    for (name, unchanged) in unchanged {
+        let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
+        let mut field = field.unwrap_or_else(|| json!({}));
+        for default in defaults.iter().flatten().filter_map(|it| it.get(name)) {
+            merge(&mut field, default.clone());
+        }
+        entry.insert(name.to_owned(), field);
+    }
+    Some(())
+}
+
+/// Adds the lists of statuses in `defaults` to those of the rule. A status that the rule lists itself
+/// keeps that meaning.
+fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
+    let Some(Value::Object(lists)) = defaults.get_mut("outcomes").map(Value::take) else { return };
+    let own = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();
+    let is_own =
+        |status: &Value| own.values().filter_map(Value::as_array).any(|list| list.contains(status));
+    let mut outcomes = own.clone();
+    for (name, list) in lists {
+        let added = list.as_array().into_iter().flatten().filter(|status| !is_own(status)).cloned();
+        let own = own.get(&name).and_then(Value::as_array).into_iter().flatten().cloned();
+        outcomes.insert(name, own.chain(added).collect());
+    }
+    if let Some(rule) = rule.as_object_mut() {
+        rule.insert("outcomes".to_owned(), Value::Object(outcomes));
+    }
+}

@@ -1,0 +1,62 @@
+//! What the operator saw, and what the operator asks for.
+
+use super::message::Clock;
+use super::packed::{Packed, PackedState};
+use super::time::PackedFence;
+
+/// What the operator saw.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct View {
+    pub(super) fence: PackedFence,
+    pub(super) revision: u16,
+    pub(super) execution: u8,
+    pub(super) state: Shown,
+}
+
+/// A record's state, as the operator sees it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Shown {
+    #[default]
+    InProgress,
+    Completed,
+    Retryable,
+    Held,
+}
+
+/// A server writes what the operator asked for. It has decided by this clock, and by the record that
+/// the store has now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Acting {
+    pub(super) act: Act,
+    pub(super) clock: Clock,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Act {
+    Release { force: bool },
+    Resolve { force: bool },
+    Delete,
+}
+
+pub(super) const ACTS: [Act; 5] = [
+    Act::Release { force: false },
+    Act::Release { force: true },
+    Act::Resolve { force: false },
+    Act::Resolve { force: true },
+    Act::Delete,
+];
+
+// === impl View ===
+
+impl View {
+    pub(super) fn of(record: &Packed) -> Self {
+        let state = match record.state {
+            PackedState::InProgress { .. } => Shown::InProgress,
+            PackedState::Completed { .. } => Shown::Completed,
+            PackedState::Retryable { .. } => Shown::Retryable,
+            PackedState::Held { .. } => Shown::Held,
+        };
+        let Packed { fence, revision, execution, .. } = *record;
+        Self { fence, revision, execution, state }
+    }
+}
