@@ -14,12 +14,10 @@ pub mod http2;
 pub mod interruption;
 pub mod manual;
 pub mod payments;
-pub mod ports;
-pub mod processes;
 pub mod savings;
 pub mod scenario;
 pub mod scripted;
 pub mod stage;
-pub mod tools;
 pub mod traffic;
-pub mod wait;
+
+pub use latchkey_harness::{ports, processes, tools, wait};

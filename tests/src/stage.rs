@@ -8,7 +8,6 @@ mod envoy;
 mod gateway;
 mod peer;
 mod pool;
-mod postgres;
 mod rules;
 mod service;
 mod setup;

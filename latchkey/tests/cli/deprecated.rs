@@ -1,7 +1,8 @@
 //! Commands that scripts for 0.1.0 run.
 
+use latchkey_harness::wait::eventually;
+
 use crate::WHY;
-use crate::process::eventually;
 use crate::world::{CLIENT, World, identity};
 
 fn named<'a>(command: &'a str, key: &'a str, rest: &[&'a str]) -> Vec<&'a str> {

@@ -1,11 +1,11 @@
 //! The commands for operators, as processes beside a server with a SQLite store.
 
 mod deprecated;
-mod process;
 mod refusals;
 mod tokens;
 mod world;
 
+use latchkey_harness::wait::eventually;
 use world::{CLIENT, World, identity};
 
 const WHY: [&str; 3] = ["--reason", "the upstream says that it was never charged", "--yes"];
@@ -191,7 +191,9 @@ fn an_operator_says_what_the_outcome_is() {
 
     let forget = [&["keys", "delete", &identity][..], &WHY].concat();
     assert!(world.run(&forget).code(1).out.starts_with("too_soon: "));
-    process::eventually("the key can be deleted", || {
+    eventually("the key can be deleted", || {
+        // The server limits changes per second.
+        std::thread::sleep(std::time::Duration::from_millis(500));
         world.run(&forget).out.starts_with("forgotten: ").then_some(())
     });
     world.run(&forget).code(1);

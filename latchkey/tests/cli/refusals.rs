@@ -3,10 +3,10 @@
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
+use latchkey_harness::latchkey::Server;
 use serde_json::json;
 
-use crate::process::{Home, Server};
-use crate::world::{World, identity};
+use crate::world::{World, home, identity};
 
 #[test]
 fn without_a_terminal_a_change_needs_a_reason_and_a_yes() {
@@ -75,7 +75,7 @@ fn who_is_not_there_or_another_is_told_apart() {
     let told = world.home.run(&["me", "--server", "http://127.0.0.1:1"], &token).code(3);
     assert!(told.err.contains("cannot be reached"), "{told:?}");
     assert!(told.err.contains("LATCHKEY_SERVER"), "{told:?}");
-    let state = format!("http://{}", world.server.state);
+    let state = format!("http://{}", world.server.address);
     let told = world.home.run(&["me", "--server", &state], &token).code(2);
     assert!(told.err.contains("is not the admin API"), "{told:?}");
     assert!(!told.err.contains(&world.operator));
@@ -83,14 +83,14 @@ fn who_is_not_there_or_another_is_told_apart() {
 
 #[test]
 fn over_https_the_token_only_goes_to_a_trusted_server() {
-    let home = Home::new();
+    let home = home();
     let path = |name| home.path(name).to_str().unwrap().to_owned();
     let (certificate, key) = (path("cert.pem"), path("key.pem"));
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     std::fs::write(&certificate, made.cert.pem()).unwrap();
     std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
     let token = home.token("anna", "operator");
-    let server = home.serve(&["--tls-cert-file", &certificate, "--tls-key-file", &key]);
+    let server = home.serve(&["--tls-cert-file", &certificate, "--tls-key-file", &key], &[]);
     let url = server.url().replace("http://", "https://");
     let variables = [("LATCHKEY_ADMIN_TOKEN", &*token), ("LATCHKEY_SERVER", &url)];
 
@@ -122,7 +122,7 @@ fn a_redirect_is_not_followed() {
         stream.write_all(format!("{head}location: {location}\r\n\r\n").as_bytes()).unwrap();
     });
     let variables = [("LATCHKEY_ADMIN_TOKEN", "lk_1"), ("LATCHKEY_SERVER", &*url)];
-    let told = Home::new().run(&["me"], &variables).code(2);
+    let told = home().run(&["me"], &variables).code(2);
     answering.join().unwrap();
     assert!(told.err.contains("is not the admin API"), "{told:?}");
     assert!(told.err.contains("status 307"), "{told:?}");
@@ -194,7 +194,7 @@ fn a_proxy_of_the_environment_does_not_get_the_token() {
 
 #[test]
 fn wrong_usage_is_told_as_such() {
-    let home = Home::new();
+    let home = home();
     for line in [&["keys", "show"][..], &["keys", "release", "--cause", "x"], &["token", "create"]]
     {
         home.run(line, &[]).code(2);

@@ -1,11 +1,12 @@
 //! Tokens, from the command line to their end.
 
-use crate::process::{Home, eventually};
-use crate::world::World;
+use latchkey_harness::wait::eventually;
+
+use crate::world::{World, home};
 
 #[test]
 fn a_token_alone_is_printed_and_never_again() {
-    let home = Home::new();
+    let home = home();
     let line = ["token", "create", "--name", "anna", "--role", "operator", "--bodies"];
     let made = home.run(&line, &[]).ok();
     let token = made.out.trim_end();
@@ -57,7 +58,7 @@ fn a_revoked_token_is_refused_and_the_log_has_both() {
 
 #[test]
 fn the_store_is_that_of_the_server() {
-    let home = Home::new();
+    let home = home();
     let directory = home.path("elsewhere");
     let directory = directory.to_str().unwrap();
     let file = home.path("latchkey.toml");

@@ -12,9 +12,11 @@ use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
 use latchkey_core::wire::{self, Message as _, decode_result, encode_operation};
+use latchkey_harness::latchkey::{Home, Output, Server};
 use serde_json::Value;
 
-use crate::process::{Home, SECRET, Said, Server};
+/// The gateways' secret.
+const SECRET: &str = "of-sixteen-bytes";
 
 const HOUR_US: u64 = 3_600_000_000;
 
@@ -34,18 +36,18 @@ impl World {
     }
 
     pub(crate) fn start_with(flags: &[&str]) -> Self {
-        let home = Home::new();
+        let home = home();
         let operator = home.token("anna", "operator");
-        let server = home.serve(flags);
+        let server = home.serve(&[&["--metrics-listen", "off"], flags].concat(), &[]);
         Self { home, server, operator }
     }
 
     /// Runs a command as the operator, without a terminal.
-    pub(crate) fn run(&self, arguments: &[&str]) -> Said {
+    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
         self.run_as(&self.operator, arguments, "")
     }
 
-    pub(crate) fn run_as(&self, token: &str, arguments: &[&str], input: &str) -> Said {
+    pub(crate) fn run_as(&self, token: &str, arguments: &[&str], input: &str) -> Output {
         let variables = [("LATCHKEY_SERVER", &*self.server.url()), ("LATCHKEY_ADMIN_TOKEN", token)];
         self.home.run_with(arguments, &variables, input)
     }
@@ -89,11 +91,18 @@ impl World {
         let identity = Identity::from_hex(&identity(key)).unwrap();
         let operations = vec![encode_operation(Operation { identity, event }).unwrap()];
         let batch = BatchRequest { gateway: None, operations }.encode_to_vec();
-        let mut reply = BatchReply::decode(&self.server.batch(&batch)[..]).unwrap();
+        let response = self.server.batch(&[], &batch);
+        assert_eq!(response.status, 200, "{response:?}");
+        let mut reply = BatchReply::decode(&response.body[..]).unwrap();
         let answer = decode_result(reply.results.remove(0)).unwrap();
         let wire::OperationResult::Reply(reply) = answer else { panic!("no reply: {answer:?}") };
         reply
     }
+}
+
+/// A home where all commands know the secret.
+pub(crate) fn home() -> Home {
+    Home::with(&[("LATCHKEY_SECRET", SECRET)])
 }
 
 /// The identity of the client's `key`.

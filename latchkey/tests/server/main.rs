@@ -3,8 +3,6 @@
 mod metrics;
 mod output;
 mod parts;
-mod process;
-mod redis;
 mod strangers;
 mod tls;
 mod tokens;
@@ -21,8 +19,9 @@ use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
 use latchkey_core::wire::{self, Message as _, decode_result, encode_operation};
-use process::{Home, answer, batch_head, connect, eventually};
-use redis::Redis;
+use latchkey_harness::latchkey::Home;
+use latchkey_harness::latchkey::http::{Answer, answer, batch_head, connect};
+use latchkey_harness::wait::eventually;
 use rustix::process::Signal;
 
 const TOKEN: &str = "0123456789abcdef";
@@ -73,7 +72,7 @@ fn batch(event: FilterEvent) -> Vec<u8> {
 }
 
 /// The only result in a reply.
-fn result(answer: &process::Answer) -> wire::OperationResult {
+fn result(answer: &Answer) -> wire::OperationResult {
     assert_eq!(answer.status, 200, "{answer:?}");
     let mut reply = BatchReply::decode(&answer.body[..]).unwrap();
     decode_result(reply.results.remove(0)).unwrap()
@@ -81,7 +80,7 @@ fn result(answer: &process::Answer) -> wire::OperationResult {
 
 #[test]
 fn what_was_acknowledged_survives_the_server_being_killed() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let claimed = result(&server.batch(&[], &claim(1)));
     assert!(matches!(claimed, wire::OperationResult::Reply(Reply::Claimed(_))), "{claimed:?}");
@@ -95,7 +94,7 @@ fn what_was_acknowledged_survives_the_server_being_killed() {
 
 #[test]
 fn files_are_their_owners_alone() {
-    let home = Home::new();
+    let home = Home::default();
     let directory = home.path("data/of/latchkey");
     let _server = home.serve(&["--data-dir", directory.to_str().unwrap()], &[]);
     let mode = |path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
@@ -108,7 +107,7 @@ fn files_are_their_owners_alone() {
 
 #[test]
 fn what_was_accepted_is_answered_before_the_end() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let body = claim(1);
     let mut stream = server.connect();
@@ -128,7 +127,7 @@ fn what_was_accepted_is_answered_before_the_end() {
 
 #[test]
 fn idle_connections_do_not_hold_up_the_end() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let _idle = server.connect();
     let mut kept_alive = server.connect();
@@ -144,7 +143,7 @@ fn idle_connections_do_not_hold_up_the_end() {
 
 #[test]
 fn a_second_signal_ends_the_drain() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let mut stream = server.connect();
     stream.write_all(batch_head(&["expect: 100-continue"], 100).as_bytes()).unwrap();
@@ -159,14 +158,14 @@ fn a_second_signal_ends_the_drain() {
 
 #[test]
 fn off_loopback_nothing_is_served_without_a_token() {
-    let ended = Home::new().fail(&["--listen", "0.0.0.0:0"], &[]);
+    let ended = Home::default().fail(&["--listen", "0.0.0.0:0"], &[]);
     assert_eq!(ended.status.code(), Some(2));
     assert!(ended.log.contains("there is no token"), "{}", ended.log);
 }
 
 #[test]
 fn unknown_fields_are_errors() {
-    let home = Home::new();
+    let home = Home::default();
     let file = home.path("latchkey.toml");
     std::fs::write(&file, "lisen = '127.0.0.1:0'").unwrap();
     let ended = home.fail(&["--config", file.to_str().unwrap()], &[]);
@@ -176,9 +175,9 @@ fn unknown_fields_are_errors() {
 
 #[test]
 fn an_address_that_another_has_is_told_at_once() {
-    let home = Home::new();
+    let home = Home::default();
     let first = home.serve(&[], &[]);
-    let second = Home::new();
+    let second = Home::default();
     let taken = first.address.to_string();
     let ended =
         second.fail(&["--listen", &taken, "--metrics-listen", "off", "--admin-listen", "off"], &[]);
@@ -194,54 +193,40 @@ fn an_address_that_another_has_is_told_at_once() {
 
 #[test]
 fn a_file_that_is_no_store_is_refused() {
-    let home = Home::new();
+    let home = Home::default();
     let file = home.path("notes.txt");
     std::fs::write(&file, "not a database, but longer than a header of one".repeat(100)).unwrap();
     let store = format!("sqlite:{}", file.display());
-    let ended = home.fail(
-        &[
-            "--store",
-            &store,
-            "--listen",
-            "127.0.0.1:0",
-            "--metrics-listen",
-            "off",
-            "--admin-listen",
-            "off",
-        ],
-        &[],
-    );
+    let ended = home.fail(&["--store", &store], &[]);
     assert_eq!(ended.status.code(), Some(1));
     assert!(ended.log.contains("notes.txt is not a SQLite file"), "{}", ended.log);
 }
 
 #[test]
 fn a_redis_that_comes_late_is_waited_for() {
-    let home = Home::new();
-    let mut redis = Redis::absent(&home);
-    let server = home.start(&[], &[("LATCHKEY_STORE", &redis.url())]);
+    let home = Home::default();
+    let server = home.start(&[], &[("LATCHKEY_STORE", &home.redis_url())]);
     eventually("it waits", || server.log().contains("waiting for the store").then_some(()));
-    redis.start();
+    let _redis = home.start_redis();
     let server = server.serving();
     assert_eq!(server.get("/readyz").status, 200);
 }
 
 #[test]
 fn while_redis_is_away_batches_are_refused_and_then_served_again() {
-    let home = Home::new();
-    let mut redis = Redis::absent(&home);
-    redis.start();
-    let server = home.serve(&[], &[("LATCHKEY_STORE", &redis.url())]);
+    let home = Home::default();
+    let mut redis = home.start_redis();
+    let server = home.serve(&[], &[("LATCHKEY_STORE", &home.redis_url())]);
     let claimed = result(&server.batch(&[], &claim(1)));
     assert!(matches!(claimed, wire::OperationResult::Reply(Reply::Claimed(_))), "{claimed:?}");
-    redis.stop();
+    redis.kill();
     let not_ready = eventually("it is not ready", || {
         Some(server.get("/readyz")).filter(|answer| answer.status == 503)
     });
     assert!(not_ready.text().contains("the store is unavailable"), "{not_ready:?}");
     assert_eq!(server.batch(&[], &claim(1)).status, 503);
     assert_eq!(server.get("/healthz").status, 200, "restarting it would not help");
-    redis.start();
+    let _redis = home.start_redis();
     eventually("it is ready", || (server.get("/readyz").status == 200).then_some(()));
     // This Redis keeps nothing over a restart, so the key is new to it.
     let claimed = result(&server.batch(&[], &claim(2)));
@@ -252,19 +237,9 @@ fn while_redis_is_away_batches_are_refused_and_then_served_again() {
 
 #[test]
 fn a_store_that_does_not_come_is_told_without_its_password() {
-    let home = Home::new();
+    let home = Home::default();
     let store = [("LATCHKEY_STORE", "redis://ada:hunter2@127.0.0.1:1/")];
-    let free = [
-        "--listen",
-        "127.0.0.1:0",
-        "--metrics-listen",
-        "off",
-        "--admin-listen",
-        "off",
-        "--store-wait-s",
-        "1",
-    ];
-    let ended = home.fail(&free, &store);
+    let ended = home.fail(&["--store-wait-s", "1"], &store);
     assert_eq!(ended.status.code(), Some(1));
     assert!(ended.log.contains("waiting for the store"), "{}", ended.log);
     assert!(
@@ -279,7 +254,7 @@ fn a_store_that_does_not_come_is_told_without_its_password() {
 
 #[test]
 fn filters_need_the_token_and_probes_do_not() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[("LATCHKEY_TOKEN", TOKEN)]);
     let refused = server.batch(&[], &claim(1));
     assert_eq!(refused.status, 401);
@@ -293,7 +268,7 @@ fn filters_need_the_token_and_probes_do_not() {
 
 #[test]
 fn logs_are_json_on_request_and_never_tell_what_is_not_theirs() {
-    let home = Home::new();
+    let home = Home::default();
     let flags = ["--log-format", "json", "--log", "trace"];
     let server = home.serve(&flags, &[("LATCHKEY_TOKEN", TOKEN)]);
     let bearer = format!("authorization: Bearer {TOKEN}");

@@ -3,13 +3,14 @@
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply};
 use latchkey_core::record::ExecutionId;
 use latchkey_core::wire;
+use latchkey_harness::latchkey::Home;
+use latchkey_harness::latchkey::http::get;
 
-use crate::process::{Home, get};
 use crate::{batch, claim, result, subject};
 
 #[test]
 fn metrics_are_on_a_listener_of_their_own() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     server.batch(&[], &claim(1));
     let metrics = get(server.metrics, "/metrics");
@@ -22,7 +23,7 @@ fn metrics_are_on_a_listener_of_their_own() {
 
 #[test]
 fn every_metric_and_its_labels_are_documented_and_no_other_is() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let claimed = result(&server.batch(&[], &claim(1)));
     let wire::OperationResult::Reply(Reply::Claimed(claimed)) = claimed else {

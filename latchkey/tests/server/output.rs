@@ -5,11 +5,12 @@ use std::process::Stdio;
 
 use latchkey_core::operation::Reply;
 use latchkey_core::wire;
+use latchkey_harness::latchkey::http::get;
+use latchkey_harness::latchkey::{Home, Server};
+use latchkey_harness::wait::eventually;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::process::{Home, Server, eventually, get};
-use crate::redis::Redis;
 use crate::{claim, result};
 
 /// Outputs that refuse every write.
@@ -29,19 +30,18 @@ pub(crate) fn claims(server: &Server) {
 #[test]
 fn a_server_that_cannot_write_its_log_survives_an_outage_of_its_store() {
     for broken in broken() {
-        let home = Home::new();
-        let mut redis = Redis::absent(&home);
-        redis.start();
-        let store = redis.url();
+        let home = Home::default();
+        let mut redis = home.start_redis();
+        let store = home.redis_url();
         let server = home.start_redirected(&[], &[("LATCHKEY_STORE", &store)], |command| {
             command.stderr(broken);
         });
         let server = server.serving();
         claims(&server);
         // It logs both changes.
-        redis.stop();
+        redis.kill();
         eventually("it is not ready", || (server.get("/readyz").status == 503).then_some(()));
-        redis.start();
+        let _redis = home.start_redis();
         eventually("it is ready", || (server.get("/readyz").status == 200).then_some(()));
         claims(&server);
         server.signal(Signal::TERM);
@@ -52,7 +52,7 @@ fn a_server_that_cannot_write_its_log_survives_an_outage_of_its_store() {
 
 #[test]
 fn a_server_whose_log_is_not_read_goes_on() {
-    let home = Home::new();
+    let home = Home::default();
     let (_hangs, log) = std::io::pipe().unwrap();
     let server = home.start_redirected(&["--log", "debug"], &[], |command| {
         command.stderr(log);
@@ -71,7 +71,7 @@ fn a_server_whose_log_is_not_read_goes_on() {
 #[test]
 fn a_server_that_cannot_say_where_it_is_serves_all_the_same() {
     for broken in broken() {
-        let home = Home::new();
+        let home = Home::default();
         let mut server = home.start_redirected(&["--log-format", "json"], &[], |command| {
             command.stdout(broken);
         });
@@ -89,7 +89,7 @@ fn a_server_that_cannot_say_where_it_is_serves_all_the_same() {
 fn a_server_that_cannot_say_why_it_does_not_start_has_the_same_exit_code() {
     for broken in broken() {
         let flags = ["--store", "mysql://127.0.0.1/"];
-        let home = Home::new();
+        let home = Home::default();
         let server = home.start_redirected(&flags, &[], |command| {
             command.stderr(broken);
         });

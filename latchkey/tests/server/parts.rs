@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 
+use latchkey_harness::latchkey::http::{connect, get};
+use latchkey_harness::latchkey::{Home, Server};
+use latchkey_harness::wait::eventually;
 use serde_json::Value;
 
 use crate::output::claims;
-use crate::process::{Home, Server, connect, eventually, get};
 
 /// Where the server has said that it serves `part`.
 fn address(server: &Server, part: &str) -> SocketAddr {
@@ -18,14 +20,14 @@ fn address(server: &Server, part: &str) -> SocketAddr {
 
 #[test]
 fn the_state_endpoint_survives_the_end_of_the_admin_api() {
-    let (home, log) = (Home::new(), ["--log-format", "json"]);
+    let (home, log) = (Home::default(), ["--log-format", "json"]);
     let start = |home: &Home, part| home.start(&[&log[..], &["--only", part]].concat(), &[]);
     let mut state = start(&home, "state");
     state.address = address(&state, "state endpoint");
     assert!(!state.log().contains("admin API"));
     // A directory for its log, and the same store.
     let store = home.path(".local/share/latchkey");
-    let other = Home::new();
+    let other = Home::default();
     let flags = [&log[..], &["--only", "admin", "--data-dir", store.to_str().unwrap()]].concat();
     let admin = other.start(&flags, &[]);
     let at = address(&admin, "admin API");

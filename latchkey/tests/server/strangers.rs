@@ -4,10 +4,11 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 
+use latchkey_harness::latchkey::http::connect;
+use latchkey_harness::latchkey::{Home, Server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::output::claims;
-use crate::process::{Home, Server, connect};
 
 /// More than the server may have.
 const CONNECTIONS: usize = 600;
@@ -44,7 +45,7 @@ fn call(gateway: &mut TcpStream) {
 
 #[test]
 fn strangers_on_any_listener_keep_no_gateway_out() {
-    let home = Home::new();
+    let home = Home::default();
     let server: Server = home.start_redirected(&[], &[], limit_files).serving();
     let mut gateway = server.connect();
     call(&mut gateway);
@@ -57,7 +58,7 @@ fn strangers_on_any_listener_keep_no_gateway_out() {
 
 #[test]
 fn strangers_get_one_response_for_each_connection() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let mut stream = server.connect();
     stream.write_all(b"GET /healthz HTTP/1.1\r\nhost: latchkey\r\n\r\n").unwrap();
@@ -88,7 +89,7 @@ pub(crate) fn take_little_memory(server: &Server, unfinished: &[u8], gateway: im
 #[test]
 fn unfinished_heads_take_a_fixed_amount_of_memory() {
     for bytes in [16_000, 62_000] {
-        let home = Home::new();
+        let home = Home::default();
         let server = home.serve(&[], &[]);
         let head = format!("POST /state/v1/batch HTTP/1.1\r\nx-long: {}", "a".repeat(bytes));
         take_little_memory(&server, head.as_bytes(), || claims(&server));

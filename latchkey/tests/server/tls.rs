@@ -4,12 +4,13 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 
+use latchkey_harness::latchkey::http::connect;
+use latchkey_harness::latchkey::{Home, Server};
+use latchkey_harness::wait::eventually;
 use latchkey_state::tls::{authorities, certificates, private_key, provider};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
-
-use crate::process::{Home, Server, connect, eventually};
 
 const NAME: &str = "latchkey.internal";
 
@@ -87,7 +88,7 @@ fn serve(home: &Home, flags: &[String]) -> Server {
 
 #[test]
 fn all_listeners_use_tls_and_no_other_protocol() {
-    let (home, authority) = (Home::new(), Authority::new());
+    let (home, authority) = (Home::default(), Authority::new());
     let server = serve(&home, &authority.flags(&home));
     for (at, path) in
         [(server.address, "/readyz"), (server.metrics, "/metrics"), (server.admin, "/login")]
@@ -105,7 +106,7 @@ fn all_listeners_use_tls_and_no_other_protocol() {
 
 #[test]
 fn a_new_certificate_is_used_without_a_restart_and_an_invalid_one_is_not() {
-    let (home, authority) = (Home::new(), Authority::new());
+    let (home, authority) = (Home::default(), Authority::new());
     let server = serve(&home, &authority.flags(&home));
     let shown = || authority.get(server.address, "/healthz", None).unwrap().0;
     let first = shown();
@@ -122,7 +123,7 @@ fn a_new_certificate_is_used_without_a_restart_and_an_invalid_one_is_not() {
 
 #[test]
 fn only_callers_with_a_certificate_of_the_authority_reach_the_state_endpoint() {
-    let (home, authority, gateways) = (Home::new(), Authority::new(), Authority::new());
+    let (home, authority, gateways) = (Home::default(), Authority::new(), Authority::new());
     std::fs::write(home.path("gateways.pem"), gateways.0.pem()).unwrap();
     let mut flags = authority.flags(&home);
     flags.push(format!("--gateway-ca-file={}", home.path("gateways.pem").display()));
@@ -139,7 +140,7 @@ fn only_callers_with_a_certificate_of_the_authority_reach_the_state_endpoint() {
 
 #[test]
 fn stopped_handshakes_block_no_others_and_end_in_time() {
-    let (home, authority) = (Home::new(), Authority::new());
+    let (home, authority) = (Home::default(), Authority::new());
     let server = serve(&home, &authority.flags(&home));
     let stop = |_| {
         let mut stream = connect(server.address).unwrap();
@@ -156,7 +157,7 @@ fn stopped_handshakes_block_no_others_and_end_in_time() {
 
 #[test]
 fn unfinished_greetings_take_a_fixed_amount_of_memory() {
-    let (home, authority) = (Home::new(), Authority::new());
+    let (home, authority) = (Home::default(), Authority::new());
     std::fs::write(home.path("gateways.pem"), authority.0.pem()).unwrap();
     let mut flags = authority.flags(&home);
     flags.push(format!("--gateway-ca-file={}", home.path("gateways.pem").display()));

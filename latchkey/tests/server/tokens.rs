@@ -3,14 +3,15 @@
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 
-use crate::process::{Home, eventually};
+use latchkey_harness::latchkey::Home;
+use latchkey_harness::wait::eventually;
 
 const OLD: &str = "authorization: Bearer 0123456789abcdef-old";
 const NEW: &str = "authorization: Bearer 0123456789abcdef-new";
 
 #[test]
 fn a_store_that_others_can_read_is_logged() {
-    let home = Home::new();
+    let home = Home::default();
     let file = home.path("state.sqlite");
     let flags = ["--data-dir", file.parent().unwrap().to_str().unwrap()];
     drop(home.serve(&flags, &[]));
@@ -23,7 +24,7 @@ fn a_store_that_others_can_read_is_logged() {
 
 #[test]
 fn a_changed_token_file_counts_without_a_restart() {
-    let home = Home::new();
+    let home = Home::default();
     let file = home.path("tokens");
     std::fs::write(&file, "0123456789abcdef-old").unwrap();
     std::fs::set_permissions(&file, Permissions::from_mode(0o604)).unwrap();

@@ -3,8 +3,10 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
+use latchkey_harness::latchkey::Home;
+use latchkey_harness::latchkey::http::{answer, connect};
+
 use crate::output::claims;
-use crate::process::{Home, answer, connect};
 
 /// Of each kind.
 const REQUESTS: usize = 100;
@@ -24,7 +26,7 @@ fn begin(stream: &mut TcpStream, length: usize, sent: usize) {
 
 #[test]
 fn unfinished_requests_to_the_admin_port_take_little_memory_and_end_in_time() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let before = server.memory_kib();
     let (mut heads, mut large, mut slow) = (Vec::new(), Vec::new(), Vec::new());
@@ -54,7 +56,7 @@ fn unfinished_requests_to_the_admin_port_take_little_memory_and_end_in_time() {
 
 #[test]
 fn a_sign_in_that_is_too_long_is_rejected_before_its_body_arrives() {
-    let home = Home::new();
+    let home = Home::default();
     let server = home.serve(&[], &[]);
     let mut stream = connect(server.admin).unwrap();
     begin(&mut stream, (4 << 10) + 1, 0);

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use latchkey_harness::redis::Cluster;
 use latchkey_state::open::{connect, drive};
 use latchkey_state::transfer::{Pages, put};
 use latchkey_state::{Collection, Entry, Kept};
 
-use crate::support::redis::cluster::Cluster;
 use crate::support::{name, now, value};
 
 #[tokio::test(flavor = "multi_thread")]

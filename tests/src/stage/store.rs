@@ -1,15 +1,18 @@
 //! Where the server keeps its state.
 
-use std::net::SocketAddr;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use latchkey_harness::{postgres, redis};
+
 use super::service::{Ready, Service};
-use super::tls::StateTls;
+use super::tls::{StateTls, issue_to_host};
 use crate::chaos::ChaosProxy;
 use crate::ports;
 use crate::processes::Watchdog;
-use crate::tools::{program, redis_server};
+use crate::tools::redis_server;
 
 /// Kinds of store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -35,6 +38,7 @@ pub(super) enum Store {
 // === impl Store ===
 
 impl Store {
+    /// Only a `durable` store is sure to keep its data through a crash.
     pub(super) async fn start(
         kind: StoreKind,
         folder: &Path,
@@ -44,12 +48,8 @@ impl Store {
     ) -> anyhow::Result<Self> {
         match kind {
             StoreKind::Sqlite => Ok(Self::Sqlite(folder.join("state"))),
-            StoreKind::Redis => Ok(Self::Redis(Box::new(redis(folder, watchdog, durable).await?))),
-            StoreKind::Postgres => {
-                let postgres = super::postgres::start(folder, watchdog, durable, tls).await?;
-                let url = super::postgres::url(postgres.address(), tls);
-                Ok(Self::Postgres(Box::new(postgres), url))
-            }
+            StoreKind::Redis => start_redis(folder, watchdog, durable).await,
+            StoreKind::Postgres => start_postgres(folder, watchdog, durable, tls).await,
         }
     }
 
@@ -81,18 +81,38 @@ impl Store {
     }
 }
 
-/// A Redis; `durable` where a test kills it and then asks what it remembers.
-async fn redis(folder: &Path, watchdog: &Watchdog, durable: bool) -> anyhow::Result<Service> {
-    let address: SocketAddr = ports::free()?;
-    let data = folder.join("redis");
-    std::fs::create_dir_all(&data)?;
-    let mut command = program(&redis_server()?);
-    command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
-    command.arg("--dir").arg(&data);
-    command.args(["--save", "", "--maxmemory-policy", "noeviction"]);
+async fn start_redis(folder: &Path, watchdog: &Watchdog, durable: bool) -> anyhow::Result<Store> {
+    let at = ports::free()?;
+    let mut command = redis::command(&redis_server()?, &folder.join("redis"), at.port())?;
     if durable {
         command.args(["--appendonly", "yes", "--appendfsync", "always"]);
     }
-    let ready = Ready::Redis { at: address };
-    Service::start("redis", address, ready, command, folder, watchdog).await
+    let redis = Service::start("redis", at, Ready::Redis { at }, command, folder, watchdog).await?;
+    Ok(Store::Redis(Box::new(redis)))
+}
+
+async fn start_postgres(
+    folder: &Path,
+    watchdog: &Watchdog,
+    durable: bool,
+    tls: Option<&StateTls>,
+) -> anyhow::Result<Store> {
+    // Postgres may run as another user, and must reach its own folder.
+    std::fs::set_permissions(folder, Permissions::from_mode(0o711))?;
+    let (at, home) = (ports::free()?, folder.join("postgres"));
+    let mut command = postgres::create(&home, at.port())?;
+    if !durable {
+        command.args(["-c", "fsync=off"]);
+    }
+    let mut options = "sslmode=disable".to_owned();
+    if let Some(tls) = tls {
+        let issued = issue_to_host(&tls.authority)?;
+        postgres::write_private(&home.join("data/server.crt"), &issued.certificate)?;
+        postgres::write_private(&home.join("data/server.key"), &issued.key)?;
+        command.args(["-c", "ssl=on"]);
+        options = format!("ca={}", tls.folder().join("ca.crt").display());
+    }
+    let ready = Ready::Postgres { at };
+    let postgres = Service::start("postgres", at, ready, command, folder, watchdog).await?;
+    Ok(Store::Postgres(Box::new(postgres), format!("postgres://postgres@{at}/postgres?{options}")))
 }

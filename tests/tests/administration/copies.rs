@@ -1,10 +1,10 @@
 //! `latchkey store copy`, `backup` and `restore`.
 
 use anyhow::ensure;
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::wait::until;
 
-use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 use crate::site::{CONTINUES, SQLITE, on, postgres_url};
 
 /// `LATCHKEY_PAYMENTS=100000` takes several minutes.
@@ -14,7 +14,7 @@ fn payments() -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn everything_moves_from_sqlite_to_redis_to_postgres_and_back() {
-    let (redis, postgres) = (RedisServer::start(&[]).await, Server::start());
+    let (redis, postgres) = (RedisServer::start(&[]).await, PostgresServer::start());
     let urls = [SQLITE, &redis.url(""), &postgres_url(&postgres), "sqlite:back.sqlite"];
     on(SQLITE, async |site| {
         site.run("latchkey token create --name anna --role operator > token")?;
@@ -46,7 +46,7 @@ async fn everything_moves_from_sqlite_to_redis_to_postgres_and_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn half_a_copy_is_not_served_and_can_be_repeated() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     let url = postgres_url(&postgres);
     on(SQLITE, async |site| {
         let token = site.json("latchkey token create --name gone --role viewer")?;

@@ -3,10 +3,10 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::ensure;
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::tools::fetched;
 
-use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 use crate::site::{CONTINUES, REJECTS, SQLITE, Site, on, postgres_url, with_postgres};
 
 const EMPTY: &str = "The store came back empty. It has lost keys from 20";
@@ -94,7 +94,7 @@ async fn a_redis_that_crashed_just_after_its_snapshot_is_noticed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_truncated_table_is_noticed_before_the_next_request_runs() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     on(&postgres_url(&postgres), async |site| {
         is_noticed(site, EMPTY, async || {
             postgres.run("TRUNCATE latchkey.entries").await;
@@ -107,7 +107,7 @@ async fn a_truncated_table_is_noticed_before_the_next_request_runs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_dump_of_postgres_is_noticed() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     on(&postgres_url(&postgres), async |site| {
         let run = |command| site.run(&(with_postgres(&postgres) + command)).map(drop);
         run("pg_dump --format custom --file dump")?;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::wait::until;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 use crate::site::{CONTINUES, on};
 
 /// A proxy that lets connections go mute.
@@ -79,7 +79,7 @@ async fn a_connection_to_redis_is_replaced_after_any_answer_and_during_the_start
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_to_postgres_are_replaced() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     let (firewall, port) = Firewall::before(postgres.port).await;
     let url =
         format!("postgres://postgres@127.0.0.1:{port}/postgres?sslmode=disable&connections=1");

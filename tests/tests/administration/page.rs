@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::manual::commands;
 use latchkey_tests::tools::{can_run, fetched};
 
-use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
 const PAGE: &str = include_str!("../../../docs/stores.md");
@@ -70,7 +70,8 @@ async fn every_command_works_as_it_stands() {
         return;
     }
     let valkey = RedisServer::start_program(&fetched(&["valkey"]).unwrap(), &[]).await;
-    let (mut servers, postgres) = ([RedisServer::start(&[]).await, valkey], Server::start());
+    let (mut servers, postgres) =
+        ([RedisServer::start(&[]).await, valkey], PostgresServer::start());
     on(SQLITE, async |site| {
         let (reader, mut url) = (Reader::default(), SQLITE.to_owned());
         let paid = site.pay(REJECTS, "order", 20).await?;

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hyper::Method;
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_tests::client::Request;
 use latchkey_tests::stage::SECRET;
 use serde_json::Value;
 
-use crate::postgres::Server;
 use crate::site::{SQLITE, Site, on, postgres_url, with};
 use dumps::Dump;
 
@@ -135,7 +135,7 @@ async fn each_store_of_each_release_opens_whole_also_if_its_migration_is_interru
                 is_whole(site, &url, &dump).await.with_context(|| format!("{release} in {url}"))?;
             }
         }
-        let (dump, postgres) = (Dump::read("0e6f6bf", "postgres.sql"), Server::start());
+        let (dump, postgres) = (Dump::read("0e6f6bf", "postgres.sql"), PostgresServer::start());
         postgres.run(&dump.text).await;
         is_whole(site, &postgres_url(&postgres), &dump).await?;
         ensure!(

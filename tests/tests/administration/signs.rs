@@ -1,10 +1,10 @@
 //! Trouble that no client reports still shows.
 
 use anyhow::ensure;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::scenario::pay;
 use latchkey_tests::wait::until;
 
-use crate::redis_server::RedisServer;
 use crate::site::on;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,14 +7,13 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::Method;
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem, check_status, is_in_progress, pay};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::tools::{Tools, output, postgres, program};
 use latchkey_tests::wait::until;
 use serde_json::Value;
-
-use crate::postgres::Server;
 
 /// The rule that goes on after a loss, and the one that rejects requests then. Both say `hold`.
 pub(crate) const CONTINUES: &str = "/direct";
@@ -57,12 +56,12 @@ pub(crate) async fn with(
     Stage::prove_with(options, rules, async |stage| proof(&mut Site { stage, config }).await).await;
 }
 
-pub(crate) fn postgres_url(server: &Server) -> String {
+pub(crate) fn postgres_url(server: &PostgresServer) -> String {
     server.url("postgres", "sslmode=disable")
 }
 
 /// The first line of a script whose Postgres programs use `server`.
-pub(crate) fn with_postgres(server: &Server) -> String {
+pub(crate) fn with_postgres(server: &PostgresServer) -> String {
     format!("export PGHOST=127.0.0.1 PGPORT={} PGUSER=postgres\n", server.port)
 }
 

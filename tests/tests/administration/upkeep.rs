@@ -1,9 +1,9 @@
 //! Passwords, signals, locks, rights and damage around a running server.
 
 use anyhow::ensure;
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 
-use crate::postgres::Server;
-use crate::redis_server::RedisServer;
 use crate::site::{CONTINUES, on, postgres_url};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +31,7 @@ async fn a_new_password_of_redis_and_signals_need_no_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_password_of_postgres_needs_no_restart() {
-    let (postgres, file) = (Server::start(), tempfile::NamedTempFile::new().unwrap());
+    let (postgres, file) = (PostgresServer::start(), tempfile::NamedTempFile::new().unwrap());
     postgres.run("CREATE ROLE secretive LOGIN SUPERUSER PASSWORD 'old'").await;
     std::fs::write(&file, "old").unwrap();
     let options = format!("sslmode=disable&password_file={}", file.path().display());
@@ -48,7 +48,7 @@ async fn a_new_password_of_postgres_needs_no_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_and_damage_in_postgres_are_named() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     let url = postgres_url(&postgres);
     on(&url, async |site| {
         let paid = site.pay(CONTINUES, "order", 20).await?;
@@ -76,7 +76,7 @@ async fn a_lock_and_damage_in_postgres_are_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_answers_gets_advice_that_fits() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     let renamed = RedisServer::start(&["--rename-command", "EVAL", ""]).await;
     let redis = RedisServer::start(&[]).await;
     on(&postgres_url(&postgres), async |site| {

@@ -2,15 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use latchkey_harness::redis::{Cluster, RedisServer};
 use latchkey_tests::chaos::{ChaosProxy, Line};
 use latchkey_tests::stage::{Service, Setup, StoreKind};
 use latchkey_tests::wait::until;
 use tokio::time::sleep;
 
-use crate::cluster::Cluster;
 use crate::fleet::{Fleet, stage};
 use crate::sentinels::{Sentinels, cut_off, named};
-use crate::server::RedisServer;
 
 /// How long a fault lasts, in ms: less than a call may take, than an outage, than a lease, and longer.
 const LENGTHS_MS: [u64; 5] = [200, 800, 1_500, 3_000, 7_000];

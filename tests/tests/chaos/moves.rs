@@ -3,13 +3,13 @@
 use std::os::unix::fs::symlink;
 use std::time::{Duration, Instant};
 
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
 use latchkey_tests::chaos::ChaosProxy;
 use latchkey_tests::stage::{StoreKind, counted};
 use latchkey_tests::wait::until;
 
 use crate::fleet::{Fleet, stage};
-use crate::postgres::Server;
-use crate::server::RedisServer;
 
 /// One server keeps running through `moves`, and the other starts after it. Once the first has followed,
 /// no payment may run twice, and those before have to be counted.
@@ -54,14 +54,15 @@ async fn servers_follow_the_name_of_redis() -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn servers_follow_a_proxy_in_front_of_postgres() -> anyhow::Result<()> {
-    let old = Server::start();
+    let old = PostgresServer::start();
     let new = old.replica();
     let proxy = ChaosProxy::start(([127, 0, 0, 1], old.port).into()).await?;
     pay_through(
         &format!("postgres://postgres@{}/postgres?sslmode=disable", proxy.address()),
         async || {
             new.run("SELECT pg_promote()").await;
-            let size = async |it: &Server| it.run("SELECT 1 FROM latchkey.entries").await.len();
+            let size =
+                async |it: &PostgresServer| it.run("SELECT 1 FROM latchkey.entries").await.len();
             let differ = async || Ok((size(&old).await > size(&new).await + 5).then_some(()));
             until("the old one takes writes", differ).await.unwrap();
             proxy.lead_to(([127, 0, 0, 1], new.port).into());

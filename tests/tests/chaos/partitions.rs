@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::wait::until_some;
 use latchkey_tests::stage::StoreKind;
 
 use crate::fleet::{Fleet, stage};
-use crate::postgres::Server;
 use crate::sentinels::{Sentinels, cut_off, named};
-use crate::server::until;
 
 /// How long clients go on, where nothing stops the old primary and where something does.
 const LONG: Duration = Duration::from_secs(60);
@@ -40,7 +40,7 @@ async fn behind_sentinels(settings: &[&str]) -> anyhow::Result<u64> {
     let redis = Sentinels::start(settings).await;
     pay_through(&redis.url(), ("min-replicas-to-write", !settings.is_empty()), async || {
         cut_off(&redis.nodes[0], true).await;
-        until("another master", async || {
+        until_some("another master", async || {
             (named(&redis.sentinels[0]).await != redis.nodes[0].port).then_some(())
         })
         .await;
@@ -49,14 +49,14 @@ async fn behind_sentinels(settings: &[&str]) -> anyhow::Result<u64> {
 }
 
 async fn on_postgres(is_synchronous: bool) -> anyhow::Result<u64> {
-    let primary = Server::start();
+    let primary = PostgresServer::start();
     primary.run("CREATE ROLE ours LOGIN; CREATE SCHEMA latchkey AUTHORIZATION ours").await;
     let standby = primary.replica();
     if is_synchronous {
         primary.run("ALTER SYSTEM SET synchronous_standby_names = '*'").await;
         primary.run("SELECT pg_reload_conf()").await;
         let synchronous = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'";
-        until("the standby counts", async || primary.run(synchronous).await.pop()).await;
+        until_some("the standby counts", async || primary.run(synchronous).await.pop()).await;
     }
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
     let url = format!("postgres://ours@{hosts}/postgres?sslmode=disable");

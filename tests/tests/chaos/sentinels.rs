@@ -1,8 +1,8 @@
 //! Three Redis servers behind three Sentinels.
 
 use futures_util::future::join_all;
-
-use crate::server::{RedisServer, until};
+use latchkey_harness::redis::RedisServer;
+use latchkey_harness::wait::until_some;
 
 pub(crate) struct Sentinels {
     pub(crate) nodes: Vec<RedisServer>,
@@ -20,7 +20,7 @@ impl Sentinels {
         for replica in &nodes[1..] {
             replica.tell(&format!("REPLICAOF 127.0.0.1 {}", nodes[0].port)).await;
         }
-        until("the replicas have a copy", async || {
+        until_some("the replicas have a copy", async || {
             (nodes[0].info("replication").await.matches("state=online").count() == 2).then_some(())
         })
         .await;
@@ -34,7 +34,7 @@ impl Sentinels {
             node.tell("CLIENT KILL USER default").await;
         }
         for sentinel in &sentinels {
-            until("the Sentinels know all", async || {
+            until_some("the Sentinels know all", async || {
                 sentinel.info("sentinel").await.contains("slaves=2,sentinels=3").then_some(())
             })
             .await;

@@ -1,11 +1,5 @@
 //! The store fails over, or restarts, while clients pay. Through the whole product.
 
-#[path = "../../../state/tests/stores/support/redis/cluster.rs"]
-mod cluster;
-#[expect(dead_code, reason = "this test needs a part of it")]
-#[path = "../../../state/tests/stores/support/redis/server.rs"]
-mod server;
-
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,10 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use cluster::Cluster;
+use latchkey_harness::redis::{Cluster, RedisServer};
+use latchkey_harness::wait::until_some;
 use latchkey_tests::scenario::pay;
 use latchkey_tests::stage::{Options, Stage, StoreKind};
-use server::{RedisServer, until};
 use tokio::task::JoinSet;
 
 const CLIENTS: usize = 12;
@@ -64,8 +58,10 @@ impl Load {
     /// Waits for more payments.
     async fn go_on(&self) {
         let wanted = self.paid.load(Ordering::SeqCst) + PAYMENTS;
-        until("more payments", async || (self.paid.load(Ordering::SeqCst) >= wanted).then_some(()))
-            .await;
+        until_some("more payments", async || {
+            (self.paid.load(Ordering::SeqCst) >= wanted).then_some(())
+        })
+        .await;
     }
 
     async fn end(self) -> anyhow::Result<Vec<Paid>> {
@@ -135,7 +131,7 @@ fn on(url: String) -> Options {
 }
 
 async fn becomes_master(replica: &RedisServer) {
-    until("the replica is the master", async || {
+    until_some("the replica is the master", async || {
         replica.info("replication").await.contains("role:master").then_some(())
     })
     .await;
@@ -146,7 +142,7 @@ async fn sentinels_fail_over_while_clients_pay() {
     let mut master = RedisServer::start(&[]).await;
     let replica = RedisServer::start(&["--replicaof", "127.0.0.1", &master.port.to_string()]).await;
     let sentinel = RedisServer::sentinel(&master).await;
-    until("the sentinel knows the replica", async || {
+    until_some("the sentinel knows the replica", async || {
         let mut ask = redis::cmd("SENTINEL");
         let replicas: Vec<redis::Value> = sentinel.ask(ask.arg("REPLICAS").arg("latchkey")).await;
         let copied = replica.info("replication").await.contains("master_link_status:up");

@@ -3,9 +3,6 @@
 mod page;
 mod program;
 mod queue;
-#[expect(dead_code, reason = "these tests need a part of it")]
-#[path = "../../../state/tests/stores/support/postgres/server.rs"]
-mod server;
 use crate::client_libraries::tools;
 
 use std::collections::BTreeMap;

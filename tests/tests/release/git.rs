@@ -103,7 +103,7 @@ async fn a_new_program_pays_once_with_the_code_in_the_manual() -> Result<()> {
     let (home, service) = (Home::new()?, ports::free()?.to_string());
     new_program(&home.folder)?;
     output(&mut shell("cargo build", &home.folder))?;
-    let postgres = crate::postgres::Server::start();
+    let postgres = latchkey_harness::postgres::PostgresServer::start();
     let (_up, gateway) = home.up(&Tools::find()?.latchkey, &["--upstream", &service]).await?;
     let mut shop = Command::new(Path::new(TEMPORARY).with_file_name("debug/shop"));
     shop.args([postgres.url("postgres", ""), service, format!("http://{gateway}/payments")]);

@@ -8,9 +8,6 @@ mod git;
 mod image;
 mod own_envoy;
 mod package;
-#[allow(dead_code)]
-#[path = "../../../state/tests/stores/support/postgres/server.rs"]
-mod postgres;
 mod up;
 
 use std::path::{Path, PathBuf};

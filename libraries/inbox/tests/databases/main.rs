@@ -1,29 +1,27 @@
 //! The inbox on real databases.
 
 mod lost_commits;
-#[expect(dead_code, reason = "these tests need a part of it")]
-#[path = "../../../../state/tests/stores/support/postgres/server.rs"]
-mod server;
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_inbox::POSTGRES_TABLES;
-use server::Server;
-use sqlx::PgPool;
+use sqlx::{AssertSqlSafe, PgPool};
 
 const PAYMENTS: &str = "CREATE TABLE payments (reference TEXT NOT NULL, amount BIGINT NOT NULL)";
 
 /// It ends when this process does.
-static SERVER: LazyLock<Server> = LazyLock::new(Server::start);
+static SERVER: LazyLock<PostgresServer> = LazyLock::new(PostgresServer::start);
 
 /// Creates a database with this isolation level, and returns its URL.
 async fn create_database(isolation: &str) -> String {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let name = format!("bank{}", NUMBER.fetch_add(1, Ordering::Relaxed));
-    SERVER.run(&format!("CREATE DATABASE {name}")).await;
+    let admin = PgPool::connect(&SERVER.url("postgres", "sslmode=disable")).await.unwrap();
+    sqlx::raw_sql(AssertSqlSafe(format!("CREATE DATABASE {name}"))).execute(&admin).await.unwrap();
     let set = format!("ALTER DATABASE {name} SET default_transaction_isolation = '{isolation}'");
-    SERVER.run(&set).await;
+    sqlx::raw_sql(AssertSqlSafe(set)).execute(&admin).await.unwrap();
     let url = format!("postgres://postgres@127.0.0.1:{}/{name}?sslmode=disable", SERVER.port);
     let pool = PgPool::connect(&url).await.unwrap();
     sqlx::raw_sql(POSTGRES_TABLES).execute(&pool).await.unwrap();
@@ -68,7 +66,7 @@ mod sqlite {
         let options = SqliteConnectOptions::new()
             .filename(folder.path().join("bank.sqlite"))
             .create_if_missing(true)
-            .busy_timeout(super::server::PATIENCE);
+            .busy_timeout(latchkey_harness::wait::DEADLINE);
         let pool = sqlx::SqlitePool::connect_with(options).await.unwrap();
         sqlx::raw_sql(latchkey_inbox::SQLITE_TABLES).execute(&pool).await.unwrap();
         sqlx::raw_sql(super::PAYMENTS).execute(&pool).await.unwrap();

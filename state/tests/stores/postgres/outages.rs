@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_state::postgres::PostgresStore;
 use latchkey_state::{Collection, Kept, Name, Store as _, StoreError, Swapped, Value, Write};
 use tokio::task::JoinSet;
 
-use crate::support::postgres::{SHARED, Server, connect, eventually, new_schema};
+use crate::support::postgres::{SHARED, connect, eventually, new_schema};
 use crate::support::{get, name, put, value};
 
 /// Puts one new entry.
@@ -24,7 +25,7 @@ async fn put_one(store: &PostgresStore, name: Name) -> Result<Value, StoreError>
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_under_load_loses_nothing_that_was_acknowledged() {
-    let server = Server::start();
+    let server = PostgresServer::start();
     let url = server.url("postgres", "sslmode=disable&timeout_ms=60000");
     let store = Arc::new(connect(&url).await.unwrap());
     let stop = Arc::new(AtomicBool::new(false));
@@ -85,7 +86,7 @@ async fn a_full_server_is_an_error_and_a_lost_connection_is_replaced() {
 
 #[tokio::test]
 async fn a_replica_is_used_after_its_promotion_only() {
-    let primary = Server::start();
+    let primary = PostgresServer::start();
     let replica = primary.replica();
     let options = "sslmode=disable&timeout_ms=60000";
     let refused = connect(&replica.url("postgres", options)).await.unwrap_err();
@@ -106,7 +107,7 @@ async fn a_replica_is_used_after_its_promotion_only() {
 
 #[tokio::test]
 async fn a_missing_standby_is_named_and_does_not_use_up_connections() {
-    let server = Server::start();
+    let server = PostgresServer::start();
     let store = connect(&server.url("postgres", "sslmode=disable&connections=2")).await.unwrap();
     server.run("ALTER SYSTEM SET synchronous_standby_names = '*'").await;
     server.run("SELECT pg_reload_conf()").await;

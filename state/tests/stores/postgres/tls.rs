@@ -1,13 +1,12 @@
 //! TLS with a private authority and client certificates.
 
-use std::fs;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::path::Path;
 
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_state::{Store as _, StoreError};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
-use crate::support::postgres::{Server, connect, eventually};
+use crate::support::postgres::{connect, eventually};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -29,15 +28,12 @@ fn certify(folder: &Path, name: &str, authority: &Authority) {
 
 /// Writes a file that only Postgres can read.
 fn write(path: &Path, text: &str) {
-    fs::write(path, text).unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
-    let owner = fs::metadata(path.parent().unwrap()).unwrap();
-    chown(path, Some(owner.uid()), Some(owner.gid())).unwrap();
+    latchkey_harness::postgres::write_private(path, text).unwrap();
 }
 
 #[tokio::test]
 async fn both_sides_show_certificates() {
-    let server = Server::start();
+    let server = PostgresServer::start();
     let folder = server.folder.display();
     let with =
         |ca: &str| server.url("certified", &format!("timeout_ms=60000&ca={folder}/{ca}.crt"));

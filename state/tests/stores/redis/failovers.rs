@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use latchkey_core::time::StoreTime;
+use latchkey_harness::redis::{Cluster, RedisServer};
+use latchkey_harness::wait::until_some;
 use latchkey_state::{Kept, Name, Store, StoreError, Swapped, Write};
 use tokio::task::JoinSet;
 
 use super::outages::{attempt, recovered};
-use crate::support::redis::cluster::Cluster;
 use crate::support::redis::connect;
-use crate::support::redis::server::{RedisServer, until};
 use crate::support::{name, now, put, swap, value};
 
 /// Writes whose result is unknown, until `stop`. All are void soon after they are sent.
@@ -52,14 +52,14 @@ async fn fail_over(url: &str, master: &RedisServer, new: &RedisServer) {
     for shard in 0..16 {
         let name = Name([shard << 4; 32]);
         let write = || Write { name, ..put(0, None, &value("after"), Kept::Listed) };
-        until("every shard works", async || attempt(&*store, write()).await.ok()).await;
+        until_some("every shard works", async || attempt(&*store, write()).await.ok()).await;
     }
     stop.store(true, Ordering::SeqCst);
     let unknown = servers.join_all().await.concat();
     assert!(!unknown.is_empty(), "no server noticed the failover");
 
     let end = unknown.iter().map(|write| write.void_after).max().unwrap();
-    until("all writes are void", async || (now(&*store).await > end).then_some(())).await;
+    until_some("all writes are void", async || (now(&*store).await > end).then_some(())).await;
     let before = present(&*store, &unknown).await;
     master.thaw();
     role(master, "slave").await;
@@ -67,7 +67,7 @@ async fn fail_over(url: &str, master: &RedisServer, new: &RedisServer) {
 }
 
 async fn role(server: &RedisServer, role: &str) {
-    until(role, async || {
+    until_some(role, async || {
         server.info("replication").await.contains(&format!("role:{role}")).then_some(())
     })
     .await;
@@ -84,7 +84,7 @@ async fn sentinels_fail_over() {
     let master = RedisServer::start(&[]).await;
     let replica = replica_of(&master).await;
     let sentinel = RedisServer::sentinel(&master).await;
-    until("the sentinel knows the replica", async || {
+    until_some("the sentinel knows the replica", async || {
         let mut ask = redis::cmd("SENTINEL");
         let replicas: Vec<redis::Value> = sentinel.ask(ask.arg("REPLICAS").arg("latchkey")).await;
         (!replicas.is_empty()).then_some(())
@@ -127,7 +127,7 @@ async fn sentinels_that_name_an_old_master_do_not_count() {
 async fn replica_of(master: &RedisServer) -> RedisServer {
     let port = master.port.to_string();
     let replica = RedisServer::start(&["--replicaof", "127.0.0.1", &port]).await;
-    until("the replica has a copy", async || {
+    until_some("the replica has a copy", async || {
         replica.info("replication").await.contains("master_link_status:up").then_some(())
     })
     .await;

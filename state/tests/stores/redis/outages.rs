@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_core::time::StoreTime;
+use latchkey_harness::redis::RedisServer;
+use latchkey_harness::wait::until_some;
 use latchkey_state::{Change, Collection, Kept, Store, StoreError, SwapResult, Swapped, Write};
 
 use crate::support::redis::connect;
-use crate::support::redis::server::{RedisServer, until};
 use crate::support::{EVER, get, listed, name, now, put, swap, value};
 
 /// The answer to one write.
@@ -17,7 +18,7 @@ pub(super) async fn attempt(store: &dyn Store, write: Write) -> Result<SwapResul
 
 /// Waits until the store answers.
 pub(super) async fn recovered(store: &dyn Store) {
-    until("the store works again", async || {
+    until_some("the store works again", async || {
         let answer = attempt(store, Write::check(name(0), None)).await;
         assert!(!matches!(answer, Err(StoreError::Unfit(_) | StoreError::Unreadable(_))));
         answer.ok()
@@ -66,7 +67,7 @@ async fn a_connection_that_redis_closed_costs_no_request() {
     // The store does not replace a connection that is younger.
     tokio::time::sleep(Duration::from_millis(60)).await;
     let () = server.ask(redis::cmd("CLIENT").arg("KILL").arg("TYPE").arg("normal")).await;
-    until("the connection is closed", async || {
+    until_some("the connection is closed", async || {
         let clients: String = server.ask(redis::cmd("CLIENT").arg("LIST")).await;
         (!clients.contains("cmd=eval")).then_some(())
     })
@@ -92,7 +93,8 @@ async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
     let frozen = attempt(&*store, late).await;
     assert!(matches!(frozen, Err(StoreError::Unavailable(_))), "{frozen:?}");
     server.thaw();
-    until("Redis runs the late write", async || (calls().await >= before + 2).then_some(())).await;
+    until_some("Redis runs the late write", async || (calls().await >= before + 2).then_some(()))
+        .await;
     recovered(&*store).await;
     assert_eq!(get(&*store, 1).await, None);
 }

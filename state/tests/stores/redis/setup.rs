@@ -1,9 +1,10 @@
 //! What is refused, and what the errors say.
 
+use latchkey_harness::redis::RedisServer;
+use latchkey_harness::wait::until_some;
 use latchkey_state::{Kept, StoreError, Swapped};
 
 use crate::support::redis::connect;
-use crate::support::redis::server::{RedisServer, until};
 use crate::support::{get, put, swap, value};
 
 /// The reason why a store cannot be used.
@@ -55,7 +56,7 @@ async fn a_url_must_fit_what_it_points_at() {
     let mut slots = redis::cmd("CLUSTER");
     let () = node.ask(slots.arg("ADDSLOTS").arg((0..16384).collect::<Vec<_>>())).await;
     let cluster = node.url("").replace("redis:", "redis+cluster:");
-    until("the cluster is up", async || connect(&cluster).await.ok()).await;
+    until_some("the cluster is up", async || connect(&cluster).await.ok()).await;
     // It has no host name, so it calls itself `?`.
     node.set("cluster-preferred-endpoint-type", "hostname").await;
     connect(&cluster).await.unwrap();

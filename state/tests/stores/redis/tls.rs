@@ -5,6 +5,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use latchkey_harness::redis::RedisServer;
+use latchkey_harness::wait::until_some;
 use latchkey_state::StoreError;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustls::crypto::ring;
@@ -17,7 +19,6 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::support::now;
 use crate::support::redis::connect;
-use crate::support::redis::server::{RedisServer, until};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -94,8 +95,10 @@ async fn private_authorities_and_client_certificates_work() {
     std::fs::copy(&other, &ours).unwrap();
     let _: u32 = server.ask(redis::cmd("CLIENT").arg(&["KILL", "TYPE", "normal"])).await;
     let is_untrusted = |error: &StoreError| error.to_string().contains("certificate");
-    until("the old authority is gone", async || store.counts().await.err().filter(is_untrusted))
-        .await;
+    until_some("the old authority is gone", async || {
+        store.counts().await.err().filter(is_untrusted)
+    })
+    .await;
     std::fs::write(&ours, trusted).unwrap();
-    until("the authority is back", async || store.counts().await.ok()).await;
+    until_some("the authority is back", async || store.counts().await.ok()).await;
 }

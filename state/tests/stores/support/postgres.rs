@@ -1,20 +1,17 @@
 //! Stores in a real Postgres.
 
-mod server;
-
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
 
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::wait::until_some;
 use latchkey_state::postgres::PostgresStore;
 use latchkey_state::{Store, StoreError};
 
 use super::Fixture;
-use server::PATIENCE;
-pub(crate) use server::Server;
 
 /// The server that tests share.
-pub(crate) static SHARED: LazyLock<Server> = LazyLock::new(Server::start);
+pub(crate) static SHARED: LazyLock<PostgresServer> = LazyLock::new(PostgresServer::start);
 
 /// A store in a schema of its own.
 pub(crate) struct Postgres(Arc<PostgresStore>);
@@ -42,9 +39,5 @@ pub(crate) async fn connect(url: &str) -> Result<PostgresStore, StoreError> {
 
 /// Waits until `condition` holds.
 pub(crate) async fn eventually(condition: impl AsyncFn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !condition().await {
-        assert!(Instant::now() < deadline, "it never happens");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until_some("the condition holds", async || condition().await.then_some(())).await;
 }

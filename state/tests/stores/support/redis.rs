@@ -1,17 +1,13 @@
 //! Stores on a Redis that all tests share.
 
-pub(crate) mod cluster;
-pub(crate) mod server;
-
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
+use latchkey_harness::redis::{Cluster, RedisServer};
 use latchkey_state::redis::RedisStore;
 use latchkey_state::{Store, StoreError};
 use tokio::sync::{Mutex, MutexGuard};
 
-use self::cluster::Cluster;
-use self::server::RedisServer;
 use super::Fixture;
 
 pub(crate) async fn connect(url: &str) -> Result<Arc<dyn Store>, StoreError> {

@@ -5,9 +5,8 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use data_encoding::HEXLOWER;
+use latchkey_harness::redis::RedisServer;
 use serde_json::Value;
-
-use crate::redis_server::RedisServer;
 
 /// How long the keys and tokens of a dump are kept.
 const KEPT_S: u64 = 90 * 24 * 3_600;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use latchkey_harness::postgres::PostgresServer;
 use latchkey_inbox::{Event, Inbox};
 use latchkey_tests::client::Request;
 use latchkey_tests::ports;
@@ -15,7 +16,6 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use crate::services::program;
-use crate::services::server::Server;
 
 const EVENTS: usize = 300;
 const ACCOUNTS: usize = 20;
@@ -48,7 +48,7 @@ async fn consume(queue: Arc<Mutex<Vec<Event>>>, service: SocketAddr) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_event_is_applied_once_in_any_order() {
-    let postgres = Server::start();
+    let postgres = PostgresServer::start();
     let url = postgres.url("postgres", "sslmode=disable");
     let database = PgPool::connect(&url).await.unwrap();
     program::create_tables(&database).await.unwrap();

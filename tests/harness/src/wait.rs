@@ -47,3 +47,20 @@ pub async fn within<T>(
         .await
         .with_context(|| format!("{what} took longer than {DEADLINE:?}"))?
 }
+
+/// Like [`until`], but panics after [`DEADLINE`].
+pub async fn until_some<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    until(what, async || Ok(look().await)).await.unwrap()
+}
+
+/// Like [`until_some`], but blocks the thread.
+pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(value) = look() {
+            return value;
+        }
+        assert!(started.elapsed() < DEADLINE, "waited {DEADLINE:?} until {what}");
+        std::thread::sleep(LOOK);
+    }
+}

@@ -21,7 +21,7 @@ while read -r event pid; do
     ended) left="${left%% $pid *} ${left#* $pid }" ;;
   esac
 done
-for pid in $left; do kill -KILL "$pid" 2>/dev/null; done
+for pid in $left; do kill -"$3" "$pid" 2>/dev/null; done
 for pid in $left; do
   turns=0
   while kill -0 "$pid" 2>/dev/null && [ $turns -lt 50 ]; do sleep 0.1; turns=$((turns + 1)); done
@@ -49,10 +49,14 @@ impl Watchdog {
     /// # Errors
     /// When there is no `sh`.
     pub fn start(folder: &Path, keep: bool) -> anyhow::Result<Self> {
+        Self::with_signal(folder, keep, "KILL")
+    }
+
+    pub(super) fn with_signal(folder: &Path, keep: bool, signal: &str) -> anyhow::Result<Self> {
         let mut script = Command::new("sh")
             .args(["-c", SCRIPT, "latchkey-watchdog"])
             .arg(folder)
-            .arg(if keep { "keep" } else { "remove" })
+            .args([if keep { "keep" } else { "remove" }, signal])
             .current_dir("/")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())

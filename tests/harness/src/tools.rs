@@ -58,7 +58,7 @@ impl Tools {
         }
     }
 
-    /// Another program of this crate.
+    /// Another program of the workspace.
     ///
     /// # Errors
     /// When it is not built.
@@ -169,7 +169,7 @@ fn variable(name: &str) -> Option<PathBuf> {
 }
 
 /// The folder that this program was built in, without the `deps` of test programs.
-fn binaries() -> anyhow::Result<PathBuf> {
+pub(crate) fn binaries() -> anyhow::Result<PathBuf> {
     if let Some(binaries) = variable("LATCHKEY_BINARIES") {
         return Ok(binaries);
     }

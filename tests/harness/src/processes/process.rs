@@ -3,7 +3,7 @@
 use std::fs::{File, OpenOptions};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
@@ -41,12 +41,21 @@ impl Process {
         folder: &Path,
         watchdog: &Watchdog,
     ) -> anyhow::Result<Self> {
+        Self::redirected(name, command, folder, watchdog, |_| {})
+    }
+
+    /// Like [`Self::start`], but `redirect` can send the output somewhere else.
+    pub(crate) fn redirected(
+        name: &str,
+        command: &mut Command,
+        folder: &Path,
+        watchdog: &Watchdog,
+        redirect: impl FnOnce(&mut Command),
+    ) -> anyhow::Result<Self> {
         let log = folder.join(format!("{name}.log"));
         let file = append(&log)?;
+        redirect(command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file));
         let child = command
-            .stdin(Stdio::null())
-            .stdout(file.try_clone()?)
-            .stderr(file)
             .process_group(0)
             .spawn()
             .with_context(|| format!("cannot start {name} ({:?})", command.get_program()))?;
@@ -82,6 +91,14 @@ impl Process {
     /// When it has not ended within `deadline`.
     pub fn terminate(&mut self, deadline: Duration) -> anyhow::Result<ExitStatus> {
         self.signal(Signal::TERM)?;
+        self.wait(deadline)
+    }
+
+    pub(crate) fn take_stdout(&mut self) -> Option<ChildStdout> {
+        self.child.stdout.take()
+    }
+
+    pub(crate) fn wait(&mut self, deadline: Duration) -> anyhow::Result<ExitStatus> {
         let started = Instant::now();
         loop {
             if let Some(status) = self.child.try_wait()? {
@@ -89,7 +106,7 @@ impl Process {
                 return Ok(status);
             }
             if started.elapsed() > deadline {
-                bail!("{} has not ended {deadline:?} after it was asked to", self.name);
+                bail!("{} has not ended within {deadline:?}", self.name);
             }
             std::thread::sleep(LOOK);
         }

@@ -1,29 +1,34 @@
 //! A real Redis cluster, for the time of a test.
 
-use futures_util::future::join_all;
-
-use super::server::{RedisServer, until};
+use super::server::RedisServer;
+use crate::wait::until_some;
 
 /// Three masters, and replicas of the first one.
-pub(crate) struct Cluster {
-    pub(crate) masters: Vec<RedisServer>,
-    pub(crate) replicas: Vec<RedisServer>,
+pub struct Cluster {
+    /// Each has a third of the slots.
+    pub masters: Vec<RedisServer>,
+    /// They follow the first master.
+    pub replicas: Vec<RedisServer>,
 }
 
 impl Cluster {
-    pub(crate) async fn start(replicas: usize) -> Self {
+    /// Starts one, and waits until its replicas have a copy.
+    pub async fn start(replicas: usize) -> Self {
         // Only clusters with replicas are there to fail over.
         let timeout_ms = if replicas > 0 { "1000" } else { "60000" };
         let settings = ["--cluster-enabled", "yes", "--cluster-node-timeout", timeout_ms];
-        let nodes = (0..3 + replicas).map(|_| RedisServer::start(&settings));
-        let mut masters = join_all(nodes).await;
+        let mut masters = Vec::new();
+        for _ in 0..3 + replicas {
+            masters.push(RedisServer::start(&settings).await);
+        }
         let replicas = masters.split_off(3);
         let cluster = Self { masters, replicas };
         cluster.join().await;
         cluster
     }
 
-    pub(crate) fn url(&self) -> String {
+    /// A URL with the second master.
+    pub fn url(&self) -> String {
         format!("redis+cluster://127.0.0.1:{}", self.masters[1].port)
     }
 
@@ -46,7 +51,7 @@ impl Cluster {
         self.wait_for("cluster_state:ok").await;
         for replica in &self.replicas {
             let () = replica.ask(redis::cmd("CLUSTER").arg("REPLICATE").arg(&id)).await;
-            until("the replica has a copy", async || {
+            until_some("the replica has a copy", async || {
                 replica.info("replication").await.contains("master_link_status:up").then_some(())
             })
             .await;
@@ -57,7 +62,7 @@ impl Cluster {
     async fn wait_for(&self, state: &str) {
         let known = format!("cluster_known_nodes:{}", self.nodes().count());
         for node in self.nodes() {
-            until(state, async || {
+            until_some(state, async || {
                 let info: String = node.ask(redis::cmd("CLUSTER").arg("INFO")).await;
                 (info.contains(state) && info.contains(&known)).then_some(())
             })

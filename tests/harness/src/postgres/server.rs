@@ -1,0 +1,99 @@
+//! A real Postgres, for the time of a test.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::process::Signal;
+#[cfg(feature = "full")]
+use tokio_postgres::{NoTls, SimpleQueryMessage};
+
+use crate::ports;
+use crate::processes::{Folder, Process};
+use crate::tools::output;
+use crate::wait::{DEADLINE, eventually};
+
+/// How each user logs in.
+const LOGINS: &str = "
+local   all,replication all           trust
+hostssl all             certified all cert
+host    all             secretive all scram-sha-256
+host    all             all       all trust
+";
+
+/// A server that ends when dropped. It gets `QUIT`, because `KILL` would leak its shared memory.
+pub struct PostgresServer {
+    process: Process,
+    /// Its files and its socket are in `data` below this folder.
+    pub folder: PathBuf,
+    /// Its port on loopback.
+    pub port: u16,
+}
+
+impl PostgresServer {
+    /// Starts an empty server.
+    pub fn start() -> Self {
+        Self::with_data(super::create)
+    }
+
+    /// Starts a replica of this server.
+    pub fn replica(&self) -> Self {
+        Self::with_data(|folder, port| {
+            let mut copy = super::program("pg_basebackup", folder)?;
+            copy.args(["--username=postgres", "--write-recovery-conf", "--checkpoint=fast"]);
+            copy.args(["--no-sync", "-p", &self.port.to_string(), "-h"]);
+            output(copy.arg(self.folder.join("data")))?;
+            super::serve(folder, port)
+        })
+    }
+
+    fn with_data(create: impl FnOnce(&Path, u16) -> anyhow::Result<Command>) -> Self {
+        let (folder, port) = (Folder::with_signal("QUIT").unwrap(), ports::free().unwrap().port());
+        let mut command = create(folder.path(), port).unwrap();
+        fs::write(folder.path().join("data/pg_hba.conf"), LOGINS).unwrap();
+        command.args(["-c", "fsync=off", "-c", "max_connections=400"]);
+        // The default that differs most from what the store needs.
+        command.args(["-c", "default_transaction_isolation=serializable"]);
+        let mut process = folder.start("postgres", &mut command);
+        eventually("Postgres is ready", || {
+            process.check_alive().unwrap();
+            let file = fs::read_to_string(folder.path().join("data/postmaster.pid")).ok()?;
+            let status = file.lines().nth(7)?;
+            matches!(status.trim(), "ready" | "standby").then_some(())
+        });
+        Self { process, folder: folder.path().to_owned(), port }
+    }
+
+    /// Its log so far.
+    pub fn log(&self) -> String {
+        self.process.log().unwrap()
+    }
+
+    /// A URL for `user`, with `options`.
+    pub fn url(&self, user: &str, options: &str) -> String {
+        format!("postgres://{user}@127.0.0.1:{}/postgres?{options}", self.port)
+    }
+
+    /// Runs statements as the administrator, and returns the first column.
+    #[cfg(feature = "full")]
+    pub async fn run(&self, statements: &str) -> Vec<String> {
+        let url = self.url("postgres", "sslmode=disable");
+        let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();
+        tokio::spawn(connection);
+        // Replicas refuse this server's default.
+        client.batch_execute("SET default_transaction_isolation = 'read committed'").await.unwrap();
+        let answers = client.simple_query(statements).await.unwrap();
+        let row = |answer| {
+            let SimpleQueryMessage::Row(row) = answer else { return None };
+            row.get(0).map(str::to_owned)
+        };
+        answers.into_iter().filter_map(row).collect()
+    }
+}
+
+impl Drop for PostgresServer {
+    fn drop(&mut self) {
+        // If this fails, dropping the process kills it.
+        let _ = self.process.signal(Signal::QUIT).and_then(|()| self.process.wait(DEADLINE));
+    }
+}
