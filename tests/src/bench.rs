@@ -28,7 +28,7 @@ pub use scale::{ScalePlan, scale};
 use site::{Site, add_rules};
 pub use store::{Filler, StorePlan, StoreReport, store};
 
-/// How long each load lasts that opens connections and fills caches.
+/// The duration of the warm-up, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The largest body of a request that the peer surely replays, in bytes.
@@ -128,7 +128,7 @@ impl Case {
 /// Measures everything, in each of `deployments`.
 ///
 /// # Errors
-/// When a stage does not start, or any response is not what it must be.
+/// When a stage does not start, or a response is wrong.
 pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Report> {
     let mut sites = Vec::new();
     for (at, &deployment) in deployments.iter().enumerate() {

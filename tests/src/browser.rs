@@ -1,8 +1,6 @@
-//! A Chromium, led as a person would lead it: real mouse and key events, and what a page then
-//! shows, says to its console, and asks of the network.
+//! Controls Chromium with real mouse and key events, and reads a page's content, console and requests.
 //!
-//! It is spoken to with the protocol of its developer tools, of which this has what tests of the
-//! dashboard need and nothing else. There is one browser for a test, and each page in it has its
+//! It uses the protocol of the developer tools. Each test has one browser, and each page has its
 //! own cookies and storage.
 
 mod connection;
@@ -30,9 +28,8 @@ use connection::Connection;
 /// Where Chromium writes the address of its developer tools, in its folder.
 const ADDRESS_FILE: &str = "DevToolsActivePort";
 
-/// How it is started. It only loads the tests' own pages, so that it needs no sandbox, which
-/// would need rights that root in a container has not; it calls no other host on its own; and
-/// it takes neither a display nor much of the memory that containers share.
+/// Chromium's flags. Its sandbox does not work for root in a container, and it only loads the
+/// tests' pages. It calls no other host, and needs no display and little shared memory.
 const FLAGS: [&str; 16] = [
     "--headless=new",
     "--remote-debugging-port=0",
@@ -68,7 +65,7 @@ impl Browser {
     /// Starts one.
     ///
     /// # Errors
-    /// When there is none, or it does not start.
+    /// When Chromium is missing, or does not start.
     pub async fn start() -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("latchkey-chromium-").tempdir()?.keep();
         let watchdog = Watchdog::start(&folder, false)?;
@@ -86,7 +83,7 @@ impl Browser {
     /// An empty page with fresh cookies and storage.
     ///
     /// # Errors
-    /// When Chromium makes none.
+    /// When Chromium cannot open one.
     pub async fn page(&self) -> anyhow::Result<Page> {
         let made = async {
             let browser = self.connection.session(None);
@@ -111,11 +108,10 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Its own processes, too, which else still write to the folder while the watchdog removes
-        // it. All are of the group that the first one leads.
+        // Kills the whole group. Otherwise its children write to the folder while the watchdog removes it.
         let group = i32::try_from(self.process.pid()).ok().and_then(Pid::from_raw);
         if let Some(group) = group {
-            // An error means that it has ended already, which is what is wanted.
+            // An error means that it has already ended.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }

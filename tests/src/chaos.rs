@@ -1,7 +1,6 @@
 //! A proxy for TCP connections that can delay, hold and break what passes through.
 //!
-//! It stands between a gateway and the state endpoint, or between the server and its store, so
-//! that tests can say what the network does instead of hoping for it.
+//! Tests use it to control the network between a gateway and the server, or the server and its store.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +20,7 @@ const PIECE_BYTES: usize = 16 * 1024;
 /// What happens to bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Weather {
-    /// They pass, each piece after a delay between nothing and this, which is another for each.
+    /// They pass. Each piece gets a different delay, up to this one.
     Passing { jitter: Duration },
     /// They wait.
     Held,
@@ -32,7 +31,7 @@ enum Weather {
 /// A long or slow link.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Line {
-    /// There and back. A new connection takes one more.
+    /// The round trip. A new connection takes one more.
     pub round_trip_ms: u64,
     /// By how many percent each way can be shorter or longer.
     pub jitter_percent: u32,
@@ -66,7 +65,7 @@ pub struct ChaosProxy {
 // === impl ChaosProxy ===
 
 impl ChaosProxy {
-    /// Starts one before `target`, letting everything pass.
+    /// Starts a proxy in front of `target`. It lets everything pass.
     ///
     /// # Errors
     /// When it cannot listen.
@@ -89,7 +88,7 @@ impl ChaosProxy {
         Ok(Self { address, weather, way, task })
     }
 
-    /// From now on it is this line.
+    /// Simulates this link from now on.
     pub fn set_line(&self, line: Line) {
         lock(&self.way).line = line;
     }
@@ -131,12 +130,12 @@ impl ChaosProxy {
         self.weather.send_replace(Weather::Passing { jitter });
     }
 
-    /// Holds everything until another word.
+    /// Holds everything until the mode changes.
     pub fn hold(&self) {
         self.weather.send_replace(Weather::Held);
     }
 
-    /// Breaks every connection, and new ones too, until another word.
+    /// Breaks open and new connections until the mode changes.
     pub fn break_off(&self) {
         self.weather.send_replace(Weather::Broken);
     }
@@ -243,8 +242,8 @@ async fn copy(
     let _ended = tokio::join!(send, deliver);
 }
 
-/// A part of `jitter` that differs from piece to piece and is the same in every run: steps of
-/// the golden ratio fall evenly over a range without ever settling into a rhythm.
+/// A part of `jitter` that differs for each piece, but not between runs. Steps of the golden ratio
+/// spread evenly and never repeat.
 fn part_of(jitter: Duration, number: u64) -> Duration {
     const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
     let fraction = number.wrapping_mul(GOLDEN) >> 32;

@@ -1,4 +1,4 @@
-//! A client of the gateway, as strange as a test needs it.
+//! A client of the gateway that can also send unusual requests.
 
 mod body;
 pub mod raw;
@@ -17,8 +17,7 @@ use tokio::net::TcpStream;
 use crate::wait::within;
 use body::Chunks;
 
-/// The name that clients know a fleet of gateways by: whichever of them a retry comes to, it is
-/// the same request.
+/// The host name of all gateways, so that a retry is the same request at each.
 pub const HOST_NAME: &str = "payments.example";
 
 /// How much of a long key is shown.
@@ -102,7 +101,7 @@ impl Request {
     /// With one more header line.
     ///
     /// # Panics
-    /// When name or value are none that HTTP allows; [`raw`] sends those.
+    /// When the name or the value is invalid in HTTP. Use [`raw`] to send those.
     #[must_use]
     pub fn header(mut self, name: &str, value: impl AsRef<[u8]>) -> Self {
         let name = HeaderName::try_from(name).expect("a header name");
@@ -234,7 +233,7 @@ impl Response {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// The body as JSON, null when it is none.
+    /// The body as JSON, or null if it is invalid.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
@@ -258,7 +257,7 @@ impl Response {
         self.header("idempotent-replayed") == Some("true")
     }
 
-    /// When to come again, if it says so.
+    /// The value of `Retry-After`.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         let seconds = self.header("retry-after")?.parse().ok()?;

@@ -61,7 +61,7 @@ impl Far {
         Ok(Self { gateway: side.gateway().address(), side, store_link, stage })
     }
 
-    /// Starts the server again, so that it has never known another line.
+    /// Restarts the server, so that it only knows the current link.
     ///
     /// # Errors
     /// If it does not start.

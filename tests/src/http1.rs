@@ -3,8 +3,8 @@
 /// Ends a head, and the trailers.
 const END: &[u8] = b"\r\n\r\n";
 
-/// Which way a message goes: a request that says nothing of its length has no body, a response's
-/// body then ends with its connection.
+/// The direction of a message. Without a length, a request has no body, and a response ends with
+/// its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// To a server.
@@ -51,7 +51,7 @@ impl Message {
         Some((message, head + END.len() + length))
     }
 
-    /// Every message of a connection that was closed after `bytes`; of the last, what came.
+    /// All messages of a connection that closed after `bytes`. The last one can be incomplete.
     #[must_use]
     pub fn all(mut bytes: &[u8], side: Side) -> Vec<Self> {
         let mut messages = Vec::new();
@@ -126,7 +126,7 @@ fn chunks(bytes: &[u8]) -> Option<(Vec<u8>, Vec<(String, String)>, usize)> {
         let size = std::str::from_utf8(&rest[..line]).ok()?.split(';').next()?;
         let size = usize::from_str_radix(size.trim(), 16).ok()?;
         if size == 0 {
-            // What follows is as the end of a head, with no line where there are no trailers.
+            // Trailers have the format of headers, and can be empty.
             let end = position(&rest[line..], END)?;
             let trailers = String::from_utf8_lossy(&rest[line..line + end]).into_owned();
             return Some((body, lines(&trailers), at + line + end + END.len()));

@@ -7,7 +7,7 @@ use crate::stage::Setup;
 /// Adds a listener at `front` that passes everything on to the gateway over HTTP/2, trailers too.
 ///
 /// # Errors
-/// When `setup` has been changed beyond recognition.
+/// When `setup` lacks the text that this replaces.
 pub fn put_in_front(front: SocketAddr, setup: &mut Setup) -> anyhow::Result<()> {
     let listener = include_str!("http2/listener.yaml");
     let cluster = include_str!("http2/cluster.yaml");

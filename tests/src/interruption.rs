@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// What shells say of a program that a signal ended, plus the signal's number.
+/// After a signal, the exit code is this plus the signal's number.
 const SIGNAL_EXIT_BASE: u8 = 128;
 
 /// The signals that end a program.
@@ -27,7 +27,7 @@ impl Interruption {
         })
     }
 
-    /// The number of the first that comes.
+    /// Waits for a signal, and returns its number.
     async fn any(&mut self) -> u8 {
         let kind = tokio::select! {
             _ = self.interrupt.recv() => SignalKind::interrupt(),
@@ -42,7 +42,7 @@ impl Interruption {
 /// with it every process and folder that it holds.
 ///
 /// # Errors
-/// Those of `work`.
+/// When `work` fails.
 pub async fn until_interrupted(
     work: impl Future<Output = anyhow::Result<ExitCode>>,
 ) -> anyhow::Result<ExitCode> {

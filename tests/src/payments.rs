@@ -49,8 +49,7 @@ use ledger::Ledger;
 
 /// Serves payments on `listen` and the control endpoint on `control` until the process ends.
 ///
-/// With `minimal` it returns 201 for everything and writes nothing down, so that a benchmark
-/// measures what stands before it.
+/// With `minimal` it returns 201 for everything and records nothing, so benchmarks measure only the gateway.
 ///
 /// # Errors
 /// When the ledger cannot be opened, or a listener cannot be bound.

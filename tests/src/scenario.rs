@@ -1,5 +1,4 @@
-//! What a newcomer is shown, and what must always hold: payments that are retried through a real
-//! gateway, whatever dies in between.
+//! Clients retry payments through a real gateway while its parts fail.
 //!
 //! Each step is one function. The demo runs all of them on one stage and prints what it sees; the
 //! end-to-end tests run each on a stage of its own, on every store.
@@ -24,8 +23,7 @@ pub use numbers::{check_number, check_unguarded, number_responses};
 pub use retries::*;
 pub use upstreams::*;
 
-/// Plays one step alone, on a SQLite store behind one gateway that is set up as `change` has
-/// it.
+/// Runs one step on SQLite, behind one gateway that `change` sets up.
 ///
 /// # Panics
 /// With the logs, when the step fails or there is no stage.

@@ -1,9 +1,7 @@
 //! An upstream that sends scripted responses, byte for byte, and keeps its requests.
 //!
-//! The payments service responds as services do. This is for everything else that HTTP allows, and
-//! for what must reach an upstream untouched. It is reached below `/BOOK/scripted/` of each book
-//! of the payments service, so that every rule can be tried on it. Answers go by the last segment
-//! of the path, which is the request's name.
+//! Use it for unusual HTTP, and to see exactly what reaches an upstream. Its paths are
+//! `/BOOK/scripted/NAME`, so it works with every rule. `NAME` selects the responses.
 
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -46,7 +44,7 @@ struct Scene {
 /// Leads a gateway's routes for [`path`] to an upstream on this machine.
 ///
 /// # Errors
-/// When `setup` has been changed beyond recognition.
+/// When `setup` lacks the text that this replaces.
 pub fn lead_to(upstream: SocketAddr, setup: &mut Setup) -> anyhow::Result<()> {
     let route = include_str!("scripted/route.yaml");
     let port = upstream.port().to_string();
@@ -78,7 +76,7 @@ impl Scripted {
     /// # Errors
     /// When it cannot listen.
     pub async fn start() -> anyhow::Result<Self> {
-        // It is never down, so that any port is its own from now on.
+        // It never restarts, so any port will do.
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
             .await
             .context("the scripted upstream cannot listen")?;
@@ -91,7 +89,7 @@ impl Scripted {
     /// Leads a gateway's routes to it.
     ///
     /// # Errors
-    /// When `setup` has been changed beyond recognition.
+    /// When `setup` lacks the text that this replaces.
     pub fn stand_behind(&self, setup: &mut Setup) -> anyhow::Result<()> {
         lead_to(self.address, setup)
     }

@@ -1,8 +1,7 @@
-//! A gentle load, as a day at a payments service has it: first requests, retries that meet their
-//! first, retries that get its response, clients that hang up, keys that are used twice.
+//! Light traffic of a payments service: new requests, duplicates, replays, clients that hang up,
+//! and reused keys.
 //!
-//! It is for people to look at, and proves nothing: responses are not checked. It
-//! goes on until it is dropped.
+//! It fills the dashboard, and does not check responses. It runs until it is dropped.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -25,7 +24,7 @@ pub const STUCK_KEY: &str = "order-7012-left-stuck";
 /// Where its request goes: the first attempt fails, and the next one pays.
 pub const STUCK_PATH: &str = "/payments/flaky?status=500&times=1";
 
-/// Has one key held: its payment's outcome is unknown to everybody.
+/// Makes one payment with an unknown outcome, so its key is held.
 ///
 /// # Errors
 /// When the gateway does not respond.
@@ -36,7 +35,7 @@ pub async fn leave_one_stuck(gateway: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends requests to `gateway` for ever.
+/// Sends requests to `gateway` forever.
 pub async fn go_on(gateway: SocketAddr) -> ! {
     let mut number = 0_u64;
     loop {
@@ -58,7 +57,7 @@ async fn operation(gateway: SocketAddr, client: Client, number: u64) {
         16..19 => failed_once(gateway, client, &name).await,
         _ => used_twice(gateway, client, &name).await,
     };
-    // A gateway that is away is something to look at too.
+    // The traffic continues while the gateway is down.
     drop(played);
 }
 
@@ -77,7 +76,7 @@ async fn plain(gateway: SocketAddr, client: Client, name: &str) -> anyhow::Resul
     Ok(())
 }
 
-/// A retry that meets its first, and another that gets its response.
+/// One retry while the request runs, and one after it.
 async fn met(gateway: SocketAddr, client: Client, name: &str) -> anyhow::Result<()> {
     let request = on(&format!("/payments/slow?ms={SLOW_MS}"), client, name);
     let first = tokio::spawn({

@@ -7,10 +7,10 @@ use std::process::{Command, ExitCode};
 use crate::command::{target, workspace};
 use crate::{Failure, Outcome, fail, progress, version, wasm};
 
-/// How the native binaries are built. The filter is always optimised: its host is.
+/// How the native binaries are built. The filter is always optimised.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// As soon as possible, with the libraries of [`Self::Test`].
+    /// The fastest build, with the libraries of [`Self::Test`].
     Demo,
     /// To be tested. `cargo test` uses the same dependencies, with the same features.
     Test,
@@ -75,7 +75,7 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
         // C libraries contain the time of their build.
         native.env("SOURCE_DATE_EPOCH", "0");
     }
-    // The server's build would start the other two late, and in silence.
+    // The server's build would start the other two late, and show no progress.
     let mut builds = Vec::new();
     for module in [wasm::FILTER, wasm::DASHBOARD] {
         builds.push((module.name, module.command(&workspace, &target, &flags).map_err(Failure)?));

@@ -1,4 +1,4 @@
-//! Running other programs, and ending them when we are ended.
+//! Runs other programs, and ends them when xtask ends.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -32,7 +32,7 @@ pub(crate) fn cargo() -> Outcome<Command> {
     Ok(crate::wasm::cargo(&workspace()?))
 }
 
-/// Runs `command` to its end, its output being ours; a failure names `what`.
+/// Runs `command` and shows its output. An error names `what`.
 pub(crate) fn run(command: &mut Command, what: &str) -> Outcome<()> {
     let status = Led::start(command)?.wait()?;
     if status.success() { Ok(()) } else { Err(fail!("could not {what}: {status}")) }
@@ -44,8 +44,7 @@ pub(crate) fn output(command: &mut Command) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// A child that leads a process group of its own, to which our signals are passed on: whoever
-/// ends us ends all that we started, whether at the terminal or with `kill`.
+/// A child in its own process group. It gets xtask's signals, so Ctrl-C or `kill` ends all its processes.
 pub(crate) struct Led {
     child: Child,
     signals: signal_hook::iterator::Handle,
@@ -71,7 +70,7 @@ impl Led {
             let mut interrupted = false;
             for _ in &mut signals {
                 interrupted = true;
-                // An error means that the group is gone already, which is what is wanted.
+                // An error means that the group has already ended.
                 let _ = kill_process_group(group, Signal::TERM);
             }
             interrupted
@@ -84,7 +83,7 @@ impl Led {
         &mut self.child
     }
 
-    /// Waits for its end; a signal of ours that ended it is a failure of its own.
+    /// Waits until it ends. Fails if xtask got a signal meanwhile.
     pub(crate) fn wait(mut self) -> Outcome<ExitStatus> {
         let status = self.child.wait().map_err(|error| fail!("lost a child: {error}"));
         self.signals.close();

@@ -27,7 +27,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     Err(fail!("cannot start the demo: {error}"))
 }
 
-/// Which store to use. Checked here too, so that a mistake is told before the build and not after it.
+/// Which store to use. It is checked here too, so you see a mistake before the build.
 fn store(arguments: &[String]) -> Outcome<&str> {
     let mut chosen = "sqlite";
     let mut rest = arguments.iter();

@@ -77,7 +77,7 @@ Environment
 #[derive(Debug)]
 pub(crate) struct Failure(pub(crate) String);
 
-/// What every step of a command answers.
+/// The result of each step of a command.
 pub(crate) type Outcome<T> = Result<T, Failure>;
 
 /// A [`Failure`] from a format string.

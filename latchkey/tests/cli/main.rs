@@ -1,4 +1,4 @@
-//! The commands for operators, as processes beside a server with a SQLite store.
+//! The commands for operators, against a server with a SQLite store.
 
 mod deprecated;
 mod refusals;
@@ -11,7 +11,7 @@ use world::{CLIENT, World, identity};
 const WHY: [&str; 3] = ["--reason", "the upstream says that it was never charged", "--yes"];
 
 #[test]
-fn what_is_open_is_listed_without_what_it_would_do_to_a_terminal() {
+fn open_keys_are_listed_with_control_characters_escaped() {
     let world = World::start();
     world.hold("order-0000-0001");
     world.claim("order-0000-0002");
@@ -35,7 +35,7 @@ fn what_is_open_is_listed_without_what_it_would_do_to_a_terminal() {
 }
 
 #[test]
-fn pages_say_how_to_go_on() {
+fn lists_name_their_next_page() {
     let world = World::start();
     (0..5).for_each(|nth| world.hold(&format!("order-{nth}")));
     let first = world.run(&["keys", "list", "--limit", "2"]).ok();
@@ -115,7 +115,7 @@ fn a_held_key_is_released_and_the_audit_log_says_who_did_it_and_why() {
 }
 
 #[test]
-fn a_running_execution_is_released_with_force_alone() {
+fn releasing_a_running_key_needs_force() {
     let world = World::start();
     world.claim("order-17");
     let by_name = [&["keys", "release", "order-17"][..], &WHY].concat();
@@ -146,7 +146,7 @@ fn several_keys_are_released_each_on_its_own() {
 }
 
 #[test]
-fn stuck_keys_are_released_by_what_they_have_in_common() {
+fn stuck_keys_are_released_by_filter() {
     let world = World::start();
     (0..205).for_each(|nth| world.hold(&format!("order-{nth}")));
     world.claim("running");
@@ -171,7 +171,7 @@ fn stuck_keys_are_released_by_what_they_have_in_common() {
 }
 
 #[test]
-fn an_operator_says_what_the_outcome_is() {
+fn an_operator_resolves_and_deletes_a_key() {
     let world = World::start();
     world.hold("order-17");
     let body = world.home.path("body.json");
@@ -203,7 +203,7 @@ fn an_operator_says_what_the_outcome_is() {
 }
 
 #[test]
-fn gateways_and_who_asks_are_told() {
+fn me_and_gateways_print_text_and_json() {
     let world = World::start();
     let me = world.run(&["me"]).ok().out;
     assert!(me.contains("anna") && me.contains("operator"), "{me}");
@@ -214,7 +214,7 @@ fn gateways_and_who_asks_are_told() {
 }
 
 #[test]
-fn what_became_of_requests_is_told() {
+fn stats_shows_request_outcomes() {
     let world = World::start();
     world.hold("order-17");
     world.complete("order-18");
@@ -242,7 +242,7 @@ fn what_became_of_requests_is_told() {
 }
 
 #[test]
-fn budgets_are_told() {
+fn budgets_prints_text_and_json() {
     let world = World::start();
     let none = world.run(&["budgets"]).ok();
     assert!(none.out.is_empty() && none.err.contains("No retry budget activity"), "{none:?}");

@@ -1,4 +1,4 @@
-//! What is refused, and how that is told: by exit codes, and by what to do.
+//! Commands that fail: their exit codes and their advice.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -27,7 +27,7 @@ fn without_a_terminal_a_change_needs_a_reason_and_a_yes() {
 }
 
 #[test]
-fn who_may_not_is_told_what_to_do() {
+fn missing_rights_get_advice() {
     let world = World::start();
     let viewer = world.home.token("vic", "viewer");
     world.hold("order-17");
@@ -46,7 +46,7 @@ fn who_may_not_is_told_what_to_do() {
 }
 
 #[test]
-fn a_token_comes_from_a_file_too_and_has_to_come() {
+fn a_token_is_required_and_can_come_from_a_file() {
     let world = World::start();
     let file = world.home.path("token");
     std::fs::write(&file, format!("{}\n", world.operator)).unwrap();
@@ -69,7 +69,7 @@ fn a_base_path_belongs_to_the_server() {
 }
 
 #[test]
-fn who_is_not_there_or_another_is_told_apart() {
+fn an_unreachable_server_and_a_wrong_one_get_different_errors() {
     let world = World::start();
     let token = [("LATCHKEY_ADMIN_TOKEN", &*world.operator)];
     let told = world.home.run(&["me", "--server", "http://127.0.0.1:1"], &token).code(3);
@@ -193,7 +193,7 @@ fn a_proxy_of_the_environment_does_not_get_the_token() {
 }
 
 #[test]
-fn wrong_usage_is_told_as_such() {
+fn wrong_arguments_are_usage_errors() {
     let home = home();
     for line in [&["keys", "show"][..], &["keys", "release", "--cause", "x"], &["token", "create"]]
     {

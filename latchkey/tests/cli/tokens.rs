@@ -1,11 +1,11 @@
-//! Tokens, from the command line to their end.
+//! Creating, listing and revoking tokens.
 
 use latchkey_harness::wait::eventually;
 
 use crate::world::{World, home};
 
 #[test]
-fn a_token_alone_is_printed_and_never_again() {
+fn a_token_is_printed_only_once() {
     let home = home();
     let line = ["token", "create", "--name", "anna", "--role", "operator", "--bodies"];
     let made = home.run(&line, &[]).ok();
@@ -28,7 +28,7 @@ fn a_token_alone_is_printed_and_never_again() {
 }
 
 #[test]
-fn a_revoked_token_is_refused_and_the_log_has_both() {
+fn a_revoked_token_is_rejected_and_audited() {
     let world = World::start();
     let other = world.home.token("vic", "viewer");
     world.run_as(&other, &["me"], "").ok();
@@ -57,7 +57,7 @@ fn a_revoked_token_is_refused_and_the_log_has_both() {
 }
 
 #[test]
-fn the_store_is_that_of_the_server() {
+fn token_commands_use_the_servers_store() {
     let home = home();
     let directory = home.path("elsewhere");
     let directory = directory.to_str().unwrap();

@@ -23,7 +23,7 @@ const HOUR_US: u64 = 3_600_000_000;
 /// A client that would clear the terminal.
 pub(crate) const CLIENT: &str = "acme & söhne\u{1b}[2J";
 
-/// A server, its home, and who may ask it.
+/// A server, its home, and an operator's token.
 pub(crate) struct World {
     pub(crate) home: Home,
     pub(crate) server: Server,

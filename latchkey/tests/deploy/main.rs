@@ -56,7 +56,7 @@ fn targets(panel: &Value) -> &[Value] {
     panel["targets"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Every expression of both files, after where it stands.
+/// Every expression of both files, with its location.
 fn expressions() -> Vec<(String, String)> {
     let dashboard = dashboard();
     let of_panel = |panel: &Value| {

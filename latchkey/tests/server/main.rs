@@ -1,4 +1,4 @@
-//! The `latchkey` binary as a process: what it says, what it refuses, and how it ends.
+//! The server as a process: its messages, its errors, and how it ends.
 
 mod metrics;
 mod output;
@@ -26,7 +26,7 @@ use rustix::process::Signal;
 
 const TOKEN: &str = "0123456789abcdef";
 
-/// A batch in which `execution` claims the only key there is.
+/// A batch in which `execution` claims the test's key.
 fn claim(execution: u8) -> Vec<u8> {
     let claim = Claim {
         execution: ExecutionId([execution; 16]),
@@ -63,7 +63,7 @@ fn subject() -> Subject {
     }
 }
 
-/// A batch with an event of the only key there is.
+/// A batch with an event for the test's key.
 fn batch(event: FilterEvent) -> Vec<u8> {
     let event = Event::Filter { void_after: StoreTime(1 << 53), event };
     let operation = Operation { identity: Identity::of(&subject()), event };
@@ -93,7 +93,7 @@ fn what_was_acknowledged_survives_the_server_being_killed() {
 }
 
 #[test]
-fn files_are_their_owners_alone() {
+fn only_the_owner_can_read_the_files() {
     let home = Home::default();
     let directory = home.path("data/of/latchkey");
     let _server = home.serve(&["--data-dir", directory.to_str().unwrap()], &[]);
@@ -106,7 +106,7 @@ fn files_are_their_owners_alone() {
 }
 
 #[test]
-fn what_was_accepted_is_answered_before_the_end() {
+fn accepted_requests_are_answered_before_shutdown() {
     let home = Home::default();
     let server = home.serve(&[], &[]);
     let body = claim(1);
@@ -126,7 +126,7 @@ fn what_was_accepted_is_answered_before_the_end() {
 }
 
 #[test]
-fn idle_connections_do_not_hold_up_the_end() {
+fn idle_connections_do_not_delay_shutdown() {
     let home = Home::default();
     let server = home.serve(&[], &[]);
     let _idle = server.connect();
@@ -174,7 +174,7 @@ fn unknown_fields_are_errors() {
 }
 
 #[test]
-fn an_address_that_another_has_is_told_at_once() {
+fn an_address_in_use_is_reported_at_once() {
     let home = Home::default();
     let first = home.serve(&[], &[]);
     let second = Home::default();
@@ -192,7 +192,7 @@ fn an_address_that_another_has_is_told_at_once() {
 }
 
 #[test]
-fn a_file_that_is_no_store_is_refused() {
+fn an_invalid_store_file_is_rejected() {
     let home = Home::default();
     let file = home.path("notes.txt");
     std::fs::write(&file, "not a database, but longer than a header of one".repeat(100)).unwrap();
@@ -203,7 +203,7 @@ fn a_file_that_is_no_store_is_refused() {
 }
 
 #[test]
-fn a_redis_that_comes_late_is_waited_for() {
+fn the_server_waits_for_redis_to_start() {
     let home = Home::default();
     let server = home.start(&[], &[("LATCHKEY_STORE", &home.redis_url())]);
     eventually("it waits", || server.log().contains("waiting for the store").then_some(()));
@@ -213,7 +213,7 @@ fn a_redis_that_comes_late_is_waited_for() {
 }
 
 #[test]
-fn while_redis_is_away_batches_are_refused_and_then_served_again() {
+fn batches_get_503_until_redis_is_back() {
     let home = Home::default();
     let mut redis = home.start_redis();
     let server = home.serve(&[], &[("LATCHKEY_STORE", &home.redis_url())]);
@@ -236,7 +236,7 @@ fn while_redis_is_away_batches_are_refused_and_then_served_again() {
 }
 
 #[test]
-fn a_store_that_does_not_come_is_told_without_its_password() {
+fn an_unreachable_store_is_reported_without_its_password() {
     let home = Home::default();
     let store = [("LATCHKEY_STORE", "redis://ada:hunter2@127.0.0.1:1/")];
     let ended = home.fail(&["--store-wait-s", "1"], &store);
@@ -267,7 +267,7 @@ fn filters_need_the_token_and_probes_do_not() {
 }
 
 #[test]
-fn logs_are_json_on_request_and_never_tell_what_is_not_theirs() {
+fn json_logs_are_valid_and_have_no_secrets() {
     let home = Home::default();
     let flags = ["--log-format", "json", "--log", "trace"];
     let server = home.serve(&flags, &[("LATCHKEY_TOKEN", TOKEN)]);

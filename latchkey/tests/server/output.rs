@@ -69,7 +69,7 @@ fn a_server_whose_log_is_not_read_goes_on() {
 }
 
 #[test]
-fn a_server_that_cannot_say_where_it_is_serves_all_the_same() {
+fn a_server_that_cannot_print_its_address_still_serves() {
     for broken in broken() {
         let home = Home::default();
         let mut server = home.start_redirected(&["--log-format", "json"], &[], |command| {
@@ -86,7 +86,7 @@ fn a_server_that_cannot_say_where_it_is_serves_all_the_same() {
 }
 
 #[test]
-fn a_server_that_cannot_say_why_it_does_not_start_has_the_same_exit_code() {
+fn a_server_that_cannot_print_its_error_keeps_its_exit_code() {
     for broken in broken() {
         let flags = ["--store", "mysql://127.0.0.1/"];
         let home = Home::default();

@@ -8,10 +8,10 @@ use latchkey_harness::latchkey::http::{answer, connect};
 
 use crate::output::claims;
 
-/// Of each kind.
+/// Connections of each kind.
 const REQUESTS: usize = 100;
 
-/// What all of them may take up in the server, in KiB: a fraction of what they send.
+/// The memory limit for all of them, in KiB. They send much more.
 const GROWTH_MAX_KIB: u64 = 64 << 10;
 
 fn begin(stream: &mut TcpStream, length: usize, sent: usize) {

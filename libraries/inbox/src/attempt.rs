@@ -48,7 +48,7 @@ mod extract {
 
         async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Self::Rejection> {
             let header = |name| parts.headers.get(name)?.to_str().ok();
-            // Two clients can have the same key of their own. If the rule passes that on, this is unique.
+            // Two clients can choose the same key. This one is unique even if the rule passes their keys on.
             let key = header("idempotency-operation").or_else(|| header("idempotency-key"));
             let attempt = || {
                 Some(Self {

@@ -1,4 +1,4 @@
-//! Random histories: what a store answers and keeps is what the store in memory answers and keeps.
+//! In random histories, each store behaves like the store in memory.
 
 use latchkey_core::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -12,7 +12,7 @@ const HISTORIES: u32 = 24;
 const STEPS: std::ops::Range<usize> = 10..60;
 const NAMES: u8 = 5;
 
-/// A write that speaks of versions by what the last answer said.
+/// A write. It takes its versions from the last reply.
 #[derive(Clone, Debug)]
 struct Step {
     name: u8,

@@ -1,4 +1,4 @@
-//! Stores under test, and short words for what tests do to them.
+//! Stores under test, and helpers to read and write them.
 
 pub(crate) mod postgres;
 pub(crate) mod redis;
@@ -13,7 +13,7 @@ use latchkey_state::{
     Change, Collection, Kept, Name, Store, StoreClock, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// No write in these tests is void by itself.
+/// A deadline that no write misses.
 pub(crate) const EVER: StoreTime = StoreTime(i64::MAX as u64);
 
 /// An empty store under test, and what it runs on.
@@ -60,7 +60,7 @@ pub(crate) async fn swap(store: &dyn Store, write: Write) -> Swapped {
     swap_in(store, Collection::Records, write).await.result
 }
 
-/// What is there now.
+/// The current value.
 pub(crate) async fn get(store: &dyn Store, n: u8) -> Option<Value> {
     match swap(store, Write::check(name(n), None)).await {
         Swapped::Done => None,
@@ -73,7 +73,7 @@ pub(crate) async fn now(store: &dyn Store) -> StoreTime {
     swap_in(store, Collection::Records, Write::check(name(0), None)).await.now
 }
 
-/// Everything that is listed, with `limit` to the page.
+/// All listed entries, read in pages of `limit`.
 pub(crate) async fn listed(
     store: &dyn Store,
     collection: Collection,

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
 
-/// The programs under test. `cargo xtask` builds or fetches them and says where they are; a bare
-/// `cargo test` finds what an earlier `cargo xtask build` left, and Envoy and Redis on the path.
+/// The programs under test. `cargo xtask` builds or downloads them. Plain `cargo test` uses the
+/// last `cargo xtask build`, and Envoy and Redis on the path.
 #[derive(Clone, Debug)]
 pub struct Tools {
     /// Envoy.
@@ -47,7 +47,7 @@ impl Tools {
         })
     }
 
-    /// Uses the server and the filter in `folder`, where they are there.
+    /// Uses the server and the filter in `folder`, if they exist.
     pub fn prefer(&mut self, folder: &Path) {
         let known = [("latchkey", &mut self.latchkey), ("latchkey_plugin.wasm", &mut self.filter)];
         for (name, path) in known {
@@ -120,7 +120,7 @@ pub fn chromium() -> anyhow::Result<PathBuf> {
     external("LATCHKEY_CHROMIUM", &["chromium", "chromium-browser", "google-chrome"])
 }
 
-/// The script of axe, which finds what keeps people out of a page.
+/// The script of axe, which checks accessibility.
 ///
 /// # Errors
 /// When it is not there; the error says how to get it.

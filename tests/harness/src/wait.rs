@@ -1,14 +1,13 @@
-//! Waiting for what will be, with a deadline: never by sleeping and hoping.
+//! Waits for conditions, with a deadline.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
-/// How long anything may take that should take far less. Generous, since it only ends tests that
-/// have failed; a loaded machine is slow.
+/// Long enough for a busy machine. Only tests that fail wait this long.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Time between two looks.
+/// The time between two checks.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// Calls `look` until it returns a value.

@@ -52,8 +52,7 @@ fn memory(pid: u32, field: &str) -> Option<u64> {
 /// A process's parent, and the time that it and all its threads have used, in ticks.
 fn stat(pid: u32) -> Option<(u32, u64)> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The program's name may hold anything, even `) `. Fields 4, 14 and 15, of which two are cut
-    // off with it.
+    // The program's name can contain `) `. Fields 4, 14 and 15 are counted with the id and the name.
     let (_, fields) = stat.rsplit_once(") ")?;
     let field = |nth: usize| fields.split(' ').nth(nth)?.parse::<u64>().ok();
     Some((u32::try_from(field(1)?).ok()?, field(11)? + field(12)?))

@@ -64,7 +64,7 @@ pub async fn hostile(plan: HostilePlan) -> anyhow::Result<Hostile> {
     let mut rows = Vec::new();
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, TOKEN)?;
-    // For the time of the program.
+    // Needed until the program ends.
     let path: &'static str =
         file.path().to_str().context("the path is not UTF-8")?.to_owned().leak();
     let flags: &'static [&'static str] = vec!["--token-file", path].leak();

@@ -20,14 +20,14 @@ pub(super) const ANSWER_BYTES_MAX: usize = 16 * 1024;
 pub(super) enum Keys {
     /// Keys that were never sent.
     New { run: u32 },
-    /// Those that each connection has sent in a run, from the first on, over and over.
+    /// The keys of an earlier run, repeated in order.
     Known { run: u32, counts: Vec<u64> },
 }
 
 /// A load.
 pub(super) struct Load {
     pub(super) to: SocketAddr,
-    /// What is there.
+    /// The proxy under test.
     pub(super) proxy: Proxy,
     pub(super) keys: Keys,
     /// Bytes in each body.
@@ -81,7 +81,7 @@ impl Keys {
 // === impl Load ===
 
 impl Load {
-    /// Sends for `duration` on so many connections at once.
+    /// Sends on all connections at once for `duration`.
     pub(super) async fn run(
         self,
         connections: usize,

@@ -1,5 +1,4 @@
-//! An outage, and what clients that retry make of it: an upstream that is down for a while, and a
-//! crowd that still pays, through a real gateway.
+//! An upstream is down for a while, and many clients retry through a real gateway.
 //!
 //! It runs four times: with clients that retry at once, and with clients that wait for `Retry-After`
 //! and a random time (full jitter). Each runs without a retry budget, and with the default one.
@@ -24,12 +23,12 @@ pub use report::Outage;
 use service::{Health, Overloadable};
 use timeline::Timeline;
 
-/// What the budget of a rule is by default.
+/// The default budget of a rule.
 const RATIO: f64 = 0.1;
 const MIN_PER_S: u32 = 1;
 const WINDOW_S: u32 = 10;
 
-/// The book that is paid into: its rule executes again what failed with 503.
+/// Its rule runs a request again after a 503.
 const BOOK: &str = "orders";
 
 /// How clients retry.
@@ -41,23 +40,23 @@ enum Manner {
     Spread,
 }
 
-/// One of the four times.
+/// One of the four runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Case {
     manner: Manner,
     budget: bool,
 }
 
-/// How long it takes, in s, and for how many.
+/// The durations in s, and the number of clients.
 #[derive(Clone, Copy, Debug)]
 pub struct OutagePlan {
     /// Clients, each of which begins a payment every 2 s.
     pub clients: u32,
-    /// How long all is well.
+    /// The time before the outage.
     pub before_s: u32,
     /// How long the upstream is down.
     pub down_s: u32,
-    /// How long it is back.
+    /// The time after the outage.
     pub after_s: u32,
 }
 
@@ -103,7 +102,7 @@ impl OutagePlan {
     }
 }
 
-/// Plays all four.
+/// Runs all four cases.
 ///
 /// # Errors
 /// When a stage does not start, or a response is invalid.

@@ -180,7 +180,7 @@ impl fmt::Display for Row {
     }
 }
 
-/// The one in the middle; of an even number the mean of the two there, and NaN of none.
+/// The median, or NaN if there are no values.
 pub(super) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

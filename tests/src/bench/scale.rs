@@ -1,5 +1,5 @@
-//! What a fleet costs its state: many gateways call servers over one store, each with one operation at a
-//! time, since no gateway is busy enough to have more.
+//! The load that many gateways put on servers and their store. Each call has one operation, because
+//! no gateway is busy enough to batch more.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -34,7 +34,7 @@ pub struct ScalePlan {
 /// Measures every number of gateways on every number of servers, and returns a table.
 ///
 /// # Errors
-/// When a server does not start, or a response is not what it must be.
+/// When a server does not start, or a response is wrong.
 pub async fn scale(plan: &ScalePlan, kind: StoreKind) -> anyhow::Result<String> {
     let mut table = format!(
         "{kind:?}, {} requests per second, one operation per call\n\n\

@@ -13,7 +13,7 @@ use crate::stage::{Gateway, Service, Setup, Stage};
 /// Where Envoy counts calls to the state endpoint.
 const STATE_CALLS: &str = "cluster.latchkey.upstream_rq_total";
 
-/// A place that runs, and what is measured there.
+/// A running deployment and its loads.
 pub(super) struct Site {
     pub(super) deployment: Deployment,
     pub(super) stage: Stage,

@@ -67,7 +67,7 @@ struct Round {
 /// Measures everything, on each of `stores`.
 ///
 /// # Errors
-/// When a server does not start, or a response is not what it must be.
+/// When a server does not start, or a response is wrong.
 pub async fn store(plan: StorePlan, stores: &[StoreKind]) -> anyhow::Result<StoreReport> {
     let (mut latencies, mut loaded) = (Vec::new(), Vec::new());
     for &kind in stores {

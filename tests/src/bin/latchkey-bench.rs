@@ -1,4 +1,4 @@
-//! The benchmarks: what a request costs, what retries make of an outage, and how long operators wait.
+//! The benchmarks: the cost of a request, retries in an outage, and how long operators wait.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -133,7 +133,7 @@ struct Outage {
     /// Clients, each of which pays every 2 s; the upstream is made for 200.
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=2000))]
     clients: u32,
-    /// Seconds in which all is well.
+    /// Seconds before the outage.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=3600))]
     before: u32,
     /// Seconds for which the upstream is down.
@@ -178,7 +178,7 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
     let sizes = body.iter().flat_map(|body| connections.iter().map(|it| size(*it, *body)));
     let duration = Duration::from_secs(seconds);
     let plan = Plan { rounds, duration, sizes: sizes.collect(), peer: compare, workers };
-    // For the time of the program.
+    // Needed until the program ends.
     let build = against.map(|folder| &*folder.leak() as &Path);
     let kinds =
         [Some((None, false)), build.map(|it| (Some(it), false)), tls.then_some((None, true))];

@@ -19,7 +19,7 @@ use crate::wait::within;
 /// The largest message: the screenshot of a long page.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
-/// A connection, for as long as any of its sessions.
+/// A connection. It stays open while it has sessions.
 #[derive(Clone)]
 pub(super) struct Connection {
     shared: Arc<Shared>,
@@ -47,7 +47,7 @@ struct State {
     subscribers: HashMap<String, Arc<Mutex<Events>>>,
 }
 
-/// A lock that a panic in a test does not close to others.
+/// Locks even after a panic in another test.
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,15 +1,15 @@
-//! Finding what a person would point at.
+//! Finds elements on a page.
 
 use serde_json::{Value, json};
 
 use super::Page;
 
-/// What is pointed at.
+/// How to find an element.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Element<'a> {
-    /// The first that a selector finds and that can be seen.
+    /// The first visible match of a selector.
     Css(&'a str),
-    /// The first that a selector finds, can be seen, and shows just this text.
+    /// The first visible match of a selector with exactly this text.
     Named(&'a str, &'a str),
 }
 
@@ -91,7 +91,7 @@ impl Page {
         }
     }
 
-    /// Waits until a selector finds something that can be seen.
+    /// Waits until a selector has a visible match.
     ///
     /// # Errors
     /// When it does not in time.
@@ -99,7 +99,7 @@ impl Page {
         self.seen(Element::Css(selector)).await
     }
 
-    /// Waits until there is an element, of those that a selector finds, that shows just `text`.
+    /// Waits until a selector has a match with exactly this `text`.
     ///
     /// # Errors
     /// When there is none in time.

@@ -9,7 +9,7 @@ use super::element::{Element, MISSED};
 /// The bit of the shift key.
 const SHIFT: u32 = 8;
 
-/// A key: how it is called, where it is, its old number, and what it writes.
+/// A key: its name, its position, its legacy code, and its text.
 struct Key<'a> {
     key: &'a str,
     code: String,
@@ -21,7 +21,7 @@ struct Key<'a> {
 // === impl Page ===
 
 impl Page {
-    /// Clicks what a selector finds first and can be seen, once it can be clicked.
+    /// Clicks the first visible match of a selector, as soon as possible.
     ///
     /// # Errors
     /// When it cannot in time.
@@ -29,7 +29,7 @@ impl Page {
         self.click_on(Element::Css(selector), 0.0).await
     }
 
-    /// The same with what shows just `text`.
+    /// The same for a match with exactly this `text`.
     ///
     /// # Errors
     /// As [`Self::click`].
@@ -70,7 +70,7 @@ impl Page {
     /// Turns the mouse's wheel over the middle of the window, by so many CSS pixels.
     ///
     /// # Errors
-    /// When Chromium does not.
+    /// When Chromium returns an error.
     pub async fn scroll(&self, by: i32) -> anyhow::Result<()> {
         let middle = self.evaluate("[innerWidth / 2, innerHeight / 2]").await?;
         let event = json!({
@@ -79,10 +79,10 @@ impl Page {
         self.session.call("Input.dispatchMouseEvent", event).await.map(drop)
     }
 
-    /// Presses a key and lets it go: a character, or a key's name as JavaScript has it.
+    /// Presses and releases a key: a character, or a key's name in JavaScript.
     ///
     /// # Errors
-    /// When it is no key that is known here.
+    /// When the key is unknown.
     pub async fn press(&self, name: &str) -> anyhow::Result<()> {
         let Key { key, code, number, text, modifiers } = key(name)?;
         for kind in ["keyDown", "keyUp"] {
@@ -101,12 +101,12 @@ impl Page {
     /// Writes `text` where the cursor is.
     ///
     /// # Errors
-    /// When Chromium does not.
+    /// When Chromium returns an error.
     pub async fn write(&self, text: &str) -> anyhow::Result<()> {
         self.session.call("Input.insertText", json!({ "text": text })).await.map(drop)
     }
 
-    /// Clicks a field and writes `text` in the place of what is there.
+    /// Clicks a field, and replaces its content with `text`.
     ///
     /// # Errors
     /// When it cannot be clicked.
@@ -116,10 +116,10 @@ impl Page {
         self.write(text).await
     }
 
-    /// Chooses of a list what has this value.
+    /// Selects the option with this value.
     ///
     /// # Errors
-    /// When there is no such list, or it has no such value.
+    /// When the list or the value does not exist.
     pub async fn choose(&self, selector: &str, value: &str) -> anyhow::Result<()> {
         self.sees(selector).await?;
         // A list opens outside of the page, where the tests' events do not reach it.

@@ -1,4 +1,4 @@
-//! What a page is shown on, and pictures of it.
+//! Window sizes, colour schemes and screenshots.
 
 use std::path::Path;
 
@@ -20,7 +20,7 @@ pub enum Scheme {
 // === impl Scheme ===
 
 impl Scheme {
-    /// As style sheets call it.
+    /// Its name in CSS.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -33,10 +33,10 @@ impl Scheme {
 // === impl Page ===
 
 impl Page {
-    /// Makes the window so large, in CSS pixels.
+    /// Sets the size of the window, in CSS pixels.
     ///
     /// # Errors
-    /// When Chromium does not.
+    /// When Chromium returns an error.
     pub async fn size(&self, width: u32, height: u32) -> anyhow::Result<()> {
         let size = json!({
             "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false,
@@ -44,10 +44,10 @@ impl Page {
         self.session.call("Emulation.setDeviceMetricsOverride", size).await.map(drop)
     }
 
-    /// What the person prefers. Without motion, nothing is caught halfway.
+    /// Sets the user's preferences. Animations are off, so screenshots do not catch them halfway.
     ///
     /// # Errors
-    /// When Chromium does not.
+    /// When Chromium returns an error.
     pub async fn prefers(&self, scheme: Scheme, motion: bool) -> anyhow::Result<()> {
         let motion = if motion { "no-preference" } else { "reduce" };
         let media = json!({ "features": [
@@ -60,7 +60,7 @@ impl Page {
     /// Writes a picture of the whole page to `path`, as PNG.
     ///
     /// # Errors
-    /// When there is none, or it cannot be written.
+    /// When the screenshot fails, or the file is not writable.
     pub async fn screenshot(&self, path: &Path) -> anyhow::Result<()> {
         let metrics = self.session.call("Page.getLayoutMetrics", json!({})).await?;
         let size = &metrics["cssContentSize"];

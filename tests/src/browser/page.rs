@@ -27,9 +27,9 @@ impl Page {
         for domain in ["Page", "Runtime", "Log", "Network"] {
             session.call(&format!("{domain}.enable"), json!({})).await?;
         }
-        // Of several pages each is to think that it is the one in front.
+        // Each page must behave as if it had the focus.
         session.call("Emulation.setFocusEmulationEnabled", json!({ "enabled": true })).await?;
-        // As on telephones and most desks: a picture is as wide as the window.
+        // Without scrollbars, a picture is as wide as the window.
         session.call("Emulation.setScrollbarsHidden", json!({ "hidden": true })).await?;
         let page = Self { session, events };
         page.size(1280, 800).await?;
@@ -85,10 +85,10 @@ impl Page {
         Ok(response["result"]["value"].take())
     }
 
-    /// Waits until an expression is true, as JavaScript has it, and returns its value.
+    /// Waits until an expression is truthy, and returns its value.
     ///
     /// # Errors
-    /// When it is not in time; with what the page shows and said instead.
+    /// After a timeout, with the page's text and console.
     pub async fn until(&self, what: &str, expression: &str) -> anyhow::Result<Value> {
         let seen = wait::until(what, async || {
             let value = self.evaluate(expression).await?;
@@ -100,7 +100,7 @@ impl Page {
         }
     }
 
-    /// `error`, with what the page shows and said.
+    /// Adds the page's text and console to `error`.
     pub async fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         let shown = "location.href + '\\n' + document.body.innerText";
         let shown = match self.evaluate(shown).await {
@@ -134,8 +134,7 @@ impl Page {
         Ok(address.as_str().unwrap_or_default().to_owned())
     }
 
-    /// What was complained of, without what the browser says of each request that fails; those
-    /// are among [`Self::responses`].
+    /// Errors and warnings, except for failed requests. Those are in [`Self::responses`].
     #[must_use]
     pub fn complaints(&self) -> Vec<Complaint> {
         let events = lock(&self.events);
@@ -155,7 +154,7 @@ impl Page {
     }
 }
 
-/// As JavaScript has it.
+/// Whether JavaScript treats the value as true.
 fn is_true(value: &Value) -> bool {
     match value {
         Value::Null => false,

@@ -1,4 +1,4 @@
-//! The browser on a page that does all that a page should not.
+//! Tests the browser on a page with deliberate mistakes.
 
 use axum::Router;
 use axum::http::StatusCode;

@@ -20,8 +20,7 @@ pub async fn exchange(to: SocketAddr, bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
     exchange_until(to, bytes, is_whole).await
 }
 
-/// The same, but reads until the other side closes, whatever it says: what follows on a change of
-/// protocol is no response any more.
+/// The same, but reads until the other side closes. Use it when the protocol changes.
 ///
 /// # Errors
 /// As [`exchange`].
@@ -53,7 +52,7 @@ async fn exchange_until(
     .await
 }
 
-/// The same for a test that looks at the response: those that came in advance, and the final one.
+/// The same, but parses the interim responses and the final one.
 ///
 /// # Errors
 /// As [`exchange`], and when there is no final response.

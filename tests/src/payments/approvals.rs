@@ -1,4 +1,4 @@
-//! Payments that wait for a person.
+//! Payments that wait for approval.
 
 use std::collections::HashSet;
 
@@ -13,7 +13,7 @@ pub(super) struct Approvals {
 // === impl Approvals ===
 
 impl Approvals {
-    /// Lets every payment under `reference` go on, now and from now on.
+    /// Approves all current and future payments with this `reference`.
     pub(super) fn approve(&self, reference: String) {
         self.approved.send_modify(|approved| {
             approved.insert(reference);

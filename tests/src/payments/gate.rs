@@ -1,8 +1,7 @@
 //! The service's listener, which can refuse connections, and connections that can break.
 //!
-//! Two states. Open: connections are accepted and served. Closed: the listener is dropped, so
-//! that the port refuses, and every connection with it, since a gateway keeps connections for
-//! later and would not notice otherwise. Opening binds the same port again.
+//! Closing the gate drops the listener and all connections, because a gateway would reuse them.
+//! Opening it binds the same port again.
 
 use std::convert::Infallible;
 use std::io;
@@ -28,7 +27,7 @@ const HEADERS_MAX: usize = 1000;
 /// Whether connections are accepted.
 pub(super) struct Gate {
     open: watch::Sender<bool>,
-    /// What the listener has come to; it follows `open`.
+    /// The listener's actual state. It follows `open`.
     serving: watch::Sender<bool>,
 }
 

@@ -53,7 +53,7 @@ pub struct Execution {
     pub path: String,
     /// Every header line in its order.
     pub headers: Vec<(String, String)>,
-    /// The `Idempotency-Key` that the request bore.
+    /// The request's `Idempotency-Key`.
     pub key: Option<String>,
     /// Its `Idempotency-Attempt`.
     pub attempt: Option<i64>,
@@ -98,14 +98,14 @@ impl Execution {
 // === impl Ledger ===
 
 impl Ledger {
-    /// Opens the file, and makes it if it is not there.
+    /// Opens or creates the file.
     pub(super) fn open(path: &Path) -> rusqlite::Result<Self> {
         let connection = Connection::open(path)?;
         connection.execute_batch(SCHEMA)?;
         Ok(Self { connection: Mutex::new(connection) })
     }
 
-    /// How many executions bore `key` so far; none for a request without a key.
+    /// How many executions had `key` so far. It is 0 without a key.
     pub(super) fn earlier(&self, arrival: &Arrival) -> rusqlite::Result<u64> {
         let Some(key) = arrival.header("idempotency-key") else { return Ok(0) };
         self.connection().query_row(
@@ -115,7 +115,7 @@ impl Ledger {
         )
     }
 
-    /// Writes an execution down, and returns its number.
+    /// Records an execution, and returns its number.
     pub(super) fn write(&self, arrival: &Arrival, paid: bool) -> rusqlite::Result<i64> {
         let connection = self.connection();
         let number = |name| arrival.header(name).and_then(|value| value.parse::<i64>().ok());

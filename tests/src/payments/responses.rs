@@ -11,14 +11,13 @@ use hyper::body::Frame;
 
 use super::gate::HungUp;
 
-/// A text in Latin-1, which is no UTF-8: old services send such values.
+/// Latin-1 text that is invalid UTF-8. Old services send such values.
 const LATIN_1: &[u8] = b"caf\xE9 \xFC\x80\xFF";
 
 /// A body that breaks off.
 struct CutOff(Option<Bytes>);
 
-/// 201, with what a retry must bring back: where the payment is, its version, and cookies on
-/// lines of their own.
+/// 201 with headers that a replay must keep: location, version, and cookies on separate lines.
 pub(super) fn created(book: &str, id: i64, body: String) -> Response {
     let mut response = (StatusCode::CREATED, body).into_response();
     let headers = response.headers_mut();
@@ -34,8 +33,8 @@ pub(super) fn created(book: &str, id: i64, body: String) -> Response {
     response
 }
 
-/// The same with this status, a body of so many bytes, and a value that is no UTF-8. Of a body
-/// that is to be `cut`, half is sent, and then the connection is closed.
+/// The same with this status, this body size, and a header that is not UTF-8. With `cut`, the
+/// connection closes after half of the body.
 pub(super) fn as_asked(
     book: &str,
     id: i64,

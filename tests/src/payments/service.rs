@@ -1,4 +1,4 @@
-//! What callers of the payments service reach.
+//! The routes of the payments service.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -250,8 +250,7 @@ async fn carry_out(
     }
 }
 
-/// 201, with what a retry must bring back: where the payment is, its version, and cookies on
-/// lines of their own.
+/// 201 with headers that a replay must keep: location, version, and cookies on separate lines.
 fn paid(book: &str, id: i64, payment: &Payment) -> Response {
     let Payment { amount, currency, reference } = payment;
     let body = json!({

@@ -13,13 +13,13 @@ use crate::payments::Execution;
 use crate::stage::Stage;
 use crate::wait::until;
 
-/// Tells what happens, a line at a time.
+/// Prints what happens, line by line.
 #[derive(Debug, Default)]
 pub struct Narrator;
 
 /// A step in progress.
 pub struct Act<'a> {
-    /// Where it plays.
+    /// The stage that it runs on.
     pub stage: &'a mut Stage,
     narrator: &'a Narrator,
 }
@@ -76,7 +76,7 @@ impl<'a> Act<'a> {
         self.narrator.does(what);
     }
 
-    /// Tells of a request that is sent by hand.
+    /// Prints a request that the step sends itself.
     pub(super) fn sends(&self, request: impl Display) {
         self.narrator.sends(request);
     }
@@ -145,10 +145,10 @@ impl<'a> Act<'a> {
         self.send(request).await
     }
 
-    /// Sends again and again until the response is `wanted`; what comes before must be `allowed`.
+    /// Retries until the response is `wanted`. Earlier responses must be `allowed`.
     ///
     /// # Errors
-    /// When another response comes than is wanted or allowed, or none in time.
+    /// After an unexpected response, or a timeout.
     pub async fn retry_until(
         &self,
         request: &Request,
@@ -176,8 +176,8 @@ impl<'a> Act<'a> {
         Ok(response)
     }
 
-    /// The first response that does not say that `request` is in progress. What is too large to be
-    /// stored, or has no end, reaches its client before the state knows that it has.
+    /// Retries while `request` is in progress. Large and endless responses reach the client before
+    /// the server knows their outcome.
     ///
     /// # Errors
     /// When none comes in time.
@@ -225,7 +225,7 @@ impl<'a> Act<'a> {
     /// the client's own, attempts from 1, and rising fences.
     ///
     /// # Errors
-    /// When they did not.
+    /// When a header is wrong.
     pub fn check_one_key(&self, executions: &[Execution], key: &str) -> anyhow::Result<()> {
         let first = executions.first().and_then(|execution| execution.key.clone());
         ensure!(first.is_some(), "the upstream got no key: {executions:#?}");
@@ -275,11 +275,10 @@ pub fn check_status(response: &Response, status: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks that a response is this problem, as RFC 9457 has it, and says to client libraries too
-/// whether to retry.
+/// Checks that a response is this problem (RFC 9457), and that it tells client libraries whether to retry.
 ///
 /// # Errors
-/// When it is another, or none.
+/// When it is not this problem.
 pub fn check_problem(response: &Response, status: u16, kind: &str) -> anyhow::Result<()> {
     check_status(response, status)?;
     ensure!(
@@ -298,7 +297,7 @@ pub fn check_problem(response: &Response, status: u16, kind: &str) -> anyhow::Re
     Ok(())
 }
 
-/// Checks that `again` is `first` once more, and says so.
+/// Checks that `again` is a replay of `first`, and is marked as one.
 ///
 /// # Errors
 /// When it is another response, or does not say so.
@@ -333,5 +332,5 @@ pub(super) fn is_not_now(response: &Response) -> bool {
 
 /// A duplicate of a running request.
 pub const IN_PROGRESS: &str = "idempotency-request-in-progress";
-/// An outcome that is unknown, and not to be guessed.
+/// The problem for an unknown outcome.
 pub const OUTCOME_UNKNOWN: &str = "idempotency-outcome-unknown";

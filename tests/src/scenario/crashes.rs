@@ -18,7 +18,7 @@ const LEASE: Duration = Duration::from_millis(LEASE_MS);
 /// get `outcome-unknown`.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_gateway_that_dies_leaves_its_key_held(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "gateway-dies-payments";
     let request = pay("/payments/on-approval", name);
@@ -30,11 +30,11 @@ pub async fn a_gateway_that_dies_leaves_its_key_held(act: &mut Act<'_>) -> anyho
     act.executed(name, 1).await.map(drop)
 }
 
-/// The same on a rule that says to execute again: after the lease the retry does, as attempt 2
-/// with the same derived key, and the suspected duplicate is counted.
+/// The same under `reexecute`: after the lease, the retry runs as attempt 2 with the same derived
+/// key. It counts as a suspected duplicate.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_gateway_that_dies_is_replaced_if_the_rule_says_so(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {
@@ -66,7 +66,7 @@ async fn killed_in_mid_payment(
     drop(first);
     act.stage.gateway_process().start_again().await?;
     let response = act.retry_until(request, wanted, is_in_progress).await?;
-    // A lease is renewed every third of it, so two thirds were left at least.
+    // The gateway renews a lease after a third of it, so at least two thirds were left.
     ensure!(
         killed.elapsed() >= LEASE / 3 * 2,
         "the lease was taken over {:?} after its gateway died",
@@ -79,7 +79,7 @@ async fn killed_in_mid_payment(
 /// retries get it.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn the_server_dies_and_returns_while_a_payment_runs(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {
@@ -97,12 +97,11 @@ pub async fn the_server_dies_and_returns_while_a_payment_runs(
     gets_its_response(act, &request, &first, name).await
 }
 
-/// The server stays away for longer than a lease: the response arrives although it cannot be
-/// stored, marked so; while the server is away retries are refused; afterwards they get the
-/// response, and there is no second payment.
+/// The server is down for longer than a lease. The response arrives marked as unstored, and retries
+/// are rejected. Afterwards they get the response, and there is no second payment.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn the_server_is_away_for_longer_than_a_lease(act: &mut Act<'_>) -> anyhow::Result<()> {
     // On the rule that would execute again if it took the outage for a lost lease.
     let name = "server-away";
@@ -128,11 +127,10 @@ pub async fn the_server_is_away_for_longer_than_a_lease(act: &mut Act<'_>) -> an
     gets_its_response(act, &request, &first, name).await
 }
 
-/// What holds the state is killed between claim and completion and comes back: the same as with
-/// the server.
+/// The store is killed between claim and completion, and comes back. Retries get the response.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn the_store_restarts_while_a_payment_runs(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "store-restarts";
     let request = pay("/orders/on-approval", name);

@@ -1,4 +1,4 @@
-//! Keys that are misused, or none.
+//! Reused, invalid and missing keys.
 
 use super::act::{Act, check_problem, check_replay, check_status, pay, pay_without_key};
 use anyhow::ensure;
@@ -8,7 +8,7 @@ const REUSED: &str = "idempotency-key-reused";
 /// A key that is used for a different request gets 422 in every state, and nothing changes.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn another_body_or_path_is_rejected(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "reused";
     let request = pay("/payments/on-approval", name);
@@ -33,7 +33,7 @@ pub async fn another_body_or_path_is_rejected(act: &mut Act<'_>) -> anyhow::Resu
 /// No key, two keys, a key of 300 bytes, control bytes: 400 each, and nothing is executed.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn an_invalid_key_is_rejected(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "no-key";
     let without = pay_without_key("/payments", name);

@@ -1,4 +1,4 @@
-//! The ways in which a rule's executions can be made.
+//! The execution modes of a rule.
 
 use serde_json::json;
 
@@ -9,11 +9,11 @@ use crate::stage::{EXECUTE_TIMEOUT_MS, Options, Setup, Stage, StoreKind};
 /// How the rules `payments` and `orders` execute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// By calls of the gateway's own, through the internal listener.
+    /// Detached, through the internal listener.
     Detached,
-    /// By calls of the gateway's own, straight to the cluster that the route chose.
+    /// Detached, straight to the route's cluster.
     Direct,
-    /// By Envoy's router, for as long as the client waits.
+    /// Through Envoy's router, while the client waits.
     Attached,
 }
 
@@ -27,8 +27,7 @@ pub const EVERY_MODE: [Variant; 3] = [
     (Mode::Attached, StoreKind::Sqlite),
 ];
 
-/// Plays one step at each of `variants`, on a stage of its own that is set up as `change` has it,
-/// before an upstream with the step's responses.
+/// Runs one step for each of `variants`. Each has a scripted upstream, and a stage that `change` sets up.
 ///
 /// # Panics
 /// With the logs, when the step fails or there is no stage.
@@ -57,7 +56,7 @@ pub async fn play_scripted(
 // === impl Mode ===
 
 impl Mode {
-    /// Has the rules of `setup` execute so.
+    /// Sets this mode for the rules of `setup`.
     pub fn set(self, setup: &mut Setup) {
         let execute = match self {
             Self::Detached => return,

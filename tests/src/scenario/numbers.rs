@@ -6,7 +6,7 @@ use super::act::{Act, check_status};
 use crate::client::{Request, Response};
 use crate::scripted::{Scripted, response};
 
-/// How many of them there are: more than any test sends.
+/// More responses than any test needs.
 const ANSWERS: usize = 20;
 
 /// Answers the first request `name` with 201 and `1`, the next with `2`, and so on.
@@ -19,7 +19,7 @@ pub fn number_responses(upstream: &Scripted, name: &str) {
 /// Sends, and checks that the response is that of execution `number`, new or replayed.
 ///
 /// # Errors
-/// When another does, or none.
+/// When the response is wrong or missing.
 pub async fn check_number(
     act: &Act<'_>,
     request: &Request,

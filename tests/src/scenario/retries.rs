@@ -10,10 +10,10 @@ use super::act::{
 };
 use crate::client::Client;
 
-/// A double click, five times over: one payment, whose response the later retry gets.
+/// Five requests at once make one payment. A later retry gets its response.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn five_parallel_retries_execute_once(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "five-at-once";
     let request = pay("/payments/on-approval", name);
@@ -53,12 +53,11 @@ pub async fn five_parallel_retries_execute_once(act: &mut Act<'_>) -> anyhow::Re
 /// other's.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn each_client_has_its_own_keys(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "two-clients";
     let ours = pay("/payments", name);
-    // A client that writes the name of another into the header of the authentication filter
-    // stays itself.
+    // A client cannot become another one by sending the authentication filter's header.
     let theirs = pay("/payments", name).client(Client::Globex).header("x-client-id", "acme");
     let (first, other) = (act.send(&ours).await?, act.send(&theirs).await?);
     check_status(&first, 201)?;
@@ -76,7 +75,7 @@ pub async fn each_client_has_its_own_keys(act: &mut Act<'_>) -> anyhow::Result<(
 /// retry gets its response.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_client_that_hangs_up_gets_its_response_later(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {

@@ -6,13 +6,13 @@ use super::act::{
     Act, OUTCOME_UNKNOWN, check_problem, check_replay, check_status, is_not_now, pay,
 };
 
-/// What the state counts suspected duplicates under.
+/// The counter of suspected duplicates.
 pub(super) const SUSPECTED: &str = "suspected_duplicates";
 
-/// The upstream says 503, on a rule that may execute again: the retry does.
+/// The upstream returns 503 under `reexecute`, so the retry runs.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_503_is_executed_again(act: &mut Act<'_>) -> anyhow::Result<()> {
     let name = "flaky";
     let request = pay("/orders/flaky?status=503&times=1", name);
@@ -27,11 +27,10 @@ pub async fn a_503_is_executed_again(act: &mut Act<'_>) -> anyhow::Result<()> {
     act.executed(name, 2).await.map(drop)
 }
 
-/// The upstream is not there: nothing was sent, so the retry executes on every rule, as the
-/// first that the upstream ever sees.
+/// The upstream is down. Nothing was sent, so the retry runs under every rule.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_refused_connection_is_executed_again(act: &mut Act<'_>) -> anyhow::Result<()> {
     for book in ["payments", "direct"] {
         let name = &format!("refused-{book}");
@@ -54,7 +53,7 @@ pub async fn a_refused_connection_is_executed_again(act: &mut Act<'_>) -> anyhow
 /// the key needs a decision.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_lost_response_is_held(act: &mut Act<'_>) -> anyhow::Result<()> {
     for book in ["payments", "direct"] {
         let name = &format!("lost-{book}");
@@ -70,11 +69,11 @@ pub async fn a_lost_response_is_held(act: &mut Act<'_>) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The same on a rule that says to execute again: it does, as attempt 2 with the same derived
-/// key, and the suspected duplicate is counted.
+/// The same under `reexecute`: the retry runs as attempt 2 with the same derived key. It counts as
+/// a suspected duplicate.
 ///
 /// # Errors
-/// When anything is not as it must be.
+/// When a check fails.
 pub async fn a_lost_response_is_executed_again_if_the_rule_says_so(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {

@@ -4,12 +4,11 @@ use serde_json::{Value, json};
 
 use super::LEASE_MS;
 
-/// Longer than any payment of the tests takes, shorter than their patience.
+/// Longer than any payment in the tests, and shorter than their deadline.
 pub const EXECUTE_TIMEOUT_MS: u64 = 20_000;
 
-/// The filter's configuration: one rule for each book of the payments service. `/payments` holds
-/// what it does not know, `/orders` executes it again, and `/direct` goes to the route's own
-/// cluster instead of through the internal listener.
+/// The filter's configuration, with one rule for each book. If the outcome is unknown, `/payments`
+/// holds the key and `/orders` runs it again. `/direct` skips the internal listener.
 pub(super) fn configuration() -> Value {
     json!({
         "namespace": "demo",
@@ -31,7 +30,7 @@ fn rule(book: &str, execute: &Value, on_ambiguous: &str) -> Value {
         "execute": execute,
         "lease_ms": LEASE_MS,
         "on_ambiguous": on_ambiguous,
-        // The tests execute again more often than a service that is well.
+        // Tests need more re-executions than a healthy service.
         "retry": { "budget": { "min_per_s": 1000 }, "client_budget": null },
     });
     rule["execute"]["timeout_ms"] = EXECUTE_TIMEOUT_MS.into();

@@ -1,4 +1,4 @@
-//! Servers over one store, without gateways: for measuring what they alone do.
+//! Servers with one store and no gateways, for benchmarks.
 
 use std::net::SocketAddr;
 
@@ -70,7 +70,7 @@ impl StateStage {
     /// A new token of the admin API.
     ///
     /// # Errors
-    /// When none is made.
+    /// When the command fails.
     pub fn token(&self, role: &str) -> anyhow::Result<String> {
         new_token(&self.tools, &self.store, role)
     }

@@ -1,4 +1,4 @@
-//! A connection to the store stays open and says no more, as when a firewall has dropped it.
+//! A connection to the store stays open but silent, as when a firewall drops it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};

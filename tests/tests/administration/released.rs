@@ -1,4 +1,4 @@
-//! The stores that releases have left behind open, whole.
+//! The stores of earlier releases open with all their data.
 
 mod dumps;
 

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::fleet::{Fleet, stage};
 use crate::sentinels::{Sentinels, cut_off, named};
 
-/// How long a fault lasts, in ms: less than a call may take, than an outage, than a lease, and longer.
+/// Durations of faults in ms: shorter than a call's timeout, an outage or a lease, and longer than all.
 const LENGTHS_MS: [u64; 5] = [200, 800, 1_500, 3_000, 7_000];
 const CALM: Duration = Duration::from_millis(700);
 

@@ -79,7 +79,7 @@ impl Fleet {
         Ok(Self { sides, stage, lossy: Vec::new(), server_died: None, stop: Some(stop), clients })
     }
 
-    /// Retries every payment on both sides and checks it. Returns how many too many were made.
+    /// Retries and checks every payment on both sides. Returns the number of duplicates.
     pub(crate) async fn verdict(mut self) -> anyhow::Result<u64> {
         let verdict = self.check().await;
         verdict.with_context(|| self.sides.each_ref().map(|it| it.server.log_end()).join("---\n"))

@@ -10,7 +10,7 @@ use latchkey_tests::stage::StoreKind;
 use crate::fleet::{Fleet, stage};
 use crate::sentinels::{Sentinels, cut_off, named};
 
-/// How long clients go on, where nothing stops the old primary and where something does.
+/// How long clients keep paying, without and with a setting that stops the old primary.
 const LONG: Duration = Duration::from_secs(60);
 const SHORT: Duration = Duration::from_secs(3);
 

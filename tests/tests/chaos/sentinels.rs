@@ -49,8 +49,8 @@ impl Sentinels {
     }
 }
 
-/// Cuts a server off from Sentinels and replicas, or ends that. All share one address, so it is their
-/// user that gets no answers.
+/// Cuts a server off from Sentinels and replicas, or reconnects it. All share one address, so this
+/// blocks their user.
 pub(crate) async fn cut_off(node: &RedisServer, is_cut: bool) {
     node.tell(if is_cut { "ACL SETUSER inner -@all" } else { "ACL SETUSER inner +@all" }).await;
     node.tell("CLIENT KILL USER inner").await;

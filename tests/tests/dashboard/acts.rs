@@ -50,7 +50,7 @@ async fn a_stuck_key_appears_and_is_released_and_its_retry_executes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_key_that_completes_while_its_dialog_is_open_is_told_to_have_completed() {
+async fn a_dialog_reports_a_key_that_completed_while_it_was_open() {
     prove(&[], async |act, visit| {
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
         let request = pay("/orders/on-approval", "just-in-time");
@@ -82,7 +82,7 @@ async fn a_key_that_completes_while_its_dialog_is_open_is_told_to_have_completed
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn of_a_selection_what_has_changed_meanwhile_is_left_alone() {
+async fn selected_keys_that_changed_meanwhile_are_skipped() {
     prove(&[], async |act, visit| {
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
         for name in ["bulk-one", "bulk-two", "bulk-three"] {

@@ -1,5 +1,4 @@
-//! How pages look, to people and to what reads pages to people: pictures of each, and what axe
-//! finds on it, in both colour schemes, and on a telephone.
+//! Screenshots and accessibility checks of each page, in both colour schemes and on a phone.
 
 use std::path::PathBuf;
 
@@ -16,15 +15,15 @@ use super::stand::{Seat, Visit, prove};
 /// Where pictures go; without it, into `screenshots` in the target folder.
 const FOLDER_VARIABLE: &str = "LATCHKEY_SCREENSHOTS";
 
-/// A telephone, a desk, and a wall, in CSS pixels.
+/// A phone, a desktop and a wall display, in CSS pixels.
 const NARROW: (u32, u32) = (360, 740);
 const USUAL: (u32, u32) = (1_280, 800);
 const WIDE: (u32, u32) = (2_560, 1_300);
 
-/// How many things of one kind are told of a page.
+/// The most findings of one kind that are shown for a page.
 const FOUND_SHOWN: usize = 3;
 
-/// What axe finds, each with the elements, and how many rules it has found to be kept.
+/// The findings of axe with their elements, and the number of rules that passed.
 const RUN_AXE: &str = "axe.run(document, { preload: false }).then(told => \
     [told.passes.length, told.violations.map(it => it.id + ': ' + it.help + '\\n' + it.nodes.slice(0, 5).map(node => \
     '  ' + node.target.join(' ') + ' ' + node.html.slice(0, 200) + ' ' + \
@@ -41,7 +40,7 @@ const STICKS_OUT: &str = "(() => {
     return wide && !all.length ? ['something'] : all.map(it => it.outerHTML.slice(0, 160));
 })()";
 
-/// What is written so small in a chart that nobody can read it.
+/// Text in a chart that is too small to read.
 const SMALL: &str = "[...document.querySelectorAll('figure.chart svg text')].filter(it =>
     it.getScreenCTM().a * parseFloat(getComputedStyle(it).fontSize) < 9).map(it => it.outerHTML)";
 
@@ -56,7 +55,7 @@ struct Looker<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_page_can_be_read_by_everybody_on_everything() {
+async fn every_page_is_accessible_on_every_screen() {
     prove(&FLAGS, async |act, visit| {
         let _running = busy(act, visit).await?;
         let seat = visit.arrive(act, "operator", "/").await?;
@@ -109,7 +108,7 @@ async fn run(act: &Act<'_>, visit: &Visit, name: &str) -> anyhow::Result<Later> 
     Ok(later)
 }
 
-/// Has clients do all that pages tell of.
+/// Sends traffic, so that every page has data.
 async fn busy(act: &Act<'_>, visit: &Visit) -> anyhow::Result<Later> {
     for name in ["paid-one", "paid-two", "paid-three"] {
         for status in [201, 201] {
@@ -151,7 +150,7 @@ async fn dialogs(act: &Act<'_>, visit: &Visit, looker: &mut Looker<'_>) -> anyho
     let seat = looker.seat;
     let _running = run(act, visit, "running-too").await?;
     for (name, act_of, key) in [
-        // First, since what runs does so for some time only.
+        // First, because the running payment times out.
         ("dialog-force", "release", "running-too"),
         ("dialog-release", "release", "held-one"),
         ("dialog-resolve", "resolve", "held-one"),
@@ -178,7 +177,7 @@ async fn dialogs(act: &Act<'_>, visit: &Visit, looker: &mut Looker<'_>) -> anyho
     seat.close().await
 }
 
-/// What the button is called that does it.
+/// The label of the button that confirms.
 async fn button(seat: &Seat) -> anyhow::Result<String> {
     seat.text("dialog[open] button[type=submit]").await
 }
@@ -217,7 +216,7 @@ impl Looker<'_> {
 
     async fn at(&mut self, (width, height): (u32, u32), name: &str) -> anyhow::Result<()> {
         self.seat.size(width, height).await?;
-        // Once it is drawn so.
+        // Waits until the page is redrawn.
         let drawn = "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
         self.seat.evaluate(drawn).await?;
         self.seat.screenshot(&self.folder.join(format!("{name}.png"))).await?;

@@ -1,5 +1,4 @@
-//! The dashboard, in a real Chromium, as people use it: on the server that serves it, with keys
-//! that a real gateway has claimed.
+//! The dashboard in a real Chromium, with a real server and gateway.
 
 mod acts;
 mod charts;

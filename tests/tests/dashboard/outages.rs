@@ -1,4 +1,4 @@
-//! What a page shows while it hears nothing.
+//! What a page shows while it gets no updates.
 
 use anyhow::ensure;
 use latchkey_tests::client::Client;
@@ -6,7 +6,7 @@ use latchkey_tests::scenario::Act;
 
 use super::stand::{Seat, Visit, prove};
 
-/// Waits until the page says that it is behind, with what it last heard, greyed.
+/// Waits until the page says that it is out of date, and greys its last data.
 async fn is_stale(seat: &Seat, says: &str) -> anyhow::Result<()> {
     seat.sees(".status .live.stale").await?;
     seat.sees(".greyed #keys tbody tr").await?;
@@ -17,7 +17,7 @@ async fn is_stale(seat: &Seat, says: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits until it is not any more, and shows what was not there before.
+/// Waits until the page is live again, and shows new data.
 async fn is_well(act: &Act<'_>, visit: &Visit, seat: &Seat, name: &str) -> anyhow::Result<()> {
     seat.is_live().await?;
     ensure!(seat.count(".greyed").await? == 0, "it is still greyed");
@@ -27,7 +27,7 @@ async fn is_well(act: &Act<'_>, visit: &Visit, seat: &Seat, name: &str) -> anyho
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn while_the_store_is_away_the_last_data_are_greyed_and_then_come_back_by_themselves() {
+async fn data_is_greyed_while_the_store_is_down_and_recovers_automatically() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "before").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
@@ -42,7 +42,7 @@ async fn while_the_store_is_away_the_last_data_are_greyed_and_then_come_back_by_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_hangs_is_told_and_goes_on_when_it_does() {
+async fn the_page_reports_a_frozen_server_and_recovers() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "before").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
@@ -57,7 +57,7 @@ async fn a_server_that_hangs_is_told_and_goes_on_when_it_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_starts_anew_knows_who_you_are_and_shows_the_same_page() {
+async fn a_restart_of_the_server_keeps_the_session_and_the_page() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "before").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight?stuck=true").await?;

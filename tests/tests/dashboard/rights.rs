@@ -1,4 +1,4 @@
-//! Who may do what, and who one is.
+//! Roles and sessions.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
@@ -45,7 +45,7 @@ async fn can_do_nothing(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_viewer_sees_what_could_be_done_and_why_not_by_them() {
+async fn a_viewer_sees_disabled_actions_with_a_reason() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "seen").await?;
         let ben = visit.sign_in(act, "viewer", "/in-flight").await?;
@@ -59,7 +59,7 @@ async fn a_viewer_sees_what_could_be_done_and_why_not_by_them() {
 const READ_ONLY: [&str; 3] = ["--admin-read-only", "--admin-environment", "production"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn on_a_server_that_is_read_only_nobody_can_do_anything() {
+async fn a_read_only_server_disables_all_actions() {
     prove(&READ_ONLY, async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "read-only").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
@@ -72,7 +72,7 @@ async fn on_a_server_that_is_read_only_nobody_can_do_anything() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_is_signed_out_comes_back_to_where_they_were() {
+async fn signing_in_again_returns_to_the_same_page() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "kept-open").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight?state=held").await?;

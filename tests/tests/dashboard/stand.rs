@@ -1,7 +1,6 @@
-//! What every test of the dashboard stands on: a stage, a browser, and people who sign in.
+//! The setup of all dashboard tests: a stage, a browser, and users who sign in.
 //!
-//! Whatever a test is about, at its end no page may have complained, asked anybody else, or put a
-//! secret where others can read it.
+//! Each test fails if a page logs an error, calls another host, or leaks a secret.
 
 use std::cell::RefCell;
 use std::ops::Deref;
@@ -23,18 +22,18 @@ pub(super) struct Visit {
     pub(super) url: String,
     base: &'static str,
     seats: RefCell<Vec<Rc<Seat>>>,
-    /// What no address may have in it: tokens, and the keys of clients.
+    /// Tokens and clients' keys, which must not appear in an address.
     secrets: RefCell<Vec<String>>,
 }
 
-/// Somebody's page.
+/// A user's page.
 pub(super) struct Seat {
     page: Page,
-    /// What they sign in with.
+    /// The user's token.
     pub(super) token: String,
 }
 
-/// Proves something on a stage whose server has these flags.
+/// Runs a test on a stage whose server has these flags.
 pub(super) async fn prove(
     flags: &'static [&'static str],
     proof: impl AsyncFnOnce(&mut Act<'_>, &Visit) -> anyhow::Result<()>,
@@ -69,7 +68,7 @@ fn base_of(flags: &'static [&'static str]) -> &'static str {
 // === impl Visit ===
 
 impl Visit {
-    /// Somebody of this role, who has opened `path` and signed in there.
+    /// A user with this role, signed in at `path`.
     pub(super) async fn sign_in(
         &self,
         act: &Act<'_>,
@@ -81,7 +80,7 @@ impl Visit {
         Ok(seat)
     }
 
-    /// Somebody of this role, who has opened `path`, and still has to sign in.
+    /// A user with this role at `path`, not yet signed in.
     pub(super) async fn arrive(
         &self,
         act: &Act<'_>,
@@ -96,7 +95,7 @@ impl Visit {
         Ok(seat)
     }
 
-    /// A new token, once the server knows it: it looks every other second.
+    /// Creates a token, and waits until the server knows it. That can take two seconds.
     pub(super) async fn token(&self, act: &Act<'_>, role: &str) -> anyhow::Result<String> {
         let token = act.stage.token(role)?;
         self.keep_secret(&token);
@@ -108,7 +107,7 @@ impl Visit {
         Ok(token)
     }
 
-    /// Has the upstream answer so badly to `client` that its key is held.
+    /// Makes a request of `client` fail, so that its key is held.
     pub(super) async fn hold(
         &self,
         act: &Act<'_>,
@@ -123,12 +122,12 @@ impl Visit {
         Ok(())
     }
 
-    /// Has no address contain `name`.
+    /// Forbids `name` in all addresses.
     pub(super) fn keep_secret(&self, name: &str) {
         self.secrets.borrow_mut().push(name.to_owned());
     }
 
-    /// Asks the API as an operator who has no browser.
+    /// Calls the API directly, as an operator.
     pub(super) async fn api(
         &self,
         act: &Act<'_>,
@@ -148,7 +147,7 @@ impl Visit {
         Ok(answer.json())
     }
 
-    /// The key `name` of a client, as the API tells it.
+    /// Reads a client's key `name` from the API.
     pub(super) async fn find(
         &self,
         act: &Act<'_>,
@@ -174,7 +173,7 @@ impl Visit {
         Ok(found["identity"].as_str().context("no identity")?.to_owned())
     }
 
-    /// What must be so of every page, whatever was done on it.
+    /// The checks that every page must pass after every test.
     async fn has_left_nothing(&self) -> anyhow::Result<()> {
         let (seats, secrets) = (self.seats.take(), self.secrets.take());
         for seat in seats {
@@ -200,7 +199,7 @@ impl Visit {
     }
 }
 
-/// A payment whose first execution fails in a way that leaves open whether it was made.
+/// A payment whose first execution has an unknown outcome.
 pub(super) fn held_once(book: &str, name: &str) -> Request {
     pay(&format!("/{book}/flaky?status=500&times=1"), name)
 }
@@ -228,7 +227,7 @@ impl Seat {
         Ok(())
     }
 
-    /// Goes to a page as its link does, without loading anything anew.
+    /// Goes to a page like its link, without a reload.
     pub(super) async fn follow(&self, name: &str) -> anyhow::Result<()> {
         let link = "nav[aria-label=Pages] a > span:first-of-type";
         self.click_named(link, name).await?;
@@ -254,7 +253,7 @@ impl Seat {
         self.sees(".status .live.on").await
     }
 
-    /// Waits until as many keys are listed.
+    /// Waits until the list has this many keys.
     pub(super) async fn lists(&self, number: usize) -> anyhow::Result<()> {
         let rows = "document.querySelectorAll('#keys tbody tr').length";
         self.until(&format!("{number} keys are listed"), &format!("{rows} === {number}")).await?;
@@ -273,7 +272,7 @@ impl Seat {
         self.click_named("dialog[open] button", name).await
     }
 
-    /// The outcomes that the dialog tells, by the identities of the keys.
+    /// The outcomes in the dialog, by identity.
     pub(super) async fn outcomes(&self) -> anyhow::Result<Value> {
         self.sees("dialog[open] .outcome").await?;
         let all = "[...document.querySelectorAll('dialog[open] .outcome')]\

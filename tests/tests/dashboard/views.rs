@@ -1,4 +1,4 @@
-//! Finding one's way: filters, the keyboard, and addresses.
+//! Navigation: filters, the keyboard, and addresses.
 
 use anyhow::ensure;
 use latchkey_tests::client::Client;
@@ -16,7 +16,7 @@ fn field(label: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn filters_are_in_the_address_which_can_be_loaded_anew_and_shared() {
+async fn filters_are_in_the_address_and_survive_a_reload() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "of-acme").await?;
         visit.hold(act, Client::Globex, "direct", "of-globex").await?;
@@ -99,7 +99,7 @@ async fn everything_is_reached_by_the_keyboard() {
         anna.sees(".timeline li").await?;
         let address = anna.address().await?;
         ensure!(third.as_str().is_some_and(|third| address.ends_with(third)), "{address}");
-        // Nothing was done by a key alone.
+        // A key press alone changed nothing.
         let audit = visit.api(act, &anna.token, "/audit?action=release", None).await?;
         ensure!(audit["entries"] == json!([]), "{audit}");
         Ok(())
@@ -116,7 +116,7 @@ async fn a_key_is_found_by_what_its_client_knows() {
         let identity = identity["identity"].as_str().unwrap_or_default();
         anna.press("/").await?;
         anna.sees("dialog[open] input").await?;
-        // In a field it is a character as any other, and so is every other key.
+        // In a text field, shortcuts are normal characters.
         for key in ["/", "r", "?"] {
             anna.press(key).await?;
         }
@@ -134,7 +134,7 @@ async fn a_key_is_found_by_what_its_client_knows() {
 const BASE: [&str; 2] = ["--admin-base-path", "/ops/latchkey"];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_link_to_a_key_works_under_a_base_path_and_after_loading_anew() {
+async fn a_link_to_a_key_works_under_a_base_path_and_after_a_reload() {
     prove(&BASE, async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "deep").await?;
         let token = visit.token(act, "viewer").await?;

@@ -1,5 +1,4 @@
-//! Executions that Envoy's router makes: the same results as those of the gateway's own calls,
-//! for everything but a client that hangs up.
+//! Attached mode has the same results as detached mode, unless the client hangs up.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request, Response};

@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 /// What a rule allows by default; half of what the listener of `deploy/envoy.yaml` buffers.
 const DEFAULT_MAX_BYTES: usize = 1024 * 1024;
 
-/// What `/orders` is allowed here, in either direction.
+/// The limit of `/orders` here, for requests and responses.
 const ORDERS_MAX_BYTES: usize = 1000;
 
 const BOOKS: [(&str, usize); 3] =
@@ -44,7 +44,7 @@ fn check_arrived(report: &serde_json::Value, body: &[u8]) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Sends bodies round every book's limit to `to`; `framed` gives a request its body.
+/// Sends bodies near each book's limit to `to`. `framed` adds the body to a request.
 async fn try_limits(
     act: &Act<'_>,
     to: SocketAddr,
@@ -76,7 +76,7 @@ async fn try_limits(
     Ok(())
 }
 
-/// Requests in every framing round every limit, and far above what Envoy holds.
+/// Requests in every framing, near each limit and far above Envoy's buffer.
 async fn requests_round_the_limit(act: &mut Act<'_>) -> anyhow::Result<()> {
     let gateway = act.gateway();
     try_limits(act, gateway, "whole", |request, body| request.bytes(body.to_vec())).await?;
@@ -189,7 +189,7 @@ async fn an_empty_body_and_trailers_are_one_request_with_their_retries() {
     .await;
 }
 
-/// Answers round every limit.
+/// Responses near each limit.
 async fn responses_around_the_limit(act: &mut Act<'_>) -> anyhow::Result<()> {
     for (book, limit) in BOOKS {
         for length in [limit - 1, limit, limit + 1, limit * 3] {
@@ -221,7 +221,7 @@ async fn responses_over_the_limit_reach_the_client_and_are_never_executed_again(
     play(attached_with_small_orders, responses_around_the_limit).await;
 }
 
-/// A gzip file that holds `text` as it is. `seconds` is its time, which says nothing of the text.
+/// A gzip file with `text` uncompressed. `seconds` is its timestamp.
 fn gzip(text: &[u8], seconds: u8) -> Vec<u8> {
     let length = u16::try_from(text.len()).unwrap();
     let crc = !text.iter().fold(u32::MAX, |crc, byte| {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 const OVER_BUDGET: &str = "idempotency-over-budget";
 
-/// One re-execution for two first ones, and the window so long that none of it ends here.
+/// One re-execution for two first executions, in a window that outlasts the test.
 fn half() -> Value {
     json!({ "ratio": 0.5, "min_per_s": 0, "window_s": 3600 })
 }
@@ -22,7 +22,7 @@ fn is_over_budget(response: &Response) -> bool {
     response.problem().as_deref() == Some(OVER_BUDGET)
 }
 
-/// The denial says when to come back, and what is left of what.
+/// The rejection says when to retry, and how much of the budget is left.
 fn check_denied(response: &Response, status: StatusCode) -> anyhow::Result<()> {
     check_problem(response, status.as_u16(), OVER_BUDGET)?;
     let seconds = response.retry_after().context("no Retry-After")?.as_secs();

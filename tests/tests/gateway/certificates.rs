@@ -18,7 +18,7 @@ use identities::{Identity, Proof, stand_before};
 const ACME: &str = "spiffe://example/acme";
 const GLOBEX: &str = "spiffe://example/globex";
 
-/// Payments are kept by the certificates' URIs.
+/// The URI in the certificate identifies the client.
 fn by_certificate(clients: &[Identity], missing: &str, setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["client"] = json!({ "uri_san": true, "missing": missing });
     stand_before(setup, clients)

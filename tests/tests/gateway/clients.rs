@@ -1,5 +1,5 @@
-//! Who the client is, by each way in which Envoy can know it: clients never meet under one key,
-//! and a client is the same one whichever way it is known by. Certificates are in `certificates`.
+//! The ways to identify a client. Clients never share a key, and a client stays the same however it
+//! authenticates. Certificates are in `certificates`.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request, raw};
@@ -14,8 +14,7 @@ pub(crate) mod jwt;
 
 const UNKNOWN: &str = "idempotency-client-unknown";
 
-/// Behind Envoy's own verification of tokens, of which `claim` names the client: payments need
-/// one, orders do not.
+/// Envoy verifies tokens, and `claim` names the client. Payments need a token, and orders do not.
 fn with_tokens(claim: &str, missing: &str) -> impl Fn(&mut Setup) -> anyhow::Result<()> {
     move |setup| {
         for book in ["payments", "orders"] {

@@ -118,7 +118,7 @@ async fn a_cors_policy_with_exposed_headers_replaces_latchkeys() {
         for replayed in [false, true] {
             let response = act.send(&request).await?;
             ensure!(response.is_replayed() == replayed, "{:?}", response.headers);
-            // Envoy's filter puts its policy in the place of every other line.
+            // Envoy's filter replaces all other lines with its policy.
             ensure!(exposed(&response) == ["location", OURS[0]], "{:?}", response.headers);
         }
         Ok(())

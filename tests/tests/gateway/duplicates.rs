@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 const KEYS: usize = 200;
 const COPIES: usize = 20;
-/// As many clients as wait at one time.
+/// The number of concurrent clients.
 const IN_FLIGHT: usize = 64;
 
 fn request(key: usize) -> Request {

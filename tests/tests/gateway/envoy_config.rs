@@ -1,4 +1,4 @@
-//! What `latchkey envoy-config` prints, Envoy takes.
+//! Envoy accepts the output of `latchkey envoy-config`.
 
 use std::path::Path;
 use std::process::Stdio;

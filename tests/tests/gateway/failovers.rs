@@ -18,8 +18,7 @@ const CLIENTS: usize = 12;
 /// Payments of all clients before the store fails, and after it works again.
 const PAYMENTS: usize = 150;
 
-/// How long Redis may be behind with its replicas: what was stored within it before a failover can be
-/// lost.
+/// The longest replication lag. A failover can lose writes that are newer.
 const LAG: Duration = Duration::from_secs(1);
 
 /// A payment that its client knows to have succeeded.
@@ -92,8 +91,7 @@ async fn executions(stage: &Stage) -> anyhow::Result<BTreeMap<String, u64>> {
     Ok(executions)
 }
 
-/// Pays while `fail_over` does what it says, and checks every payment. Those that ended less than `lag`
-/// before may be forgotten.
+/// Pays during `fail_over`, and checks every payment. The store may lose those of the last `lag` before it.
 async fn pay_through(
     stage: &mut Stage,
     lag: Duration,
@@ -125,7 +123,7 @@ async fn pay_through(
 
 /// A stage whose server has its state at `url`.
 fn on(url: String) -> Options {
-    // For the time of the test, as flags are.
+    // Flags must live as long as the test.
     let flags = Box::leak(Box::new(["--store", &*url.leak()]));
     Options { flags, ..Options::on(StoreKind::Sqlite) }
 }

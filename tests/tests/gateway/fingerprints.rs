@@ -100,7 +100,7 @@ async fn json_is_compared_by_value_only_if_the_rule_says_so() {
     .await;
 }
 
-/// A JSON value in so many arrays.
+/// A JSON value, nested in this many arrays.
 fn nested(levels: usize, space: &str) -> String {
     format!("{}{space}1{}", "[".repeat(levels), "]".repeat(levels))
 }

@@ -32,8 +32,8 @@ async fn freezes(act: &mut Act<'_>, book: &str) -> anyhow::Result<Later> {
     Ok(first)
 }
 
-/// The second gateway takes over and brings the payment to its end. What the first one brings is
-/// too late, and its client gets the stored outcome.
+/// The second gateway takes over and completes the payment. The first one is too late, so its
+/// client gets the stored outcome.
 async fn taken_over(act: &mut Act<'_>) -> anyhow::Result<()> {
     let book = "orders";
     let first = freezes(act, book).await?;

@@ -1,4 +1,4 @@
-//! Header bytes that no decent client sends: the filter survives all of them.
+//! The filter survives any bytes in headers.
 
 use anyhow::ensure;
 use latchkey_tests::client::{Request, raw};
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 use tokio::runtime::Runtime;
 
-/// Each is a request through a real Envoy, of some ms.
+/// Each case is a request through a real Envoy, and takes a few ms.
 const CASES: u32 = 1000;
 
 /// How often Envoy has made a VM: one more means that one has died.

@@ -1,5 +1,4 @@
-//! HTTP's odds and ends: how requests are framed, what asks for another protocol, and what is
-//! negotiated with the upstream.
+//! Details of HTTP: framing, upgrades, and negotiation with the upstream.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ fn unchanged(_: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Takes old clients, and lets trailers come to the filter, which ends a body with them.
+/// Accepts old clients, and passes trailers to the filter.
 fn every_framing(setup: &mut Setup) -> anyhow::Result<()> {
     let options = "http_protocol_options: { enable_trailers: true, accept_http_10: true }";
     setup.ingress.insert_before("http_filters:", options)
@@ -154,7 +153,7 @@ async fn the_upstream_sees_who_calls_and_is_not_asked_for_encoded_responses() {
         ensure!(is_internal == (mode == Mode::Direct), "{:?}", received[0]);
         ensure!(received[0].header("accept") == Some("text/plain"), "{:?}", received[0]);
         ensure!(received[0].header("accept-language") == Some("de"), "{:?}", received[0]);
-        // What no rule guards is negotiated as ever.
+        // Unguarded requests negotiate as usual.
         let unguarded = "unguarded";
         upstream.respond_with(unguarded, &[response(201, &[], "made")]);
         let request = Request::new(hyper::Method::PUT, &path("payments", unguarded));

@@ -1,4 +1,4 @@
-//! Whose key it is, which key it is, and which request it belongs to.
+//! How the filter identifies the client, the key and the request.
 
 use anyhow::{Context as _, ensure};
 use hyper::Method;
@@ -159,7 +159,7 @@ async fn a_key_belongs_to_one_method_host_path_query_and_type() {
             is_replay(&send(&first).await?)?;
         }
         is_replay(&send(&raw_request("POST", at, "Payments.example:8080", name, "")).await?)?;
-        // What says nothing of the request may differ from one try to the next.
+        // Headers that do not describe the request can differ between attempts.
         for more in ["user-agent: another\r\n", "traceparent: 00-1-2-00\r\n", "accept: */*\r\n"] {
             is_replay(&send(&raw_request("POST", at, host, name, more)).await?)?;
         }
@@ -244,7 +244,7 @@ async fn the_rule_decides_about_requests_without_a_client() {
 }
 
 /// Sends until every worker rejects the credential, so that none returns the response any more.
-async fn is_refused(act: &Act<'_>, request: &Request) -> anyhow::Result<()> {
+async fn is_rejected(act: &Act<'_>, request: &Request) -> anyhow::Result<()> {
     let mut in_a_row = 0;
     until("the credential is refused", async || {
         let response = request.send(act.gateway()).await?;
@@ -282,7 +282,7 @@ async fn clients_without_access_get_no_replay() {
         act.stage.first_gateway().push_with(|setup| {
             setup.ingress.replace("- { key: acme-demo-key, client: acme }", "")
         })?;
-        is_refused(act, &request).await?;
+        is_rejected(act, &request).await?;
         check_number(act, &theirs, "2", true).await?;
         act.does("gives it back");
         act.stage.first_gateway().push_with(|_| Ok(()))?;

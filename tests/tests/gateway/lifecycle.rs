@@ -14,7 +14,7 @@ use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
-/// What Envoy counts of listeners that it was given.
+/// Envoy's counters of listener updates.
 const TAKEN: &str = "listener_manager.lds.update_success";
 const REFUSED: &str = "listener_manager.lds.update_rejected";
 
@@ -38,7 +38,7 @@ async fn read(act: &Act<'_>, name: &str) -> anyhow::Result<u64> {
     act.stage.first_gateway().statistic(name).await
 }
 
-/// No VM had to be made in a dead one's place, or could not be.
+/// Checks that no VM has crashed or failed to start.
 async fn check_no_reload(act: &Act<'_>) -> anyhow::Result<()> {
     let stats = Request::new(Method::GET, "/stats?filter=vm_reload");
     let stats = stats.send(act.stage.first_gateway().admin()).await?;
@@ -127,15 +127,14 @@ async fn an_execution_that_outlasts_the_drain_of_its_vm_is_held() {
     .await;
 }
 
-/// As many executions as a push meets.
+/// The number of running executions during an update.
 const IN_FLIGHT: usize = 50;
 
 fn in_flight() -> impl Iterator<Item = String> {
     (0..IN_FLIGHT).map(|number| format!("in-flight-{number}"))
 }
 
-/// Pays until it is stopped, sending again what the change of listeners cut off;
-/// the names of all payments.
+/// Pays until it is stopped, and retries what the update interrupts. Returns the names of all payments.
 async fn pay_on(to: SocketAddr, stop: &Cell<bool>) -> anyhow::Result<Vec<String>> {
     let mut names = Vec::new();
     while !stop.get() {
@@ -152,7 +151,7 @@ async fn pay_on(to: SocketAddr, stop: &Cell<bool>) -> anyhow::Result<Vec<String>
     Ok(names)
 }
 
-/// Pushes a configuration, and sees that what the old one executes is in progress for the new.
+/// Pushes a configuration, and checks that the new one sees the old one's executions as in progress.
 async fn switch_over(act: &Act<'_>) -> anyhow::Result<()> {
     let taken = read(act, TAKEN).await?;
     act.does("pushes another configuration");
@@ -212,7 +211,7 @@ async fn a_new_configuration_under_load_loses_and_duplicates_nothing_in_attached
             setup.rule(book)["execute"] = json!({ "mode": "attached" });
         }
         setup.dynamic_listeners = true;
-        // The client's stream is the execution's, and must be let end.
+        // The execution uses the client's stream, so the stream must finish.
         setup.drain_s = 600;
         Ok(())
     };
@@ -267,7 +266,7 @@ async fn a_gateway_with_an_invalid_configuration_exits_and_names_the_field() {
     assert!(why.contains("NOBODY_SET_THIS is not set"), "{why}");
 }
 
-/// A request of raw bytes, with `headers` among its own, each ended by a line's end.
+/// A raw request with more `headers`. Each must end with a line break.
 fn payment(name: &str, headers: &str) -> Vec<u8> {
     let body = json!({ "amount": 1200, "currency": "EUR", "reference": name }).to_string();
     let length = body.len();
@@ -299,7 +298,7 @@ async fn unguarded_requests_pass_unchanged_and_fake_upgrades_are_guarded() {
             let executions = act.executed("keyless", times).await?;
             ensure!(executions.iter().all(|it| it.key.is_none()), "a key was made: {executions:?}");
         }
-        // A key makes the same guarded.
+        // With a key, the same request is guarded.
         let keyed = pay("/orders", "keyed");
         let response = act.send(&keyed).await?;
         check_replay(&response, &act.send(&keyed).await?)?;

@@ -9,7 +9,7 @@ use latchkey_tests::scenario::{
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 
-/// The rules of the stage: one that holds what it does not know, one that executes it again.
+/// The stage's rules: one holds unknown outcomes, and one runs them again.
 const HOLDS: &str = "payments";
 const REEXECUTES: &str = "orders";
 

@@ -1,7 +1,7 @@
 //! Routes that follow an upstream's redirects within Envoy (`internal_redirect_policy`).
 //!
-//! Envoy then runs the request again from the first filter on, as a stream of its own. Where its
-//! router executes, that stream comes to the filter with a key that it has claimed itself.
+//! Envoy runs the request again as a new stream, from the first filter. In attached mode, the
+//! filter then sees a key that it has already claimed.
 
 use anyhow::ensure;
 use latchkey_tests::client::{Request, Response};
@@ -22,8 +22,8 @@ const ROUTE: &str = "route: { cluster: scripted, timeout: 0s }";
 const FOLLOWS: &str = "route: { cluster: scripted, timeout: 0s, internal_redirect_policy: \
                        { max_internal_redirects: 3, redirect_response_codes: [ 302, 307 ] } }";
 
-/// The routes that clients reach follow redirects. Authentication runs for each hop, so that it
-/// must leave the credential where it is.
+/// Makes the clients' routes follow redirects. Authentication runs for each hop, so it must keep
+/// the credential.
 fn follows(setup: &mut Setup) -> anyhow::Result<()> {
     setup.ingress.replace(ROUTE, FOLLOWS)?;
     setup.ingress.replace("hide_credentials: true", "hide_credentials: false")
@@ -48,7 +48,7 @@ fn chain(upstream: &Scripted, name: &str, hops: &[&str]) {
     }
 }
 
-/// Every request was of one execution, with the client's body.
+/// Checks that all requests belong to one execution, and have the client's body.
 fn check_one_execution(received: &[Message], attempt: &str) -> anyhow::Result<()> {
     let ours = ["idempotency-key", "idempotency-attempt", "idempotency-fence"];
     let of = |it: &Message| ours.map(|name| it.lines(name).collect::<Vec<_>>().join(","));
@@ -70,7 +70,7 @@ async fn check_rejected_hop_is_held(act: &Act<'_>, upstream: &Scripted) -> anyho
     upstream.received("paid", 1).map(drop)
 }
 
-/// Nothing hangs, and nothing met itself.
+/// Nothing hangs, and no request conflicts with its own claim.
 async fn check_counts(act: &Act<'_>, executions: u64) -> anyhow::Result<()> {
     let gateway = act.stage.first_gateway();
     let count = async |name| gateway.statistic(&format!("wasmcustom.latchkey_{name}")).await;
@@ -144,14 +144,14 @@ async fn the_final_response_after_a_redirect_decides_the_outcome() {
         chain(upstream, "broken", &["/orders/scripted/broken-end"]);
         upstream.respond_with("broken-end", &[response(500, &[], "broken")]);
         check_status(&act.send(&post("broken")).await?, 500)?;
-        // The rule that was claimed under holds; the one that was redirected to would not.
+        // The rule of the claim holds the key. The rule of the redirect's target would not.
         check_problem(&act.send(&post("broken")).await?, 409, OUTCOME_UNKNOWN)?;
         upstream.received("broken-end", 1).map(drop)
     })
     .await;
 }
 
-/// A refused connection alone says that nothing was sent; not where something was before.
+/// A refused connection proves that nothing was sent, but only on the first hop.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redirect_to_an_unreachable_upstream_has_an_unknown_outcome() {
     play_scripted(&ATTACHED, follows, async |act, upstream, _| {

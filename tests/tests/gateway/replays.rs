@@ -74,7 +74,7 @@ async fn a_response_sent_at_once_is_still_stored() {
     .await;
 }
 
-/// What says what was made. Names that come twice stay two lines.
+/// Headers that describe the result. Repeated names stay on separate lines.
 const KEPT: [&str; 22] = [
     "idempotency-key: of-the-upstream",
     "content-type: text/plain; charset=iso-8859-1",
@@ -130,16 +130,15 @@ const TOLD_ONCE: [&str; 26] = [
     "via: 1.1 upstream",
 ];
 
-/// What belongs to one connection.
+/// Hop-by-hop headers.
 const OF_THE_CONNECTION: [&str; 3] =
     ["connection: keep-alive, X-Hop", "keep-alive: timeout=5", "proxy-connection: keep-alive"];
 
-/// What the connection's field names. Envoy takes that field out of what it passes on, and leaves
-/// these, so that the filter can take them for the connection's only where it makes the call to
-/// the upstream itself.
+/// Headers that `Connection` names. Envoy removes `Connection` but keeps these, so the filter
+/// recognises them only if it calls the upstream directly.
 const NAMED_BY_THE_CONNECTION: [&str; 1] = ["x-hop: 1"];
 
-/// What only the gateway may say.
+/// Headers that only the gateway may set.
 const SAID_BY_THE_GATEWAY: [&str; 6] = [
     "idempotent-replayed: of-the-upstream",
     "idempotency-status: of-the-upstream",
@@ -167,7 +166,7 @@ fn values<'a>(response: &'a Response, name: &str) -> Vec<&'a str> {
     response.headers.get_all(name).iter().map(|value| value.to_str().unwrap()).collect()
 }
 
-/// The lines are there, as many as there were, in their order.
+/// Checks that all lines are present and in order.
 fn check_there(response: &Response, lines: &[&str]) -> anyhow::Result<()> {
     for (name, _) in lines.iter().map(|line| pair(line)) {
         let all = lines.iter().map(|line| pair(line));

@@ -1,5 +1,5 @@
-//! Faults that users of other implementations reported in public, each tried here in every mode of
-//! execution, before an upstream that really fails.
+//! Faults that users of other implementations reported. Each test runs in every mode, with an
+//! upstream that really fails.
 //!
 //! Those that lie in a store alone (records without a lease, a take-over by what was read too
 //! long ago) are in the driver's tests; crowds of duplicates are in `duplicates` and
@@ -16,7 +16,7 @@ use latchkey_tests::stage::Setup;
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
-/// What `/orders` is allowed here, in either direction.
+/// The limit of `/orders` here, for requests and responses.
 const SMALL_MAX_BYTES: usize = 1000;
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
@@ -180,7 +180,7 @@ async fn hash_lost() {
     .await;
 }
 
-/// Bodies that a careless canonical form takes for one, and whether the JSON fingerprint may.
+/// Bodies that a careless comparison treats as equal, and whether the JSON fingerprint may do so.
 const REWRITTEN: [(&str, &str, &str, bool); 6] = [
     ("order", r#"{"a":1,"b":2}"#, r#"{ "b": 2, "a": 1 }"#, true),
     ("lexeme", r#"{"a":1}"#, r#"{"a":1.0}"#, false),

@@ -1,5 +1,4 @@
-//! Who sent the response, and the outcome of the request: on a real Envoy, whose own responses look
-//! much like one of the upstream.
+//! Envoy's own responses look like the upstream's. The filter must tell them apart to find the outcome.
 
 use anyhow::{Context as _, ensure};
 use hyper::Method;
@@ -12,7 +11,7 @@ use latchkey_tests::stage::Setup;
 
 const UNAVAILABLE: &str = "idempotency-upstream-unavailable";
 
-/// More than a response may have that Envoy passes to a filter.
+/// Larger than any response that Envoy passes to a filter.
 const TOO_LARGE_BYTES: usize = 33 * 1024 * 1024;
 
 /// A request with the response that `query` describes.

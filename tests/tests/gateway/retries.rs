@@ -1,5 +1,5 @@
-//! Layers that try again by themselves multiply: one claim must be one execution, whatever the
-//! route and the client ask of Envoy.
+//! Retries in several layers multiply. One claim must be one execution, even if the route or the
+//! client asks Envoy to retry.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
@@ -14,14 +14,14 @@ const RETRIES: &str = "route: { cluster: scripted, timeout: 0s, retry_policy: { 
                        retry_on: \"5xx,reset\", num_retries: 3, \
                        retry_back_off: { base_interval: 0.001s } } }";
 
-/// Every route tries again, those of the internal listener too. Orders need no key.
+/// Every route retries, also in the internal listener. Orders need no key.
 fn routes_try_again(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("orders")["key"] = json!({ "required": false });
     setup.ingress.replace(ROUTE, RETRIES)?;
     setup.inner.replace(ROUTE, RETRIES)
 }
 
-/// The cluster tries again where a route says nothing (Envoy 1.37 and later).
+/// The cluster retries if the route has no policy (Envoy 1.37 and later).
 fn clusters_try_again(setup: &mut Setup) -> anyhow::Result<()> {
     let options = "explicit_http_config: { http_protocol_options: { enable_trailers: true } }";
     let policy = "retry_policy: { retry_on: \"5xx,reset\", num_retries: 3, \
@@ -41,7 +41,7 @@ fn post(book: &str, name: &str) -> Request {
     Request::post(&path(book, name)).bytes("an order")
 }
 
-/// The route does try again, where nothing keeps it from that.
+/// The route does retry if nothing prevents it.
 async fn check_route_tries_again(act: &Act<'_>, upstream: &Scripted) -> anyhow::Result<()> {
     fails_twice(upstream, "unguarded");
     check_status(&act.send(&post("none", "unguarded")).await?, 201)?;

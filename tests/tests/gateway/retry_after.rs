@@ -17,7 +17,7 @@ const RETRY_LATER: &str = "idempotency-retry-later";
 const CLIENTS: usize = 1_000;
 const AT_A_TIME: usize = 50;
 
-/// Orders are held to up to an hour, payments to nothing.
+/// The gateway enforces up to an hour for orders, and nothing for payments.
 fn for_an_hour(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("orders")["retry"]["retry_after_max_s"] = json!(3600);
     setup.rule("payments")["retry"]["retry_after_max_s"] = json!(0);
@@ -77,7 +77,7 @@ async fn a_retry_after_that_time_is_executed() {
     .await;
 }
 
-/// A rule under which each kind of refusal can be had.
+/// A rule that can cause each kind of rejection.
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn refuses(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["on_conflict"] = json!({ "reject": { "retry_after_s": 5 } });
@@ -87,8 +87,8 @@ fn refuses(setup: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Has all clients be refused, and checks the seconds in which they will be back: no second may
-/// have more than 1.5 times its share.
+/// Gets all clients rejected, and checks when they will retry. No second may have more than 1.5
+/// times its share.
 async fn check_spread(
     act: &Act<'_>,
     what: &str,

@@ -1,5 +1,5 @@
-//! Secrets and fingerprints that are replaced while keys are under way: what is new is recognised
-//! first, then used, and what is old is taken away at the end.
+//! Rotation of secrets and fingerprints while keys are in use: accept the new one, use it, then
+//! remove the old one.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
@@ -74,12 +74,12 @@ async fn a_secret_can_be_rotated_without_false_mismatches() {
             let other = post(name).bytes("another order");
             check_problem(&act.send(&other).await?, 422, REUSED)?;
         }
-        // It goes on under the derived key that it began with.
+        // It keeps its first derived key.
         check_number(act, &post("under-way"), 2, false).await?;
         let received = upstream.received("under-way", 2)?;
         let keys = [&received[0], &received[1]].map(|request| request.header("idempotency-key"));
         ensure!(keys[0].is_some() && keys[0] == keys[1], "the upstream got {keys:?}");
-        // Gateways that come later with the swap understand those that came before.
+        // Gateways that switch later can read the keys of those that switched earlier.
         push(act, "the swap undone", secrets(&[&first, &second])).await?;
         for name in done {
             check_number(act, &post(name), 1, true).await?;
@@ -114,7 +114,7 @@ async fn a_fingerprint_can_be_rotated_without_false_mismatches() {
         let values_first = json!({ "body": "json", "headers": ["x-a"], "previous": [{}] });
         push(act, "values before bytes", fingerprint(values_first)).await?;
         check_number(act, &request(raw, one), 1, true).await?;
-        // It is what it was made as.
+        // A key keeps the kind of fingerprint that it was created with.
         check_problem(&act.send(&request(raw, same)).await?, 422, REUSED)?;
         check_number(act, &request(value, one), 1, false).await?;
         check_number(act, &request(value, same), 1, true).await?;

@@ -1,5 +1,4 @@
-//! What a rule says of the requests that it has: how keys are read, what a key that is used twice
-//! gets, what statuses mean, and what happens without the state.
+//! A rule's settings: key syntax, reused keys, the meaning of statuses, and what happens without the server.
 
 use std::time::Duration;
 
@@ -23,7 +22,7 @@ fn post(book: &str, name: &str) -> Request {
     Request::post(&path(book, name)).bytes("an order")
 }
 
-/// Payments want their keys in quotes and short; orders as they come.
+/// Payments need short keys in quotes. Orders accept any.
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn strict_payments(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["key"] = json!({ "syntax": "strict", "length_max": 12 });
@@ -175,12 +174,12 @@ async fn the_rule_sets_what_a_status_means_and_the_upstream_can_override_it() {
             (404, "", Fate::Held),
             (403, "", Fate::Held),
             (520, "", Fate::Held),
-            // As ever, where the rule says nothing.
+            // The default applies if the rule does not list the status.
             (201, "", Fate::Final),
             (422, "", Fate::Final),
             (425, "", Fate::Again),
             (504, "", Fate::Held),
-            // The upstream's own word.
+            // The upstream's header overrides the rule.
             (409, FINAL, Fate::Final),
             (404, FINAL, Fate::Final),
             (500, RETRYABLE, Fate::Again),
@@ -219,7 +218,7 @@ async fn the_rules_statuses_do_not_apply_to_envoys_own_responses() {
     .await;
 }
 
-/// Orders need no key, and pass where the state is away.
+/// Orders need no key, and pass while the server is down.
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn orders_pass(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("orders")["key"] = json!({ "required": false });
@@ -250,7 +249,7 @@ async fn without_the_state_requests_pass_unguarded_and_marked_if_the_rule_allows
             ensure!(problem.retry_after().is_some() && problem.json()["retryable"] == true);
             ensure!(problem.header("idempotency-status").is_none(), "{:?}", problem.headers);
         }
-        // What has no key is not a case of this.
+        // This does not apply to requests without a key.
         let keyless = check_unguarded(act, &post("orders", passes), 4).await?;
         ensure!(keyless.header("idempotency-status").is_none(), "{:?}", keyless.headers);
         upstream.received(refused, 0)?;
@@ -273,7 +272,7 @@ async fn without_the_state_requests_pass_unguarded_and_marked_if_the_rule_allows
             Ok((required.send(act.gateway()).await?.status == 201).then_some(()))
         })
         .await?;
-        // What passed was not remembered.
+        // Requests that passed were not stored.
         check_number(act, &whole, 5, false).await?;
         check_number(act, &pieces, 5, true).await?;
         check_number(act, &required, 1, true).await.map(drop)

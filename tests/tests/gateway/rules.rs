@@ -1,7 +1,6 @@
-//! Which rule has a request, and which key it reads.
+//! Which rule matches a request, and which key it reads.
 //!
-//! Where several rules could have one, each refuses a key that is used for another request with
-//! a status of its own, which shows which of them applied.
+//! Each rule rejects a reused key with a different status, which shows the rule that matched.
 
 use std::net::SocketAddr;
 
@@ -21,7 +20,7 @@ const INVALID: &str = "idempotency-key-invalid";
 const MISSING: &str = "idempotency-key-missing";
 const REUSED: &str = "idempotency-key-reused";
 
-/// A rule with this match, next to those of the stage and executing as they do.
+/// Adds a rule with this match. It executes like the stage's rules.
 fn add_rule(setup: &mut Setup, name: &str, matches: &Value, mismatch: u16) -> anyhow::Result<()> {
     let mut rule = setup.rule("payments").clone();
     rule["name"] = json!(name);
@@ -40,8 +39,7 @@ fn raw_post(method: &str, host: &str, path: &str, key: &str) -> Vec<u8> {
     .into_bytes()
 }
 
-/// The status with which the rule that has this request refuses another under its key, nothing
-/// where none has it.
+/// The status for reusing this request's key, or `None` if no rule matches.
 async fn applied_rule(
     act: &Act<'_>,
     upstream: &Scripted,
@@ -83,7 +81,7 @@ async fn the_first_rule_that_matches_host_path_and_method_applies() {
     play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
         let host = "any.example";
         for (request, status) in [
-            // Hosts: without a port, in any case, below but not itself.
+            // Hosts match without port and case. A wildcard matches only subdomains.
             (("POST", "pay.example", "/a/scripted/host-1"), Some(409)),
             (("POST", "PAY.example:8443", "/a/scripted/host-2"), Some(409)),
             (("POST", "a.b.shop.example", "/a/scripted/host-3"), Some(409)),
@@ -100,7 +98,7 @@ async fn the_first_rule_that_matches_host_path_and_method_applies() {
             (("POST", host, "/a/scripted/exactly"), None),
             (("POST", host, "/a/scripted/exact/x"), None),
             (("GET", host, "/a/scripted/exact"), None),
-            // The whole path fits, without the query; else it is the prefix's.
+            // The whole path must match, without the query. Otherwise the prefix rule applies.
             (("POST", host, "/a/scripted/v1"), Some(409)),
             (("PUT", host, "/b/scripted/v27/x?y=1"), Some(409)),
             (("POST", host, "/a/scripted/v2"), Some(409)),
@@ -120,7 +118,7 @@ async fn the_first_rule_that_matches_host_path_and_method_applies() {
     .await;
 }
 
-/// Sends this request and then the same one as others write it, which must not execute again.
+/// Sends this request, then other spellings of it. They must not execute again.
 async fn check_paid_once(
     act: &Act<'_>,
     upstream: &Scripted,
@@ -184,7 +182,7 @@ async fn every_spelling_of_a_guarded_request_is_paid_once() {
     .await;
 }
 
-/// HTTP/1 of Envoy takes methods in capitals only; its HTTP/2 does not mind.
+/// Envoy accepts methods in lower case over HTTP/2, but not over HTTP/1.
 const LOWER_CASE: &str = r#"- name: lower
   typed_config:
     "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
@@ -298,7 +296,7 @@ fn with_named_rules(setup: &mut Setup) -> anyhow::Result<()> {
     })
     .collect();
     setup.ingress.insert_before("- match: { safe_regex", routes.trim_end())?;
-    // What is executed detached comes to these routes.
+    // Detached executions use these routes.
     let inner = "- match: { prefix: / }\n  route: { cluster: scripted, timeout: 0s }";
     setup.inner.insert_before("- match: { safe_regex", inner)
 }
@@ -348,7 +346,7 @@ async fn a_route_with_an_unknown_rule_executes_nothing() {
     .await;
 }
 
-/// A rule with keys in three fields, of which the upstream gets what `upstream` says.
+/// A rule with three key headers. `upstream` sets which key the upstream gets.
 fn several_fields(upstream: &'static str) -> impl Fn(&mut Setup) -> anyhow::Result<()> {
     move |setup| {
         setup.rule("payments")["key"] = json!({

@@ -15,7 +15,7 @@ const BODIES: usize = 500;
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const CHUNKS_MAX: usize = 5;
 const JITTER: Duration = Duration::from_millis(50);
-/// As many clients as wait at one time.
+/// The number of concurrent clients.
 const IN_FLIGHT: usize = 32;
 
 /// A hash of `number` and `salt`: sizes and bytes that look random and are the same in every
@@ -160,7 +160,7 @@ async fn a_claim_that_is_held_holds_its_request(stage: &mut Stage) -> anyhow::Re
     Ok(())
 }
 
-/// The same where Envoy's router executes.
+/// The same in attached mode.
 async fn every_body_arrives_complete_in_attached_mode(store: StoreKind) {
     let attached = |setup: &mut Setup| {
         setup.rule("payments")["execute"] = json!({ "mode": "attached" });

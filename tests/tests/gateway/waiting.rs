@@ -11,7 +11,7 @@ use serde_json::json;
 /// How many duplicates come at once.
 const CROWD: usize = 200;
 
-/// Duplicates of payments wait for longer than any payment here takes, those of orders hardly.
+/// Duplicates of payments wait until the end. Duplicates of orders wait only briefly.
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn waits(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["on_conflict"] = json!({ "wait": { "timeout_ms": 60_000 } });

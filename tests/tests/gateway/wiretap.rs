@@ -1,5 +1,5 @@
-//! What somebody on the network or at the disk can read: every connection is recorded, and the store's
-//! files are searched.
+//! What an attacker can read on the network or the disk. The tests record every connection, and
+//! search the store's files.
 
 use std::path::Path;
 

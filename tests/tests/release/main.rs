@@ -38,7 +38,7 @@ fn pack(name: &str) -> anyhow::Result<PathBuf> {
     Ok(release)
 }
 
-/// The file of the release whose name starts and ends so.
+/// The file of the release with this prefix and suffix.
 fn file(start: &str, end: &str) -> anyhow::Result<PathBuf> {
     let files = std::fs::read_dir(&*RELEASE)?.map(|it| Ok(it?.path()));
     let files: Vec<_> = files.collect::<anyhow::Result<_>>()?;

@@ -192,7 +192,7 @@ async fn a_payment_that_runs_at_ctrl_c_is_replayed_after_the_next_start() -> Res
 }
 
 #[tokio::test]
-async fn a_second_start_is_refused_and_a_kill_leaves_nothing_running() -> Result<()> {
+async fn a_second_start_fails_and_a_kill_leaves_nothing_running() -> Result<()> {
     let (home, latchkey) = (Home::new()?, Tools::find()?.latchkey);
     let (up, gateway) = home.up(&latchkey, &[]).await?;
     let refused = output(home.command(&latchkey).arg("up")).unwrap_err().to_string();

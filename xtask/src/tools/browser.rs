@@ -1,8 +1,7 @@
-//! What the tests of the dashboard need: a Chromium, and axe, which finds what keeps people out.
+//! What the dashboard's tests need: Chromium, and axe, which checks accessibility.
 //!
-//! Both are published in npm's registry, and pinned by `browser/package-lock.json`, which npm
-//! checks what it gets against. Chromium's package is made for machines without a desktop: it
-//! brings what it links to. Where there is no Node.js to run npm, that is fetched too.
+//! Both come from npm, pinned by `browser/package-lock.json`. Chromium's package includes its
+//! libraries, so it needs no desktop. If Node.js is missing, xtask downloads it too.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,13 +24,13 @@ const NODE: Package<'static> = Package {
 /// Where npm is, from the folder above Node's own.
 const NPM: &str = "lib/node_modules/npm/bin/npm-cli.js";
 
-/// The oldest Node.js that what is fetched runs on.
+/// The oldest Node.js that these packages support.
 const NODE_MAJOR_MIN: u32 = 20;
 
 /// What is fetched, and the pinned releases in it.
 const FOLDER: &str = "chromium-158.0.0-axe-4.14.1";
 
-/// The files that make the folder what it is.
+/// The files that xtask writes into the folder.
 const FILES: [(&str, &str); 5] = [
     ("package.json", include_str!("browser/package.json")),
     ("package-lock.json", include_str!("browser/package-lock.json")),
@@ -43,14 +42,13 @@ const FILES: [(&str, &str); 5] = [
 /// Names of a Chromium on the path.
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
-/// The two, where they were fetched.
+/// The paths of both downloads.
 struct Fetched {
     chromium: PathBuf,
     axe: PathBuf,
 }
 
-/// One on the path that starts: some distributions put a program there that only says where to
-/// get one.
+/// A Chromium on the path that starts. Some distributions only install a placeholder.
 pub(super) fn chromium() -> Outcome<PathBuf> {
     let starts = |path: &PathBuf| {
         let version = output(Command::new(path).arg("--version"));

@@ -1,4 +1,4 @@
-//! Folders of what was fetched: whole, or not there.
+//! Folders for downloads. Each is complete or missing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,9 @@ pub(super) fn tools() -> Outcome<PathBuf> {
     Ok(target()?.join("tools"))
 }
 
-/// The folder `name` if it `is_there`, and otherwise as `fill` fills it, from `source`.
+/// Returns the folder `name`. Unless it `is_there`, `fill` first downloads it from `source`.
 ///
-/// It is filled beside and then renamed, so that an interrupted fetch is never taken for a
-/// finished one.
+/// It has another name until it is complete, so an interrupted download is never used.
 pub(super) fn filled<T>(
     name: &str,
     source: &str,
@@ -34,7 +33,7 @@ pub(super) fn filled<T>(
     let made = fs::create_dir_all(&partial)
         .map_err(|error| fail!("cannot make {}: {error}", partial.display()));
     let moved = made.and_then(|()| fill(&partial)).and_then(|()| replace(&folder, &partial));
-    // Only there when something failed, and then the first failure is the one to tell.
+    // It only exists after a failure, and that failure is the one to report.
     let _ = fs::remove_dir_all(&partial);
     moved?;
     is_there(&folder).ok_or_else(|| fail!("the download of {name} has nothing for this machine"))

@@ -14,7 +14,7 @@ enum Lost {
     Answer,
 }
 
-/// A proxy before Postgres that breaks one connection at its first commit. It returns its port.
+/// A proxy in front of Postgres that breaks one connection at its first commit. Returns its port.
 async fn break_first_commit(lost: Lost) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();

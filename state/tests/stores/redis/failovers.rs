@@ -30,7 +30,7 @@ async fn load(store: Arc<dyn Store>, mut clock: StoreTime, stop: Arc<AtomicBool>
     unknown
 }
 
-/// What is there under the names of `writes`.
+/// The stored values for the names in `writes`.
 async fn present(store: &dyn Store, writes: &[Write]) -> Vec<Swapped> {
     let mut present = Vec::new();
     for write in writes {

@@ -1,4 +1,4 @@
-//! Redis dies, freezes, forgets and fills up.
+//! Redis dies, freezes, loses its scripts and fills up.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What is refused, and what the errors say.
+//! Invalid setups and their errors.
 
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::wait::until_some;
@@ -16,14 +16,14 @@ async fn unfit(url: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_server_that_evicts_keys_is_refused() {
+async fn a_server_that_evicts_keys_is_rejected() {
     let server = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]).await;
     let why = unfit(&server.url("")).await;
     assert!(why.contains("volatile-lru") && why.contains("noeviction"), "{why}");
 }
 
 #[tokio::test]
-async fn a_wrong_password_is_refused_and_not_shown() {
+async fn a_wrong_password_is_rejected_and_not_shown() {
     let server = RedisServer::start(&[]).await;
     server.set("requirepass", "right").await;
     let why = unfit(&server.url("").replace("//", "//:hunter2@")).await;
@@ -68,7 +68,7 @@ async fn a_url_must_fit_what_it_points_at() {
 }
 
 #[tokio::test]
-async fn invalid_urls_are_refused_and_a_dead_port_is_unavailable() {
+async fn invalid_urls_are_rejected_and_a_dead_port_is_unavailable() {
     for url in [
         "http://localhost",
         "redis://",
@@ -103,7 +103,7 @@ async fn a_unix_socket_works_with_a_database() {
 }
 
 #[tokio::test]
-async fn too_many_clients_are_no_wrong_login() {
+async fn too_many_clients_is_not_reported_as_a_wrong_login() {
     let server = RedisServer::start(&[]).await;
     let mut only = redis::Client::open(server.url("")).unwrap().get_connection().unwrap();
     for setting in [["maxclients", "1"], ["requirepass", "right"]] {

@@ -1,4 +1,4 @@
-//! The file that a SQLite store is.
+//! The file of a SQLite store.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -16,7 +16,7 @@ const WRITE_TO: &str = "LATCHKEY_TEST_WRITE_TO";
 /// Every acknowledgement that the killed process printed must be true.
 const ACKNOWLEDGED_MIN: usize = 20;
 
-/// Puts entry after entry, and says so, until it is killed.
+/// Writes entries and prints each, until it is killed.
 async fn write_until_killed(path: &Path) {
     let store = open(path).unwrap();
     for n in 0..=u8::MAX {
@@ -87,7 +87,7 @@ async fn what_was_replaced_or_deleted_is_not_in_the_files_after_a_sweep() {
 /// Tells the child of the test below which file to fill.
 const FILL: &str = "LATCHKEY_TEST_FILL";
 
-/// Puts entry after entry, and says so, until one is refused. Then those before it are read.
+/// Writes entries and prints each, until one fails. Then reads the earlier ones.
 async fn fill(path: &Path) {
     let store = open(path).unwrap();
     let large = latchkey_state::Value::new(vec![7; 100_000]);
@@ -128,7 +128,7 @@ async fn a_full_disk_is_an_error_and_loses_nothing() {
 }
 
 #[test]
-fn a_file_of_another_version_is_refused_and_left_alone() {
+fn a_file_of_another_version_is_rejected_and_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("latchkey.db");
     drop(open(&path).unwrap());
@@ -145,7 +145,7 @@ fn a_file_of_another_version_is_refused_and_left_alone() {
 }
 
 #[test]
-fn a_file_that_is_not_ours_is_refused_and_left_alone() {
+fn a_file_of_another_program_is_rejected_and_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let text = directory.path().join("notes.txt");
     std::fs::write(&text, "my notes ".repeat(1000)).unwrap();

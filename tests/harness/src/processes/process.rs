@@ -14,7 +14,7 @@ use super::Watchdog;
 /// How much of a log a failure shows.
 const LOG_BYTES_SHOWN: usize = 4 * 1024;
 
-/// How often the end of a process is looked for.
+/// How often to check whether a process has ended.
 const LOOK: Duration = Duration::from_millis(10);
 
 /// A child process, killed when dropped.
@@ -30,8 +30,7 @@ pub struct Process {
 // === impl Process ===
 
 impl Process {
-    /// Starts `command` with its output going to `NAME.log` in `folder`, after what earlier
-    /// processes of that name wrote there.
+    /// Starts `command`, and appends its output to `NAME.log` in `folder`.
     ///
     /// # Errors
     /// When it cannot be started.
@@ -65,7 +64,7 @@ impl Process {
         Ok(process)
     }
 
-    /// What its log is called.
+    /// The name of its log.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -79,7 +78,7 @@ impl Process {
 
     /// Kills it as `kill -9` does, and waits until it is gone.
     pub fn kill(&mut self) {
-        // It may have ended already, which is as good.
+        // It may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
         self.end();
@@ -124,7 +123,7 @@ impl Process {
     /// Fails when the process has ended, with the end of its log.
     ///
     /// # Errors
-    /// Just then.
+    /// When it has ended.
     pub fn check_alive(&mut self) -> anyhow::Result<()> {
         match self.child.try_wait()? {
             None => Ok(()),

@@ -1,4 +1,4 @@
-//! The last to leave: ends what its program left behind.
+//! Cleans up after a program that was killed.
 
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
@@ -8,10 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context as _;
 
-/// Keeps a list of what there is to end, and acts on it when its input closes. In sh, since a
-/// program of our own would have to be found, and this one is everywhere. Killed processes are
-/// other programs' children, so it looks until they are gone and only then removes the folder,
-/// which they might still write to.
+/// Keeps a list of processes, and kills them when its input closes. It removes the folder only when
+/// they are gone, because they might still write to it.
 const SCRIPT: &str = r#"
 trap '' INT TERM HUP
 left=' '
@@ -44,7 +42,7 @@ struct Shared {
 // === impl Watchdog ===
 
 impl Watchdog {
-    /// Starts to watch `folder`, which it removes at the end unless it is to `keep` it.
+    /// Watches `folder`, and removes it at the end unless `keep` is set.
     ///
     /// # Errors
     /// When there is no `sh`.
@@ -89,7 +87,7 @@ impl Watchdog {
 impl Drop for Shared {
     fn drop(&mut self) {
         drop(self.input.take());
-        // It ends at once when nothing is left, and its end is what removes the folder.
+        // The script removes the folder before it ends.
         let _ = self.script.wait();
     }
 }

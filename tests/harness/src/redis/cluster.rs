@@ -14,7 +14,7 @@ pub struct Cluster {
 impl Cluster {
     /// Starts one, and waits until its replicas have a copy.
     pub async fn start(replicas: usize) -> Self {
-        // Only clusters with replicas are there to fail over.
+        // Only clusters with replicas need to fail over.
         let timeout_ms = if replicas > 0 { "1000" } else { "60000" };
         let settings = ["--cluster-enabled", "yes", "--cluster-node-timeout", timeout_ms];
         let mut masters = Vec::new();

@@ -52,7 +52,7 @@ impl RedisServer {
         format!("redis://127.0.0.1:{}/{path}", self.port)
     }
 
-    /// Asks it something, past the store.
+    /// Sends a command directly.
     pub async fn ask<T: FromRedisValue>(&self, command: &Cmd) -> T {
         ask(self.port, command).await.unwrap()
     }
@@ -62,7 +62,7 @@ impl RedisServer {
         self.ask::<redis::Value>(Cmd::new().arg(Vec::from_iter(command.split(' ')))).await;
     }
 
-    /// What it says about itself; nothing if it does not answer.
+    /// A section of `INFO`. It is empty if Redis does not respond.
     pub async fn info(&self, section: &str) -> String {
         ask(self.port, redis::cmd("INFO").arg(section)).await.unwrap_or_default()
     }
@@ -83,12 +83,12 @@ impl RedisServer {
         self.until_ready().await;
     }
 
-    /// Stops it where it is: its connections stay open, and nothing is answered.
+    /// Pauses it. Its connections stay open, but get no replies.
     pub fn freeze(&self) {
         self.process.signal(Signal::STOP).unwrap();
     }
 
-    /// Lets it go on.
+    /// Resumes it.
     pub fn thaw(&self) {
         self.process.signal(Signal::CONT).unwrap();
     }

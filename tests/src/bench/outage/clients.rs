@@ -21,10 +21,10 @@ use crate::scripted::path;
 /// Tries for one payment: the first, and ten more.
 pub(super) const TRIES_MAX: u32 = 11;
 
-/// A client begins a payment so often.
+/// The time between two payments of a client.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// Full jitter: from nothing to `BASE` × 2^try, which `CAP` ends.
+/// Full jitter: from 0 to `BASE` × 2^try, but at most `CAP`.
 const BASE: Duration = Duration::from_millis(500);
 const CAP: Duration = Duration::from_secs(10);
 
@@ -53,14 +53,14 @@ struct Payment {
 /// The result of an attempt.
 enum PaymentResult {
     Paid,
-    /// Not now; perhaps after so long.
+    /// Retry later. The response may say when.
     Later(Option<Duration>),
 }
 
 // === impl Clients ===
 
 impl Clients {
-    /// So many begin, spread over one period, and pay until `end`.
+    /// Starts the clients, spread over one period. They pay until `end`.
     pub(super) fn start(
         count: u32,
         manner: Manner,
@@ -164,7 +164,7 @@ async fn connect(to: SocketAddr) -> anyhow::Result<SendRequest<Full<Bytes>>> {
     let stream = TcpStream::connect(to).await.context("the gateway takes no connection")?;
     stream.set_nodelay(true)?;
     let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-    // It ends with its sender; what goes wrong shows there.
+    // It ends with its sender, which also gets its errors.
     tokio::spawn(connection);
     Ok(sender)
 }

@@ -19,7 +19,7 @@ const FIRSTS: &str = "#123c69";
 const AGAIN: &str = "#d9822b";
 const SERVED: &str = "#2a8a5f";
 
-/// Where a panel lies, and what it measures.
+/// The position and the scale of a panel.
 struct Panel {
     x: f64,
     y: f64,
@@ -27,7 +27,7 @@ struct Panel {
     most: f64,
 }
 
-/// Draws all rows; those that differ by their budget alone lie side by side, on one scale.
+/// Draws all rows. Rows that differ only in their budget are side by side, on one scale.
 pub(super) fn draw(plan: OutagePlan, rows: &[Row]) -> String {
     let height = TOP + LINE * (rows.len().div_ceil(2) as f64) + 10.0;
     let mut svg = head(height);
@@ -57,7 +57,7 @@ fn head(height: f64) -> String {
     )
 }
 
-/// The next number above that is easy to read.
+/// Rounds up to a number that is easy to read.
 fn scale(most: u64) -> f64 {
     let steps = (1..).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u64.saturating_pow(power)));
     steps.into_iter().find(|step| *step >= most).unwrap_or(most).max(10) as f64
@@ -137,7 +137,7 @@ mod tests {
     use super::scale;
 
     #[test]
-    fn a_scale_ends_above_the_most_in_a_round_number() {
+    fn a_scale_ends_at_the_next_round_number() {
         let scales = [0, 7, 11, 20, 130, 999, 1001].map(scale);
         assert_eq!(scales, [10.0, 10.0, 20.0, 20.0, 200.0, 1000.0, 2000.0]);
     }

@@ -5,25 +5,25 @@ use std::fmt;
 use super::timeline::{Second, Timeline};
 use super::{Case, MIN_PER_S, OutagePlan, RATIO, WINDOW_S, picture};
 
-/// As well as before: this share of what was served then.
+/// The service has recovered when it serves this share of its earlier rate.
 const WELL: f64 = 0.9;
 
-/// For so many seconds in a row.
+/// It must keep that rate for this many seconds.
 const WELL_S: usize = 3;
 
-/// What was played.
+/// The results of all runs.
 pub struct Outage {
     plan: OutagePlan,
     rows: Vec<Row>,
 }
 
-/// One of the four.
+/// The result of one run.
 pub(super) struct Row {
     pub(super) case: Case,
     pub(super) seconds: Vec<Second>,
 }
 
-/// What is printed of a time.
+/// The figures of one phase of a run.
 struct Phase {
     seconds: u32,
     sum: Second,
@@ -37,14 +37,13 @@ impl Outage {
         Self { plan, rows: rows.collect() }
     }
 
-    /// What was played, as an SVG.
+    /// The results as SVG.
     #[must_use]
     pub fn picture(&self) -> String {
         picture::draw(self.plan, &self.rows)
     }
 
-    /// What the budget promises, and did not keep: in no window may there have been more
-    /// re-executions than it allows for the first executions of that.
+    /// Violations of the budget: windows with more re-executions than their first executions allow.
     #[must_use]
     pub fn broken(&self) -> Vec<String> {
         let with_budget = self.rows.iter().filter(|row| row.case.budget);
@@ -66,8 +65,7 @@ impl Row {
         Phase { seconds: to - from, sum: Second::sum(seconds) }
     }
 
-    /// After how many seconds, from `up_s` on, as many are served as before the outage; `None`:
-    /// never.
+    /// The seconds from `up_s` until the service has recovered, or `None` if it never does.
     fn recovered_after_s(&self, plan: OutagePlan) -> Option<usize> {
         let before = self.phase(0, plan.before_s);
         let well = before.per_s(before.sum.served) * WELL;
@@ -75,12 +73,10 @@ impl Row {
         after.windows(WELL_S).position(|all| all.iter().all(|it| it.served as f64 >= well))
     }
 
-    /// The first window in which re-executions were more than the budget allows, how many they
-    /// were, and how many it allows.
+    /// The first window over the budget, its re-executions, and its limit.
     ///
-    /// It allows the last of them for the window that ends there, which has nine tenths and the
-    /// present one, however much of that is over. Those do not begin with our seconds, so the
-    /// re-executions of nine seconds are compared to the first executions of eleven.
+    /// The budget's window moves in tenths, which do not start with our seconds. So this compares
+    /// the re-executions of nine seconds with the first executions of eleven.
     fn over_budget(&self) -> Option<(usize, u64, u64)> {
         let window = WINDOW_S as usize - 1;
         let ends = 1..=self.seconds.len();

@@ -1,10 +1,8 @@
 //! An upstream that can be down, and that can be overloaded.
 //!
-//! Down, it returns 503 at once. Up, it can do so much work a second; a payment costs three units
-//! and a refusal (503) one, as services spend much of their time on what they do not finish: on
-//! connections, on parsing, on queues whose callers have left. So it serves its
-//! usual load, and under several times as much it only rejects. That is how a service stays down
-//! after its fault is fixed.
+//! While it is down, it returns 503 at once. While it is up, its work per second is limited. A
+//! payment costs three units, and a 503 costs one. So under several times its usual load it only
+//! rejects, and stays down after its fault is fixed.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -29,7 +27,7 @@ const WORK_AT_ONCE: f64 = WORK_PER_S / 10.0;
 const PAYMENT: f64 = 3.0;
 const REFUSAL: f64 = 1.0;
 
-/// How it is.
+/// The state of the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Health {
     Up,
@@ -43,11 +41,11 @@ pub(super) struct Overloadable {
     task: JoinHandle<()>,
 }
 
-/// What is left to be done with.
+/// The remaining capacity.
 #[derive(Debug)]
 struct Desk {
     health: Health,
-    /// Units; below 0 where refusals have cost more than there was.
+    /// Units of work. Rejections can take it below 0.
     work: f64,
     at: Instant,
 }
@@ -131,7 +129,7 @@ mod tests {
 
     use super::{Desk, Health, WORK_AT_ONCE};
 
-    /// How many of so many requests, spread over ten seconds, are served.
+    /// Spreads requests over ten seconds, and returns how many are served.
     fn served(requests: u32) -> u32 {
         let begun = Instant::now();
         let mut desk = Desk { health: Health::Up, work: WORK_AT_ONCE, at: begun };

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// Counts by the second, which all who take part share.
+/// Counts per second, shared by the clients and the upstream.
 #[derive(Clone, Debug)]
 pub(super) struct Timeline(Arc<Mutex<Inner>>);
 
@@ -18,9 +18,9 @@ struct Inner {
 pub(super) struct Second {
     /// First executions that reached the upstream.
     pub(super) firsts: u64,
-    /// Re-executions that did.
+    /// Re-executions that reached the upstream.
     pub(super) again: u64,
-    /// Those of both that it served.
+    /// Executions that the upstream served.
     pub(super) served: u64,
     /// Retries that the gateway refused for the budget.
     pub(super) over_budget: u64,
@@ -31,7 +31,7 @@ pub(super) struct Second {
 // === impl Timeline ===
 
 impl Timeline {
-    /// For so many seconds; what comes later is not counted.
+    /// A timeline of this length. It does not count later events.
     pub(super) fn new(seconds: u32) -> Self {
         let seconds = vec![Second::default(); seconds as usize];
         Self(Arc::new(Mutex::new(Inner { begun: Instant::now(), seconds })))
@@ -51,7 +51,7 @@ impl Timeline {
         }
     }
 
-    /// All of it.
+    /// The counts of all seconds.
     pub(super) fn seconds(&self) -> Vec<Second> {
         self.inner().seconds.clone()
     }
@@ -69,7 +69,7 @@ impl Second {
         self.firsts + self.again
     }
 
-    /// All of these as one.
+    /// The sum of these seconds.
     pub(super) fn sum(seconds: &[Self]) -> Self {
         seconds.iter().fold(Self::default(), |sum, it| Self {
             firsts: sum.firsts + it.firsts,

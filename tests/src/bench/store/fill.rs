@@ -32,15 +32,15 @@ const OPEN_BATCH: u64 = 1_000;
 const LOAD_BATCH: u64 = 16;
 const LOAD_AT_ONCE: u64 = 8;
 
-/// How often a batch is sent again that a busy store did not finish in time, and after which pause.
+/// How often to retry a batch that timed out, and the pause before each retry.
 const AGAIN_MAX: u32 = 20;
 const AGAIN_AFTER: Duration = Duration::from_millis(250);
 
-/// An hour, in µs: what is left in flight stays so.
+/// An hour in µs, so that open keys stay in progress.
 const LEASE_US: u64 = 3_600_000_000;
 const DAY_US: u64 = 86_400_000_000;
 
-/// Makes keys, each new.
+/// Creates new keys.
 pub struct Filler {
     server: SocketAddr,
     next: u64,
@@ -49,13 +49,13 @@ pub struct Filler {
 // === impl Filler ===
 
 impl Filler {
-    /// One that makes them at this server.
+    /// Creates keys at this server.
     #[must_use]
     pub const fn new(server: SocketAddr) -> Self {
         Self { server, next: 0 }
     }
 
-    /// The namespace, client and key of one that is there.
+    /// The namespace, client and key of an existing record.
     pub(super) fn name_of_one(&self) -> Value {
         let Subject { namespace, client, key, .. } = subject(self.next.saturating_sub(1));
         json!({ "namespace": namespace, "client": client, "text": key })
@@ -67,7 +67,7 @@ impl Filler {
         from..self.next
     }
 
-    /// Claims so many, and leaves them open.
+    /// Claims keys, and leaves them open.
     ///
     /// # Errors
     /// When a claim does not succeed as for a new key.
@@ -81,7 +81,7 @@ impl Filler {
         Ok(())
     }
 
-    /// Claims so many, and fails them in a way that leaves their results unknown.
+    /// Claims keys, and fails them with an unknown outcome.
     ///
     /// # Errors
     /// When an operation does not succeed as for a new key.
@@ -108,7 +108,7 @@ impl Filler {
         Ok(())
     }
 
-    /// Claims and completes so many.
+    /// Claims and completes keys.
     pub(super) async fn complete(&mut self, count: u64) -> anyhow::Result<()> {
         let mut left = count;
         let mut batches = JoinSet::new();

@@ -75,7 +75,7 @@ impl fmt::Display for StoreReport {
 // === impl Round ===
 
 impl Round {
-    /// How much of what is used is for statistics.
+    /// The share of CPU time that statistics use.
     fn share(&self) -> f64 {
         1.0 - self.without.cpu_us() / self.with.cpu_us()
     }

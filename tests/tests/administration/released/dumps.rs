@@ -68,7 +68,7 @@ impl Dump {
 }
 
 impl Shift {
-    /// If `number` is a time of the dump, in parts of a second: the moved one.
+    /// Moves `number` if it is a timestamp of the dump, in fractions of a second.
     fn time(self, number: u64, per_s: u64) -> Option<u64> {
         let is_time =
             [self.0, self.0 + KEPT_S].iter().any(|it| (number / per_s).abs_diff(*it) < 100_000);

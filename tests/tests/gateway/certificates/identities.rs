@@ -1,5 +1,4 @@
-//! Clients with certificates: each speaks to the gateway through a proxy of its own, an Envoy
-//! listener that wraps what it gets into TLS, as a mesh's do.
+//! Clients with certificates. Each has an Envoy listener that adds TLS, like a sidecar in a mesh.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -25,7 +24,7 @@ pub(crate) struct Identity {
 pub(crate) enum Proof {
     /// A certificate with these URIs, of the authority that the gateway trusts.
     Uris(&'static [&'static str]),
-    /// One of the same authority with the name of a host alone.
+    /// A certificate from the same authority, with only a host name.
     Host,
     /// A certificate with this URI from another authority.
     Strange(&'static str),
@@ -41,7 +40,7 @@ impl Identity {
     }
 }
 
-/// Has the gateway ask for certificates, and puts the clients' proxies before it.
+/// Makes the gateway ask for certificates, and adds the clients' proxies.
 pub(crate) fn stand_before(setup: &mut Setup, clients: &[Identity]) -> anyhow::Result<()> {
     let folder = setup.folder.to_str().context("the path is not UTF-8")?.to_owned();
     let (authority, stranger) = (Authority::new()?, Authority::new()?);
@@ -76,7 +75,7 @@ pub(crate) fn stand_before(setup: &mut Setup, clients: &[Identity]) -> anyhow::R
     Ok(())
 }
 
-/// The name of a host first, which is no URI.
+/// The host name comes first, and is not a URI.
 fn uris_of(uris: &[&str]) -> anyhow::Result<Vec<SanType>> {
     std::iter::once(dns(HOST)).chain(uris.iter().map(|it| uri(it))).collect()
 }

@@ -7,7 +7,7 @@ use sha2::Sha256;
 /// The issuer's key. It guards nothing outside the test.
 const KEY: &[u8; 32] = b"of an issuer that does not exist";
 
-/// A time that no test sees the end of, in seconds since 1970.
+/// A time far in the future, in seconds since 1970.
 pub(crate) const IN_2100: u64 = 4_102_444_800;
 
 /// The issuer's key as Envoy reads it (RFC 7517).

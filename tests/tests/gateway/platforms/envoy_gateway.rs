@@ -1,4 +1,4 @@
-//! What Envoy Gateway makes of its manifests, for the `HTTPRoute` `payments`.
+//! How Envoy Gateway translates its manifests, for the `HTTPRoute` `payments`.
 
 use anyhow::Context as _;
 use latchkey_tests::client::Client;

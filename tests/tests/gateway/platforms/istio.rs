@@ -1,4 +1,4 @@
-//! What Istio makes of its `EnvoyFilter`.
+//! How Istio translates its `EnvoyFilter`.
 
 use anyhow::{Context as _, bail, ensure};
 use serde_json::{Value, json};
