@@ -231,8 +231,8 @@ fn batches_get_503_until_redis_is_back() {
     // This Redis keeps nothing over a restart, so the key is new to it.
     let claimed = result(&server.batch(&[], &claim(2)));
     assert!(matches!(claimed, wire::OperationResult::Reply(Reply::Claimed(_))), "{claimed:?}");
-    let told = server.log().matches("the store does not answer").count();
-    assert_eq!(told, 1, "told once: {}", server.log());
+    let log = server.stop().log;
+    assert_eq!(log.matches("the store does not answer").count(), 1, "{log}");
 }
 
 #[test]

@@ -42,5 +42,6 @@ fn a_changed_token_file_counts_without_a_restart() {
     std::fs::write(&file, "0123456789abcdef-old expires=2020-01-01\n0123456789abcdef-new").unwrap();
     eventually("the new token is valid", || (status(NEW) == 200).then_some(()));
     assert_eq!((status(OLD), status(OLD)), (401, 401));
-    assert_eq!(server.log().matches("it has expired").count(), 1, "{}", server.log());
+    let log = server.stop().log;
+    assert_eq!(log.matches("it has expired").count(), 1, "{log}");
 }

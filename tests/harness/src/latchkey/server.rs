@@ -78,6 +78,12 @@ impl Server {
         Ended { status: self.process.wait(DEADLINE).unwrap(), log: self.log() }
     }
 
+    /// Stops it gracefully. It logs in the background, so only now is its log complete.
+    pub fn stop(self) -> Ended {
+        self.signal(Signal::TERM);
+        self.ended()
+    }
+
     /// Kills it like `kill -9`.
     pub fn kill(mut self) {
         self.process.kill();
