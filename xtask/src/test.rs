@@ -46,6 +46,9 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
         sums.add(&line);
     }
     let status = tests.wait()?;
+    if status.success() && arguments.iter().any(|it| it == "--no-run") {
+        return Ok(ExitCode::SUCCESS);
+    }
     if !status.success() && sums.failed == 0 {
         eprintln!("xtask: a test program did not compile, or ended before its result: {status}");
         sums.failed = 1;

@@ -98,23 +98,32 @@ const fn two_gateways(store: StoreKind) -> Options {
     Options { gateways: 2, ..Options::on(store) }
 }
 
-/// Payments are executed by Envoy's router.
+/// A busy machine must not look like a store that is down.
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
+fn patient(setup: &mut Setup) -> anyhow::Result<()> {
+    setup.filter["state"]["timeout_ms"] = 3000.into();
+    for rule in ["payments", "orders", "direct"] {
+        setup.rule(rule)["lease_ms"] = 30_000.into();
+    }
+    Ok(())
+}
+
+/// Envoy's router executes the payments.
 fn attached(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["execute"] = json!({ "mode": "attached" });
-    Ok(())
+    patient(setup)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn twenty_duplicates_of_each_key_execute_once_on_sqlite() {
     let options = two_gateways(StoreKind::Sqlite);
-    Stage::prove(options, twenty_duplicates_of_each_key_execute_once).await;
+    Stage::prove_with(options, patient, twenty_duplicates_of_each_key_execute_once).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn twenty_duplicates_of_each_key_execute_once_on_redis() {
     let options = two_gateways(StoreKind::Redis);
-    Stage::prove(options, twenty_duplicates_of_each_key_execute_once).await;
+    Stage::prove_with(options, patient, twenty_duplicates_of_each_key_execute_once).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

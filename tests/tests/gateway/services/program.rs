@@ -53,7 +53,7 @@ pub(crate) async fn start(
     watchdog: &Watchdog,
 ) -> anyhow::Result<Process> {
     let mut command = program(&std::env::current_exe()?);
-    command.args(["--ignored", "--exact", "program::run", "--nocapture"]);
+    command.args(["--ignored", "--exact", "services::program::run", "--nocapture"]);
     command.env(LISTEN, listen.to_string()).env(DATABASE, database);
     let mut process = Process::start("service", &mut command, folder, watchdog)?;
     until("the payment service is ready", async || {
