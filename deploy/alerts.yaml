@@ -89,7 +89,7 @@ groups:
         first, because every new request may add a key. Do not set the rule to `reexecute` to get
         rid of the keys: payments may run twice. Then continue with LatchkeyKeysHeld, which names
         the rules.
-      runbook: docs/guarantees.md#what-an-outcome-is
+      runbook: docs/dashboard.md#held-keys
   # Any key: each needs a decision. The alert ends when all keys of the rule have one, or expired.
   - alert: LatchkeyKeysHeld
     expr: max by (job, rule) (latchkey_held_keys) > 0
@@ -104,7 +104,7 @@ groups:
         wait until morning. Check in the upstream, by the derived Idempotency-Key, whether each
         request went through. Then resolve or release its key with `latchkey keys` or in the
         dashboard. Keys without a decision expire after `held_ttl_s`.
-      runbook: docs/guarantees.md#what-an-outcome-is
+      runbook: docs/dashboard.md#held-keys
   # Any increase: `held_ttl_s` should be longer than you need for a decision.
   - alert: LatchkeyExpiredUnresolved
     expr: max by (job) (increase(latchkey_expired_unresolved_total[1h])) > 0
@@ -188,7 +188,7 @@ groups:
         credentials, or an outdated store address. What to do: make sure that Envoy's cluster checks
         `/readyz`, so that gateways skip this server. Otherwise stop it: the other servers do its
         work. Its log names the failure.
-      runbook: docs/configuration.md#the-server
+      runbook: docs/server.md
   # 1 in 100: gateways retry, so clients do not notice single failures.
   - alert: LatchkeyBatchesUnavailable
     expr: |
@@ -205,7 +205,7 @@ groups:
         if LatchkeyStateFailures is firing too, clients get errors: continue with LatchkeyStoreDown.
         Otherwise check the store's latency, its disk (SQLite flushes with every transaction) or the
         duration of its commands (Redis). Add servers if they are busy.
-      runbook: docs/configuration.md#limits-that-cannot-be-set
+      runbook: docs/server.md#limits-that-cannot-be-set
   # Any for 10 minutes: correctly configured gateways never cause this. Rotating tokens and upgrades
   # take less time.
   - alert: LatchkeyBatchesRefused
@@ -222,7 +222,7 @@ groups:
         LatchkeyStateFailures or LatchkeyGatewayCutOff. All their requests with keys fail. Give them
         a token that the servers have, or the same version as the others. If no gateway fails,
         another program calls the state endpoint: check who can reach it.
-      runbook: docs/configuration.md#the-token
+      runbook: docs/server.md#the-token
   # Any increase: servers only meet unknown records while versions are mixed.
   - alert: LatchkeyRecordsUnreadable
     expr: sum by (job) (increase(latchkey_operations_total{result="unreadable"}[15m])) > 0
@@ -249,7 +249,7 @@ groups:
         gateways for one server, or a client opens connections and does not close them. What to do:
         add a server to the gateways' cluster. At the limit, further gateways wait, and their
         clients get 503.
-      runbook: docs/configuration.md#limits-that-cannot-be-set
+      runbook: docs/server.md#limits-that-cannot-be-set
 
 # The gateways, from Envoy's statistics.
 - name: latchkey-gateways
@@ -391,7 +391,7 @@ groups:
         executions on the dashboard. If only executions in flight grow, the upstream or the state is
         slow: repair it, or lower `execute.timeout_ms`. If both grow, add gateways. Raise a limit
         only if the machine has enough memory.
-      runbook: docs/configuration.md#the-filter
+      runbook: docs/filter.md#fields
   # 1 in 10 first executions, for 15 minutes. Budgets reject retries in an outage, and their window
   # is 10 s. If this takes so long, the outage lasts, or the budget is too small for normal traffic.
   - alert: LatchkeyRetriesOverBudget
@@ -409,7 +409,7 @@ groups:
         the upstream, and repair it. Do not disable the budget while the upstream is down: the
         retries would keep it down. If the upstream is healthy, wait until the budget has let all
         waiting retries through. Raise `ratio` if the upstream can handle more.
-      runbook: docs/outage.md
+      runbook: docs/filter.md#retry-budgets
   # 1 in 5, and 0.1 a second, so that a few at night do not count. Conflicts come from clients that
   # retry before they get the response. They are rare if the timeouts fit.
   - alert: LatchkeyConflictRateHigh
@@ -434,7 +434,7 @@ groups:
         timeout. If the upstream is slow, repair it. Otherwise find the client in the access log
         (`latchkey_outcome` is `request_in_progress`). If requests are always slow, set
         `on_conflict: wait`: clients then get the response instead of 409.
-      runbook: docs/configuration.md#duplicates-that-wait
+      runbook: docs/filter.md#duplicates-that-wait
   # Workers call every 10 s even without requests. Servers count them for a minute.
   - alert: LatchkeyGatewaysSilent
     expr: max by (job) (latchkey_gateway_workers) == 0

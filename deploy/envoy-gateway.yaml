@@ -1,4 +1,4 @@
-# Latchkey in Envoy Gateway. docs/envoy-gateway.md explains how to install it.
+# Latchkey in Envoy Gateway. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for envoy-gateway` prints this with your rules and names. Adapt the lines marked
 # CHANGE.
@@ -50,7 +50,7 @@ spec:
     # The default name is not in a registry of this project. Do not pull it.
     code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.2.0" } } # CHANGE
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
-    # CHANGE: docs/configuration.md explains each field.
+    # CHANGE: docs/filter.md explains each field.
     config:
       {
         "namespace": "demo",

@@ -111,7 +111,7 @@ static_resources:
                   environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
                 configuration:
                   "@type": type.googleapis.com/google.protobuf.StringValue
-                  # CHANGE: docs/configuration.md explains each field.
+                  # CHANGE: docs/filter.md explains each field.
                   value: |
                     {
                       "namespace": "demo",

@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/istio.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-gateway` prints this with your rules and names. Adapt the lines marked
 # CHANGE. The gateway's environment needs these variables, for example from `envVarFrom` of the Helm chart
@@ -43,7 +43,7 @@ spec:
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
-              # CHANGE: docs/configuration.md explains each field.
+              # CHANGE: docs/filter.md explains each field.
               value: |
                 {
                   "namespace": "demo",

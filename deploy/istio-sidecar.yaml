@@ -1,4 +1,4 @@
-# Latchkey in the sidecar of a service. docs/istio.md explains how to install it.
+# Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-sidecar` prints this with your rules and names. Adapt the lines marked
 # CHANGE. The sidecar's environment needs these variables. Add a container `istio-proxy` with `image: auto`
@@ -61,7 +61,7 @@ spec:
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
-              # CHANGE: docs/configuration.md explains each field.
+              # CHANGE: docs/filter.md explains each field.
               value: |
                 {
                   "namespace": "demo",

@@ -1,7 +1,9 @@
 //! The published schema is made from the configuration's types: this test makes it again and
 //! compares. `LATCHKEY_UPDATE=1 cargo test -p latchkey-core --test schema` writes what it made.
 
-use std::collections::BTreeSet;
+#[path = "../../tests/src/manual/generated.rs"]
+mod generated;
+
 use std::path::Path;
 use std::{env, fs};
 
@@ -53,14 +55,8 @@ fn all_leaves() -> Vec<Leaf> {
     out
 }
 
-/// The documentation of the filter's configuration.
-fn filter_docs() -> &'static str {
-    include_str!("../../docs/configuration.md").split_once("## The filter").unwrap().1
-}
-
 fn example() -> Value {
-    let example = filter_docs().split_once("```json\n").unwrap().1.split_once("```").unwrap().0;
-    serde_json::from_str(example).unwrap()
+    serde_json::from_str(include_str!("../../docs/examples/filter.json")).unwrap()
 }
 
 /// The values at `path`, in which `[]` is each item of an array.
@@ -91,15 +87,58 @@ fn the_published_schema_is_that_of_the_types() {
     );
 }
 
+/// Adds a row for each field of `object` and below: its path, its default and its meaning.
+fn rows(root: &Value, object: &Value, prefix: &str, out: &mut Vec<[String; 3]>) {
+    let text = |it: &Value| it.as_str().unwrap().to_owned();
+    for (name, field) in object["properties"].as_object().into_iter().flatten() {
+        let (path, target) = (format!("{prefix}{name}"), resolved(root, field));
+        let mut required = object["required"].as_array().into_iter().flatten();
+        let default = match &field["default"] {
+            _ if required.any(|it| it == name) => "required".to_owned(),
+            it if it.is_null() || it.is_object() => String::new(),
+            it => format!("`{it}`"),
+        };
+        let mut meaning = text(&field["description"]);
+        for choice in target["oneOf"].as_array().into_iter().flatten() {
+            if let Some(value) = choice["const"].as_str() {
+                meaning += &format!("<br>`{value}`: {}", text(&choice["description"]));
+            }
+        }
+        out.push([format!("`{path}`"), default, meaning]);
+        rows(root, target, &format!("{path}."), out);
+        // Rules have their own table, and `previous` repeats their fields.
+        if !["rules", "previous"].contains(&path.as_str()) {
+            rows(root, resolved(root, &target["items"]), &format!("{path}[]."), out);
+        }
+    }
+}
+
 #[test]
 fn the_documentation_names_every_field_of_the_schema() {
-    let fields: BTreeSet<String> = all_leaves().into_iter().map(|leaf| leaf.path).collect();
-    let documented: BTreeSet<String> = filter_docs()
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
-        .map(|(field, _)| field.to_owned())
-        .collect();
-    assert_eq!(documented, fields);
+    let schema = Config::json_schema();
+    for (source, object) in [("Config", &schema), ("Rule", &schema["$defs"]["Rule"])] {
+        let mut table = Vec::new();
+        rows(&schema, object, "", &mut table);
+        generated::assert_table("filter.md", source, ["field", "default", "meaning"], table);
+    }
+}
+
+#[test]
+fn the_example_is_valid_and_has_every_field() {
+    let mut example = example();
+    Config::from_json(example.to_string().as_bytes()).unwrap();
+    for Leaf { path, .. } in all_leaves() {
+        assert!(!at(&mut example, &path).is_empty(), "{path} is not in the example");
+    }
+}
+
+#[test]
+fn the_rule_for_webhooks_is_valid() {
+    let (_, section) = include_str!("../../docs/filter.md").split_once("## Webhooks").unwrap();
+    let rule = section.split_once("```json").unwrap().1.split_once("```").unwrap().0;
+    let mut config = example();
+    config["rules"] = serde_json::from_str(&format!("[{rule}]")).unwrap();
+    Config::from_json(config.to_string().as_bytes()).unwrap();
 }
 
 #[test]

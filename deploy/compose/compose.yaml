@@ -52,7 +52,7 @@ services:
     configs: [ { source: payments, target: /payments.py } ]
 
 configs:
-  filter: # CHANGE: your rules. docs/configuration.md explains each field.
+  filter: # CHANGE: your rules. docs/filter.md explains each field.
     content: |
       {
         "namespace": "demo",

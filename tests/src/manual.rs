@@ -1,5 +1,7 @@
 //! The README and the manual, for tests that do what they say.
 
+pub mod generated;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};

@@ -1,6 +1,6 @@
 //! The configuration as it is written, with its defaults. Only its shape is checked here.
 //!
-//! The published schema has these comments as its descriptions.
+//! The published schema and the table in `docs/filter.md` are made from these comments.
 
 mod retry;
 mod rule;
@@ -46,7 +46,8 @@ pub(super) struct Config {
     /// Whether rules guard requests. Rules can differ.
     #[serde(default)]
     pub(super) mode: RuleMode,
-    /// What happens if no rule matches a request that may change something.
+    /// What happens if no rule matches a request that may change something. That is any method except
+    /// GET, HEAD, OPTIONS, TRACE and CONNECT. Routes with the rule `off` always pass.
     #[serde(default)]
     pub(super) on_unmatched: OnUnmatched,
     /// Whether first responses have `Idempotent-Replayed: false`. Some client libraries take this
@@ -66,7 +67,8 @@ pub(super) struct Secret {
     /// The secret's public name, stored with every fingerprint.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) id: String,
-    /// The environment variable with the secret, at least 16 bytes.
+    /// The environment variable with the secret, at least 16 bytes. Create one with `openssl rand -hex
+    /// 32`, and pass the variable in `vm_config.environment_variables`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) env: String,
 }
@@ -85,7 +87,8 @@ pub(super) struct State {
     /// Whether the filter starts if that variable is not set. It then sends no token.
     #[serde(default)]
     pub(super) token_optional: bool,
-    /// The timeout of one call in ms, 10 to 3,000. A client waits for at most three calls.
+    /// The timeout of one call in ms, 10 to 3,000. A client waits for at most three calls. Calls that
+    /// pay for retries at a far store get twice the time.
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
@@ -96,16 +99,19 @@ pub(super) struct State {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
-    /// Requests in flight, 1 to 65,536.
+    /// Requests in flight, 1 to 65,536. More get 503. Envoy's connection limits do not count detached
+    /// requests.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
     /// Bytes of bodies in memory, up to 512 MiB.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = BYTES_MAX)))]
     pub(super) bytes_max: u64,
-    /// Duplicates that wait for an outcome, 0 to 65,536.
+    /// Duplicates that wait for an outcome, 0 to 65,536. More get 409 at once. They also count towards
+    /// `executions_max`.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = WAITERS_MAX)))]
     pub(super) waiters_max: u32,
     /// How much one client can hold of the executions and bytes that others leave free, 1 to 100 %.
+    /// Above that, it gets 503. Set it to 100 if all requests come from one client.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
 }

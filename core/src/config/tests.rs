@@ -49,18 +49,12 @@ fn guards(config: &Config, method: &str, host: &str, path: &str) -> bool {
 
 /// The example of the documentation.
 fn documented() -> Value {
-    let docs = include_str!("../../../docs/configuration.md");
-    let filter = docs.split_once("## The filter").unwrap().1;
-    serde_json::from_str(first_json(filter)).unwrap()
-}
-
-fn first_json(page: &str) -> &str {
-    page.split_once("```json\n").unwrap().1.split_once("```").unwrap().0
+    serde_json::from_str(include_str!("../../../docs/examples/filter.json")).unwrap()
 }
 
 #[test]
 fn the_example_of_observe_mode_is_valid() {
-    let example = first_json(include_str!("../../../docs/observe.md"));
+    let example = include_str!("../../../docs/examples/observe.json");
     let config = Config::from_json(example.as_bytes()).unwrap();
     assert!(config.rules.iter().all(|rule| rule.mode == RuleMode::Observe));
 }
@@ -132,40 +126,4 @@ fn invalid_json_is_an_error_without_a_field() {
         let error = Config::from_json(text.as_bytes()).unwrap_err();
         assert_eq!(error.path, ".", "{text}: {error}");
     }
-}
-
-/// The paths of all fields of a configuration, indices left out.
-fn fields(value: &Value, path: &str, out: &mut std::collections::BTreeSet<String>) {
-    match value {
-        Value::Object(object) => {
-            for (name, value) in object {
-                let dot = if path.is_empty() { "" } else { "." };
-                fields(value, &format!("{path}{dot}{name}"), out);
-            }
-        }
-        Value::Array(items) if items.iter().any(Value::is_object) && path != "rules[].previous" => {
-            for item in items {
-                fields(item, &format!("{path}[]"), out);
-            }
-        }
-        Value::Array(_) | Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
-            out.insert(path.to_owned());
-        }
-    }
-}
-
-#[test]
-fn the_documentation_names_every_field_and_its_example_is_valid() {
-    let example = documented();
-    read(&example).unwrap();
-    let mut there = std::collections::BTreeSet::new();
-    fields(&example, "", &mut there);
-    let docs =
-        include_str!("../../../docs/configuration.md").split_once("## The filter").unwrap().1;
-    let documented: std::collections::BTreeSet<String> = docs
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split_once('`'))
-        .map(|(field, _)| field.to_owned())
-        .collect();
-    assert_eq!(documented, there);
 }

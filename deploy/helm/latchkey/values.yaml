@@ -14,7 +14,7 @@ existingSecret: latchkey
 # The name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. It turns on TLS.
 tlsSecret: ""
 
-# Other settings of docs/configuration.md.
+# Other settings of docs/server.md.
 settings:
   log_format: json
   secret_file: /run/latchkey/secret # With null, operators cannot read and resolve keys.

@@ -144,21 +144,6 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
 }
 
 #[test]
-fn the_page_lists_every_alert_by_its_severity() {
-    let (_, section) = PAGE.split_once("\n## Alerts and dashboard\n").unwrap();
-    for severity in ["page", "ticket"] {
-        let start = format!("| {severity} | ");
-        let row = section.lines().find_map(|line| line.strip_prefix(start.as_str())).unwrap();
-        let mut told: Vec<_> = row.split('`').skip(1).step_by(2).map(str::to_owned).collect();
-        let made = alerts().into_iter().filter(|it| it.labels["severity"] == severity);
-        let mut made: Vec<_> = made.map(|it| it.alert).collect();
-        told.sort();
-        made.sort();
-        assert_eq!(told, made);
-    }
-}
-
-#[test]
 fn the_dashboard_is_whole() {
     let dashboard = dashboard();
     let variables = dashboard["templating"]["list"].as_array().unwrap();

@@ -1,5 +1,8 @@
 //! What Prometheus gets from a running server.
 
+#[path = "../../../tests/src/manual/generated.rs"]
+mod generated;
+
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply};
 use latchkey_core::record::ExecutionId;
 use latchkey_core::wire;
@@ -46,21 +49,11 @@ fn every_metric_and_its_labels_are_documented_and_no_other_is() {
         assert!(text.contains(&sample), "{sample} is missing: {text}");
     }
 
-    let row = |line: &str| {
-        let (name, kind) = line.split_once(' ').unwrap();
-        format!("| `{name}{}` | {kind} |", labels(text, name))
-    };
-    let mut exported: Vec<_> =
-        text.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(row).collect();
-    // The filter's tests check the rest of the page.
-    let page = include_str!("../../../docs/metrics.md");
-    let (page, _) = page.split_once("## What the filter counts").unwrap();
-    let rows = page.lines().filter(|line| line.starts_with("| `latchkey_"));
-    let mut documented: Vec<_> =
-        rows.map(|line| line.splitn(4, '|').take(3).collect::<Vec<_>>().join("|") + "|").collect();
-    exported.sort();
-    documented.sort();
-    assert_eq!(documented, exported);
+    let after = |start| text.lines().filter_map(move |it| it.strip_prefix(start)?.split_once(' '));
+    let rows = after("# TYPE ").zip(after("# HELP ")).map(|((name, kind), (_, help))| {
+        [format!("`{name}{}`", labels(text, name)), kind.to_owned(), help.to_owned()]
+    });
+    generated::assert_table("metrics.md", "HELP", ["metric", "type", "meaning"], rows);
 }
 
 /// The names of a metric's labels, like `{kind,result}`.

@@ -15,10 +15,7 @@ use crate::bytes::Bytes;
 
 /// The configuration with every field, as users find it in the documentation.
 static DOCUMENTED: LazyLock<Value> = LazyLock::new(|| {
-    let page = include_str!("../../../docs/configuration.md");
-    let after = |text: &'static str, mark| text.split_once(mark).map(|(_, after)| after);
-    let example = after(page, "## The filter").and_then(|page| after(page, "```json\n"));
-    let example = example.and_then(|text| text.split_once("```")).expect("there is an example").0;
+    let example = include_str!("../../../docs/examples/filter.json");
     serde_json::from_str(example).expect("the example is JSON")
 });
 

@@ -43,7 +43,7 @@
     on_ambiguous to reexecute: { new: *reexecute }
     on_ambiguous to hold: { old: *reexecute }
 
-- change: Secrets or `fingerprint`, [in steps](configuration.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
+- change: Secrets or `fingerprint`, [in steps](changes.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
   keys: kept
   rows:
     secret added: { new: &added { file: { secrets: [&one { id: "1", env: LATCHKEY_SECRET }, &two { id: "2", env: SECRET_2 }] } } }
@@ -170,7 +170,7 @@
 - change: "API keys, if `client.header` is the API key. The path with `scope: endpoint`, or the host with `scope: url`. Envoy skips the filter."
   keys: run-again
   unseen: true
-  advice: Give clients [stable names](configuration.md#who-the-client-is). Let them retry at the old address. To find a missing filter, compare Envoy's files.
+  advice: Give clients [stable names](filter.md#who-the-client-is). Let them retry at the old address. To find a missing filter, compare Envoy's files.
   rows:
     new API key as the client:
       both: { client: { header: x-api-key }, envoy: { replace: { "hide_credentials: true": "hide_credentials: false" } } }
@@ -216,7 +216,7 @@
 - change: "`client.header` to one that is never set, or `namespace` to one that the token does not allow"
   keys: rejected
   check: [keys-forgotten]
-  advice: Change authentication or [the token](configuration.md#the-token) first. The fix alone does not help.
+  advice: Change authentication or [the token](server.md#the-token) first. The fix alone does not help.
   rows:
     client never set: { new: { client: { header: x-never } }, error: client-unknown }
     namespace without a token: { both: { file: { state: { token_env: DEMO_TOKEN } } }, new: { file: { namespace: prod, state: { timeout_ms: 100 } } }, error: state-unavailable }

@@ -1,4 +1,4 @@
-//! The programs in `docs/clients.md` pay once, although the service fails and a response gets lost.
+//! The programs of `docs/clients.md` pay once, although the service fails and a response gets lost.
 //! Libraries of large APIs understand which of the gateway's errors are final.
 
 use std::process::Command;
@@ -16,12 +16,8 @@ use tools::output;
 include!("client_libraries/pay.rs");
 
 const PAGE: &str = include_str!("../../../docs/clients.md");
-
-/// The program in this language.
-fn snippet(language: &str) -> &'static str {
-    let (_, rest) = PAGE.split_once(&format!("```{language}\n")).expect("a snippet");
-    rest.split_once("```").expect("the end of the snippet").0
-}
+const SCRIPT: &str = include_str!("../../../docs/examples/pay.js");
+const FORM: &str = include_str!("../../../docs/examples/pay.html");
 
 /// Writes the program to a file, runs it with `command`, and returns what it prints.
 async fn run(
@@ -65,40 +61,40 @@ async fn check_pays_once(page: &str, pay: impl AsyncFnOnce(&Front) -> anyhow::Re
 #[tokio::test(flavor = "multi_thread")]
 async fn rust_pays_once() {
     // The page shows the file that this test compiles.
-    assert_eq!(snippet("rust"), include_str!("client_libraries/pay.rs"));
+    assert!(PAGE.contains(concat!("```rust\n", include_str!("client_libraries/pay.rs"), "```")));
     let url = |front: &Front| format!("http://{}/payments", front.address);
     check_pays_once("", async |front| pay(&client()?, &url(front)).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn python_pays_once() {
-    let text = snippet("python");
+    let text = include_str!("../../../docs/examples/pay.py");
     check_pays_once("", async |front| run(tools::python, "pay.py", text, front).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn javascript_pays_once() {
     let call = "pay({ amount: 1200, currency: 'EUR', reference: 'invoice-7' })";
-    let text = format!("{}\nconsole.log(await (await {call}).text());", snippet("js"));
+    let text = format!("{SCRIPT}\nconsole.log(await (await {call}).text());");
     check_pays_once("", async |front| run(tools::node, "pay.mjs", &text, front).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn java_pays_once() {
-    let text = snippet("java");
+    let text = include_str!("../../../docs/examples/Pay.java");
     check_pays_once("", async |front| run(tools::java, "Pay.java", text, front).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn go_pays_once() {
-    let text = snippet("go");
+    let text = include_str!("../../../docs/examples/pay.go");
     check_pays_once("", async |front| run(tools::go, "pay.go", text, front).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_double_click_in_a_browser_pays_once() {
-    let script = snippet("js").replace("https://api.example.com", "");
-    let page = format!("<!doctype html><script>{script}</script>{}", snippet("html"));
+    let script = SCRIPT.replace("https://api.example.com", "");
+    let page = format!("<!doctype html><script>{script}</script>{FORM}");
     check_pays_once(&page, async |front| {
         let browser = Browser::start().await?;
         let page = browser.page().await?;
@@ -151,8 +147,8 @@ async fn python_libraries_give_up_after_a_final_error() {
 #[tokio::test(flavor = "multi_thread")]
 async fn javascript_libraries_give_up_after_a_final_error() {
     let program = include_str!("client_libraries/libraries.cjs");
-    let (_, snippet) = PAGE.rsplit_once("```js\n").expect("the options of libraries");
-    let program = program.replace("SNIPPET", snippet.trim_end().trim_end_matches("```"));
+    let program =
+        program.replace("SNIPPET", include_str!("../../../docs/examples/retry-options.js"));
     let libraries = ["stripe", "openai", "axios", "got"];
     check_libraries_give_up(tools::node, ("pay.cjs", &program), &libraries).await;
 }

@@ -21,7 +21,7 @@ use resources::Resources;
 use updates::Listeners;
 
 /// The page with the supported versions.
-const VERSIONS: &str = include_str!("../../../docs/versions.md");
+const VERSIONS: &str = include_str!("../../../docs/platforms.md");
 
 /// What a control plane knows besides the manifests.
 pub(crate) struct Surroundings {
@@ -90,7 +90,7 @@ async fn on_every_envoy(platform: Platform) {
     let options = Options { gateways: 0, flags, ..Options::on(StoreKind::Sqlite) };
     Stage::prove(options, async |stage| {
         let versions = versions();
-        ensure!(!versions.is_empty(), "docs/versions.md has no versions");
+        ensure!(!versions.is_empty(), "docs/platforms.md has no versions");
         for version in versions {
             let played = play(stage, &platform, version).await;
             played.with_context(|| format!("with Envoy {version}"))?;

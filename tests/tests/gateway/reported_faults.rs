@@ -3,7 +3,7 @@
 //!
 //! Those that lie in a store alone (records without a lease, a take-over by what was read too
 //! long ago) are in the driver's tests; crowds of duplicates are in `duplicates` and
-//! `waiting`, bodies under a slow store in `slow_store`. `docs/conformance.md` lists them all.
+//! `waiting`, bodies under a slow store in `slow_store`. `tests/README.md` lists them all.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request};

@@ -133,6 +133,7 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
 fn every_address_leads_somewhere() -> anyhow::Result<()> {
     let mut pages = pages()?;
     sources(Path::new(ROOT), &mut pages)?;
+    pages.push((Path::new(ROOT).join("tests/README.md"), include_str!("../../README.md").into()));
     // The demo's messages.
     sources(&Path::new(ROOT).join("tests/src/bin"), &mut pages)?;
     let found = pages.iter().map(|(page, text)| (page, dead_ends(page, text)));

@@ -1,11 +1,9 @@
-//! `docs/conformance.md` names a test for each of its rows, `docs/guarantees.md` for what stores keep.
+//! `tests/README.md` names a test for each situation, each profile, and for what stores keep.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
-const PAGE: &str = include_str!("../../../docs/conformance.md");
-const PROFILES: &str = include_str!("../../../docs/profiles.md");
-const GUARANTEES: &str = include_str!("../../../docs/guarantees.md");
+const PAGE: &str = include_str!("../../README.md");
 
 /// How many situations the table numbers.
 const SITUATIONS: usize = 31;
@@ -39,7 +37,8 @@ fn named(row: &str) -> Vec<(&str, &str)> {
 }
 
 fn rows() -> impl Iterator<Item = &'static str> {
-    PAGE.lines().filter(|line| line.starts_with("| ") && line.ends_with('|'))
+    let (situations, _) = PAGE.split_once("## Profiles").expect("a section for profiles");
+    situations.lines().filter(|line| line.starts_with("| ") && line.ends_with('|'))
 }
 
 #[test]
@@ -58,7 +57,7 @@ fn exists(files: &BTreeMap<String, String>, file: &str, test: &str) -> bool {
 #[test]
 fn every_store_guarantee_names_an_existing_test() {
     let files = files();
-    let (_, faults) = GUARANTEES.split_once("| fault |").expect("a table of faults");
+    let (_, faults) = PAGE.split_once("| fault |").expect("a table of faults");
     let cells = faults.lines().filter(|line| line.starts_with("| ")).flat_map(|row| row.split('|'));
     for cell in cells.filter(|cell| cell.contains("kept") || cell.contains("::")) {
         let tests = named(cell);
@@ -83,7 +82,8 @@ fn every_row_names_existing_tests() {
 
 #[test]
 fn every_profile_names_existing_tests() {
-    let (files, named) = (files(), named(PROFILES));
+    let profiles = PAGE.split("\n## ").find(|it| it.starts_with("Profiles")).expect("a section");
+    let (files, named) = (files(), named(profiles));
     assert!(named.len() > 8, "names {} tests", named.len());
     let missing: Vec<_> = named.iter().filter(|(file, test)| !exists(&files, file, test)).collect();
     assert!(missing.is_empty(), "there are no such tests: {missing:#?}");

@@ -13,16 +13,18 @@ use crate::retry_after;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Retry {
-    /// Attempts per key that may have had an effect, 1 to 100.
+    /// Attempts per key that may have had an effect, 1 to 10,000. Rejections such as 401 and 429 do not
+    /// count.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = ATTEMPTS_MAX)))]
     pub(in crate::config) attempts_max: u32,
-    /// The longest `Retry-After` of the upstream that the gateway enforces, in s, up to 3,600. 0
-    /// turns this off.
+    /// The longest `Retry-After` of the upstream that the gateway enforces, in s, up to 3,600. 0 turns
+    /// this off. It is read from 429 and 503, and earlier retries do not reach the upstream.
     #[cfg_attr(feature = "schema", schemars(range(max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_max_s: u32,
-    /// The `Retry-After` if the upstream sends none.
+    /// The `Retry-After` if the upstream sends none: a random time from 1 to `base_s` × 2^attempt
+    /// seconds, at most `cap_s`.
     pub(in crate::config) backoff: Backoff,
-    /// The budget of the rule. `null` turns it off.
+    /// The budget of the rule. `null` turns it off. If you leave it out, `min_per_s` is 10.
     pub(in crate::config) budget: Option<RetryBudget>,
     /// The budget of each client. `null` turns it off.
     pub(in crate::config) client_budget: Option<RetryBudget>,
@@ -63,7 +65,7 @@ impl Default for Retry {
         Self {
             // gRPC's cap.
             attempts_max: 5,
-            // What a client may be made to wait without anybody having looked.
+            // An upstream cannot block a key for longer, unless an operator allows it.
             retry_after_max_s: 300,
             backoff: Backoff::default(),
             // So that one client cannot spend it.
@@ -81,8 +83,8 @@ impl Default for Backoff {
 }
 
 impl Default for RetryBudget {
-    /// A tenth, as the books on overload advise; one a second, so that little traffic can retry
-    /// at all; a window as long as Finagle's.
+    /// A tenth is the usual advice against overload, and the window is Finagle's. One per second lets
+    /// rules with little traffic retry.
     fn default() -> Self {
         Self { ratio: 0.1, min_per_s: 1, window_s: 10 }
     }

@@ -23,7 +23,7 @@ use crate::record::OnAmbiguous;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Rule {
-    /// The rule's name, for operators and for the metadata of routes.
+    /// The rule's name, for operators and for the metadata of routes. Not `off`.
     #[cfg_attr(feature = "schema", schemars(with = "Name", extend("not" = { "const": NO_RULE })))]
     pub(in crate::config) name: String,
     /// Defaults for clients of a known API. The rule's own fields override them.
@@ -35,29 +35,35 @@ pub(in crate::config) struct Rule {
     /// Whether the rule guards requests. By default, the configuration's `mode`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) mode: Option<RuleMode>,
-    /// Which requests it guards.
+    /// Which requests it guards. Set at most one path, without the query. Without a path, the rule only
+    /// guards routes that name it.
     #[serde(rename = "match", default)]
     pub(in crate::config) matches: Match,
     /// How the key is read.
     #[serde(default)]
     pub(in crate::config) key: Key,
-    /// Who the client is.
+    /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
+    /// 512 bytes of UTF-8 without control characters.
     pub(in crate::config) client: Client,
     /// What has to be the same in a retry.
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
-    /// What named its keys before a change, the latest first.
+    /// What named its keys before a change, the latest first. Up to 7 objects (3 with
+    /// `previous_namespace`) with the old `namespace`, `profile`, `source`, `key`, `client` and
+    /// `fingerprint`. Copy each changed field as a whole, and write `null` for a new one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(length(max = PREVIOUS_MAX)))]
     pub(in crate::config) previous: Vec<Previous>,
-    /// How the upstream is called.
+    /// How the upstream is called. `detached` needs either `cluster` or `direct`. `attached` takes no
+    /// other field.
     pub(in crate::config) execute: Execute,
-    /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least
-    /// six times `state.timeout_ms`. 4,000 to 4,999 count as 5,000.
+    /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least six
+    /// times `state.timeout_ms`. 4,000 to 4,999 count as 5,000. Gateways renew leases, so this does not
+    /// limit how long a request takes.
     #[serde(default = "Rule::lease_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = LEASE_ACCEPTED_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
-    /// How long an outcome is kept, in s, up to 90 days.
+    /// How long a key is kept after its last change, in s, at least `lease_ms`, up to 90 days.
     #[serde(default = "Rule::ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) ttl_s: u64,
@@ -65,7 +71,7 @@ pub(in crate::config) struct Rule {
     #[serde(default = "Rule::held_ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) held_ttl_s: u64,
-    /// What a duplicate of a running request gets.
+    /// What a duplicate of a running request gets: either `reject` (the default) or `wait`.
     #[serde(default)]
     pub(in crate::config) on_conflict: OnConflict,
     /// The response if a key belongs to a different request.
@@ -73,16 +79,18 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) on_mismatch: OnMismatch,
     /// Whether a request with an unknown outcome may run again.
     pub(in crate::config) on_ambiguous: OnAmbiguous,
-    /// What happens if the state is unavailable. `pass` only if keys are optional.
+    /// What happens to a request if the state is unavailable.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
-    /// What happens after the store has lost data, until an operator acknowledges that.
+    /// What happens after the store has lost data, until an operator acknowledges that. `reject` always
+    /// costs one more round trip to the store for a claim.
     #[serde(default)]
     pub(in crate::config) on_store_loss: OnStoreLoss,
-    /// Statuses with a special meaning.
+    /// Statuses with a special meaning. They apply to the upstream's own responses, not to Envoy's.
     #[serde(default)]
     pub(in crate::config) outcomes: Outcomes,
-    /// The largest request body in bytes, up to 32 MiB.
+    /// The largest request body in bytes, up to 32 MiB. Larger ones get 413. Keep the listener's
+    /// `per_connection_buffer_limit_bytes` above it.
     #[serde(default = "Rule::request_body_max_bytes")]
     #[cfg_attr(feature = "schema", schemars(range(max = REQUEST_BODY_MAX_BYTES)))]
     pub(in crate::config) request_body_max_bytes: u32,
@@ -128,10 +136,11 @@ pub(in crate::config) struct Previous {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = at_most_one_path())))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Match {
-    /// In capitals.
+    /// In capitals. CONNECT, OPTIONS and TRACE are not supported.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Method>", length(min = 1, max = METHODS_MAX)))]
     pub(in crate::config) methods: Vec<String>,
-    /// Hosts without ports: `api.example`, or `*.example` for all subdomains. All hosts if empty.
+    /// Up to 64 hosts without ports: `api.example`, or `*.example` for all subdomains but not `example`
+    /// itself. All hosts if empty.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HOSTS_MAX)))]
     pub(in crate::config) hosts: Vec<String>,
     /// The path starts with this, as in Envoy's `prefix`. `/payments` also matches `/payments-old`.
@@ -140,7 +149,8 @@ pub(in crate::config) struct Match {
     /// The path equals this, as in Envoy's `path`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_exact: Option<String>,
-    /// The whole path matches this, as in Envoy's `safe_regex`.
+    /// The whole path matches this, as in Envoy's `safe_regex`. Up to 1024 bytes, without look-around
+    /// and back-references.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Pattern>"))]
     pub(in crate::config) path_regex: Option<String>,
     /// Whether `/Payments` is `/payments`, as in many frameworks.
@@ -159,10 +169,11 @@ pub(in crate::config) struct Key {
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) also: Vec<String>,
     /// A field of a JSON or form body with the key, instead of a header. `data.id` is the member `id`
-    /// of `data`.
+    /// of `data`. The gateway then buffers every request of the rule.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) body: Option<String>,
-    /// What a key belongs to.
+    /// What a key belongs to. With `endpoint` and `url`, operators find completed keys by their
+    /// identity only.
     pub(in crate::config) scope: KeyScope,
     /// Whether requests without a key are rejected, or pass unguarded.
     pub(in crate::config) required: bool,
@@ -181,7 +192,8 @@ pub(in crate::config) struct Key {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_name())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Client {
-    /// A header that only an authentication filter can set.
+    /// A header that only an authentication filter can set: `ext_authz`, or `jwt_authn` with
+    /// `claim_to_headers`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
     /// A claim of the token that Envoy's `jwt_authn` has verified. It has to be a string.
@@ -190,13 +202,14 @@ pub(in crate::config) struct Client {
     /// The `payload_in_metadata` of the provider in `jwt_authn`. `jwt_payload` by default.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) jwt_payload: Option<String>,
-    /// If true, the first URI in the client's certificate.
+    /// If true, the first URI in the client's certificate. Envoy must require and verify certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) uri_san: bool,
     /// All requests are from one client with this name.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
-    /// What happens to a request without a name.
+    /// What happens to a request without a name. `reject` by default. Not with `fixed`. Anonymous
+    /// clients can get each other's responses.
     pub(in crate::config) missing: Option<MissingClient>,
 }
 
@@ -206,15 +219,18 @@ pub(in crate::config) struct Client {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Fingerprint {
-    /// How the body is compared.
+    /// How bodies are compared. JSON is `application/json` or a `+json` type, up to 1 MiB, 100,000
+    /// values and 64 levels, without a content encoding, duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
-    /// Headers that have to be the same.
+    /// Up to 32 headers that have to be the same.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) headers: Vec<String>,
-    /// Query parameters that can differ.
+    /// Up to 32 query parameters that can differ, such as signatures and timestamps. Do not escape
+    /// their names.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) query_exclude: Vec<String>,
-    /// The rule's old fingerprints, for keys that were made with them.
+    /// The rule's old fingerprints, for keys that were made with them. The number of fingerprints times
+    /// that of secrets can be at most 8.
     #[cfg_attr(feature = "schema", schemars(length(max = CANDIDATES_MAX - 1)))]
     pub(in crate::config) previous: Vec<Recipe>,
 }
@@ -241,17 +257,20 @@ pub(in crate::config) struct Recipe {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_way())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Execute {
-    /// Whether the request goes on if the client hangs up.
+    /// Who sends the request.
     #[serde(default)]
     pub(in crate::config) mode: Mode,
-    /// A cluster that leads to an internal listener with the remaining filters and routes.
+    /// A cluster that leads to an internal listener with the remaining filters and routes. It must add
+    /// `x-latchkey-details` and `x-latchkey-attempts` to all responses, and `x-latchkey-redirected` if
+    /// it follows redirects.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) cluster: Option<String>,
     /// Calls the route's cluster directly. Only if no other filter follows and the route rewrites
     /// nothing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) direct: bool,
-    /// The timeout for the whole response in ms, up to an hour. 30,000 by default.
+    /// The timeout for the whole response in ms, up to an hour. 30,000 by default. After it the outcome
+    /// is unknown. Keep `stream_idle_timeout` of both listeners above it.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
 }
@@ -342,7 +361,8 @@ pub(in crate::config) struct Outcomes {
 pub(in crate::config) struct Responses {
     /// The format of errors.
     pub(in crate::config) errors: ErrorFormat,
-    /// Request headers that every response repeats.
+    /// Up to 32 request headers that every response repeats. In `attached` mode, first responses have
+    /// only what the service repeats.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) echo: Vec<String>,
 }
@@ -352,18 +372,19 @@ pub(in crate::config) struct Responses {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Store {
-    /// The largest response body that is stored, in bytes, up to 3 MiB. Of larger responses only
-    /// status and `Location` are.
+    /// The largest response body that is stored, in bytes, up to 3 MiB. Of larger responses only status
+    /// and `Location` are. They reach the client, but a retry gets `replay-unavailable` and never runs.
     #[cfg_attr(feature = "schema", schemars(range(max = RESPONSE_BODY_MAX_BYTES)))]
     pub(in crate::config) response_body_max_bytes: u32,
-    /// Whether cookies are stored and replayed.
+    /// Whether cookies are stored and replayed. Cookies are often sessions, so a stored one can be
+    /// stolen.
     pub(in crate::config) set_cookie: bool,
     /// What happens to responses with `Cache-Control: no-store`.
     pub(in crate::config) no_store: NoStore,
-    /// When the client gets its response: `stored` waits until the outcome is stored, `at_once` does
-    /// not.
+    /// When the client gets its response.
     pub(in crate::config) answer: AnswerWhen,
-    /// Whether operators see method, path and id of a request. The query is never stored.
+    /// Whether operators see method, path and id of a request. The query is never stored. Set it to
+    /// `false` if paths hold secrets.
     pub(in crate::config) request: bool,
 }
 
@@ -375,12 +396,12 @@ impl Rule {
         15_000
     }
 
-    /// A day: the mode of the providers.
+    /// A day, as at most providers.
     fn ttl_s() -> u64 {
         24 * 60 * 60
     }
 
-    /// 30 days: a person has to look at it, and month's end comes before.
+    /// 30 days, so that an operator can still decide at the end of the month.
     fn held_ttl_s() -> u64 {
         30 * 24 * 60 * 60
     }
@@ -434,7 +455,7 @@ impl Reject {
 }
 
 impl Wait {
-    /// What the one provider that waits does; below what clients' own time-outs usually are.
+    /// Shorter than the usual timeouts of clients.
     fn timeout_ms() -> u32 {
         10_000
     }

@@ -4,7 +4,6 @@ mod bootstrap;
 mod cases;
 mod changes;
 mod control_planes;
-mod documentation;
 mod links;
 mod manifests;
 mod near;

@@ -1,4 +1,4 @@
-//! The examples in `docs/services.md` do what the page says. Those in Rust are tests of the inbox.
+//! The examples of `docs/services.md` do what the page says. Those in Rust are tests of the inbox.
 
 use std::process::Command;
 
@@ -6,7 +6,9 @@ use rusqlite::Connection;
 
 use crate::services::tools::{self, output};
 
-const PAGE: &str = include_str!("../../../../docs/services.md");
+const PYTHON: &str = include_str!("../../../../docs/examples/inbox.py");
+const JAVASCRIPT: &str = include_str!("../../../../docs/examples/inbox.js");
+const NO_KEY: &str = include_str!("../../../../docs/examples/no-key.sql");
 
 /// Copies of one payment at the same time, then a failure and an attempt that comes late.
 const CHECK: &str = r#"
@@ -58,27 +60,17 @@ assert.throws(() => once(db, "other", 1, pay), /newer attempt/);
 assert.equal(once(db, "other", 3, pay), 2);
 "#;
 
-/// The examples in this language.
-fn examples<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
-    let start = format!("```{language}\n");
-    text.split(&start).skip(1).filter_map(|rest| rest.split("```").next()).collect()
-}
-
 #[test]
 fn the_python_example_runs_each_payment_once() {
     let folder = tempfile::tempdir().unwrap();
-    let [table, claim] = [0, 1].map(|at| examples(PAGE, "sql")[at]);
-    let texts = format!("TABLE = '''{table}'''\nCLAIM = '''{claim}'''\n");
-    let script = format!("{texts}{}{CHECK}", examples(PAGE, "python").concat());
+    let script = format!("{PYTHON}{CHECK}");
     let mut python = Command::new("python3");
     output(python.arg("-c").arg(script).arg(folder.path().join("bank.sqlite"))).unwrap();
 }
 
 #[test]
 fn the_javascript_example_runs_each_payment_once() {
-    let [table, claim] = [0, 1].map(|at| examples(PAGE, "sql")[at]);
-    let texts = format!("const TABLE = `{table}`;\nconst CLAIM = `{claim}`;\n");
-    let script = format!("{texts}{}{CHECK_NODE}", examples(PAGE, "js").concat());
+    let script = format!("{JAVASCRIPT}{CHECK_NODE}");
     output(tools::node().unwrap().arg("-e").arg(script)).unwrap();
 }
 
@@ -93,8 +85,7 @@ fn rows(database: &Connection) -> Vec<String> {
 
 #[test]
 fn requests_that_need_no_key_have_the_same_effect_if_they_run_twice() {
-    let (_, section) = PAGE.split_once("## When no key is needed").unwrap();
-    let examples = examples(section, "sql");
+    let examples: Vec<_> = NO_KEY.split("\n\n").collect();
     assert_eq!(examples.len(), 4);
     for example in examples {
         let database = Connection::open_in_memory().unwrap();

@@ -24,7 +24,7 @@
             environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
           configuration:
             "@type": type.googleapis.com/google.protobuf.StringValue
-            # CHANGE: docs/configuration.md explains each field.
+            # CHANGE: docs/filter.md explains each field.
             value: |
               $config
 # The last filter before the router: authentication and authorisation come first.

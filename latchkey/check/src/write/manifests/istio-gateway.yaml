@@ -1,4 +1,4 @@
-# Latchkey in an Istio ingress gateway. docs/istio.md explains how to install it.
+# Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-gateway` prints this with your rules and names. Adapt the lines marked
 # CHANGE. The gateway's environment needs these variables, for example from `envVarFrom` of the Helm chart

@@ -1,4 +1,4 @@
-# Latchkey in the sidecar of a service. docs/istio.md explains how to install it.
+# Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-sidecar` prints this with your rules and names. Adapt the lines marked
 # CHANGE. The sidecar's environment needs these variables. Add a container `istio-proxy` with `image: auto`

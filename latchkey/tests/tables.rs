@@ -1,0 +1,65 @@
+//! The manual's tables of settings, findings, endpoints and alerts say what the code says.
+
+#[path = "../../tests/src/manual/generated.rs"]
+mod generated;
+#[path = "../src/config/table.rs"]
+mod settings;
+
+use latchkey_api::Named as _;
+use latchkey_api::problem::Code;
+use latchkey_check::Lint;
+use serde_json::Value;
+
+use generated::assert_table;
+
+fn code(text: &str) -> String {
+    if text.is_empty() { String::new() } else { format!("`{text}`") }
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().unwrap_or_default().to_owned()
+}
+
+#[test]
+fn the_manual_has_every_setting() {
+    let rows = settings::SETTINGS.map(|(name, _, default, help)| {
+        let default: Vec<_> = default.split(',').map(code).collect();
+        [code(name), default.join(", "), help.replace('<', "&lt;")]
+    });
+    assert_table("server.md", "SETTINGS", ["setting", "default", "meaning"], rows);
+}
+
+#[test]
+fn the_manual_has_every_finding() {
+    let row = |it: &Lint| [code(it.id()), it.severity().name().into(), it.why().into()];
+    let head = ["finding", "severity", "why it matters"];
+    assert_table("check.md", "lints!", head, Lint::ALL.iter().map(row));
+}
+
+#[test]
+fn the_manual_has_every_endpoint_and_problem_code() {
+    let api: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).unwrap();
+    let mut rows = Vec::new();
+    for (path, methods) in api["paths"].as_object().unwrap() {
+        for (method, it) in methods.as_object().unwrap() {
+            let call = format!("`{} {}`", method.to_uppercase(), path.replace("/api/v1", ""));
+            rows.push([call, format!("{}. {}", text(&it["summary"]), text(&it["description"]))]);
+        }
+    }
+    assert_table("api.md", "openapi.json", ["endpoint", "what it does"], rows);
+
+    let rows = Code::all().map(|it| [code(it.name()), it.status().to_string(), it.title().into()]);
+    assert_table("api.md", "Code", ["code", "status", "meaning"], rows);
+}
+
+#[test]
+fn the_manual_has_every_alert() {
+    let file: Value = serde_saphyr::from_str(include_str!("../../deploy/alerts.yaml")).unwrap();
+    let groups = file["groups"].as_array().unwrap().iter();
+    let rows = groups.flat_map(|it| it["rules"].as_array().unwrap()).map(|it| {
+        let [summary, page] = ["summary", "runbook"].map(|name| text(&it["annotations"][name]));
+        let link = format!("[{summary}]({})", page.trim_start_matches("docs/"));
+        [code(&text(&it["alert"])), text(&it["labels"]["severity"]), link]
+    });
+    assert_table("metrics.md", "alerts.yaml", ["alert", "severity", "meaning"], rows);
+}
