@@ -1,8 +1,8 @@
-//! Who asks.
+//! Authentication: who sends a request.
 //!
-//! A request bears a token, or a browser a session that it got for one. Tokens are in the store,
-//! as digests; a copy of them is kept for [`FRESH`], and for as long as the store is away. So a
-//! token that is revoked ends within that time, and with it its sessions.
+//! A request has a token or a session. The store keeps digests of tokens. The server caches them
+//! for [`FRESH`], or while the store is down. So a revoked token and its sessions end within that
+//! time.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,7 +31,7 @@ const FRESH: Duration = Duration::from_secs(2);
 /// How long the link that the server prints is valid. Standard output often ends up in a journal.
 const LINK_LIFE: Duration = Duration::from_secs(600);
 
-/// Who asks, and what they may do.
+/// The sender of a request, and their rights.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Actor {
     pub(super) name: String,
@@ -45,14 +45,14 @@ pub struct Actor {
     pub(super) request: String,
 }
 
-/// How somebody was let in.
+/// How the actor signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
-    /// By the token of this id.
+    /// With the token that has this id.
     Token(String),
-    /// By the link that the server with this id printed. It ends with that server.
+    /// With the link that the server with this id printed. It ends with that server.
     Link(String),
-    /// By single sign-on. The provider said who it is, and which groups they are in.
+    /// With single sign-on. The provider gave the user and their groups.
     Sso { name: String, rights: Rights },
 }
 
@@ -80,7 +80,7 @@ impl Access {
         }
     }
 
-    /// Whose `token` this is.
+    /// The owner of `token`.
     pub(super) async fn by_token(
         &self,
         driver: &Driver,
@@ -88,7 +88,7 @@ impl Access {
     ) -> Result<Option<Token>, Refusal> {
         let presented = hex::encode(&digest(token));
         let mut found = None;
-        // Each with each, to the end: a good token takes as long as a bad one.
+        // Compare all pairs, so that a valid token takes as long as an invalid one.
         for token in self.tokens(driver).await? {
             if bool::from(token.digest.as_bytes().ct_eq(presented.as_bytes())) {
                 found = Some(token);
@@ -97,7 +97,7 @@ impl Access {
         Ok(found)
     }
 
-    /// Whose session this is. The session of a revoked token is over.
+    /// The owner of a session. Revoking a token ends its sessions.
     pub(super) async fn by_session(
         &self,
         driver: &Driver,
@@ -124,12 +124,12 @@ impl Access {
         Ok(actor.map(|actor| Actor { is_signed: actor.is_signed && is_signed, ..actor }))
     }
 
-    /// The proof of who followed the link.
+    /// The proof for a user of the sign-in link.
     pub(super) fn by_link(&self) -> Proof {
         Proof::Link(self.server.clone())
     }
 
-    /// A code that is good once.
+    /// A one-time code.
     pub(super) fn once(&self) -> String {
         let code = tokens::random_hex::<24>();
         *lock(&self.once) = Some((digest_hex(&code), Instant::now() + LINK_LIFE));
@@ -166,7 +166,7 @@ impl Access {
                 *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
                 Ok(tokens)
             }
-            // Better an old copy than nobody who can look at what is wrong.
+            // Keep the old copy, so that operators can sign in during an outage.
             Err(error) => kept.map(|(_, tokens)| tokens).ok_or_else(|| error.into()),
         }
     }
@@ -207,6 +207,6 @@ fn digest_hex(text: &str) -> String {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What is in there is replaced as a whole, so a poisoned lock guards nothing broken.
+    // The value is replaced as a whole, so a poisoned lock is safe to use.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! The audit log: an intent before anything is done, and an outcome behind it.
+//! The audit log: an intent before each change, and its outcome after it.
 
 use std::io;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ pub async fn append(driver: &Driver, entries: &[AuditEntry]) -> Result<Vec<u64>,
     driver.append(entries.iter().map(text).collect()).await
 }
 
-/// How many entries are asked for; `most` where nobody says.
+/// The requested number of entries, or `most` by default.
 fn limit(query: &AuditQuery, most: usize) -> ApiResult<usize> {
     match query.limit {
         None => Ok(most),

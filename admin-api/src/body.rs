@@ -1,4 +1,4 @@
-//! Stored responses: what of them is shown.
+//! What operators see of stored responses.
 
 use latchkey_api::keys::{HeaderLine, OpenedResponse, StoredBody};
 use latchkey_core::headers::stored;
@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_named_is_hidden_however_deep_it_is() {
+    fn named_fields_are_hidden_at_any_depth() {
         let body = br#"{"id": 1, "Card": {"number": "4242"}, "list": [{"card": "4242"}]}"#;
         let text = of(&[("content-type", "application/json")], body).text.unwrap();
         assert!(!text.contains("4242") && text.contains("\"id\": 1"), "{text}");
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_not_shown() {
+    fn binary_bodies_are_not_shown() {
         assert_eq!(of(&[], b"\xff\xfe").text, None);
         assert_eq!(of(&[("content-encoding", "gzip")], b"plain").text, None);
         assert_eq!(

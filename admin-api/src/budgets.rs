@@ -13,7 +13,7 @@ use super::Admin;
 use super::extract::Viewer;
 use super::problem::{ApiResult, Refusal};
 
-/// What was shed is told of so long, in s.
+/// How far back rejected retries are counted, in s.
 const SHED_S: u64 = 60;
 
 /// List the retry budgets

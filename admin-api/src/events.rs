@@ -27,10 +27,10 @@ use super::problem::{ApiResult, Refusal};
 use super::slots::Slots;
 use super::visitor::Visitor;
 
-/// How often it is looked.
+/// How often the task checks for changes.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Well below the minute after which proxies close what is silent.
+/// Proxies close idle connections after a minute.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
 /// The most listeners: more than there are operators.
@@ -84,7 +84,7 @@ pub(super) async fn listen(
         let is_new =
             |last: &Option<(u64, Event)>| last.as_ref().is_some_and(|it| Some(it.0) != had);
         let (id, event) = receiver.wait_for(is_new).await.ok()?.clone()?;
-        // An event is numbers and truth values, which serialise.
+        // Numbers and booleans always serialise.
         let data = serde_json::to_string(&event).unwrap_or_default();
         let sent = Sent::default().event("state").id(id.to_string()).data(data);
         Some((Ok::<_, Infallible>(sent), (receiver, Some(id), slot)))
@@ -101,7 +101,7 @@ async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
     }
 }
 
-/// Looks whenever there are listeners.
+/// Checks for changes while there are listeners.
 async fn look_on(admin: Arc<Admin>) {
     loop {
         tokio::time::sleep(LOOK).await;

@@ -33,7 +33,7 @@ const DIGITS_MIN: usize = 8;
 const TRIED_MAX: usize = 1_000;
 const TRIED_AT_ONCE: usize = 32;
 
-/// Clients that were active in the last so many seconds are looked at.
+/// The search includes clients that were active within this time, in s.
 const ACTIVE_S: u64 = 24 * 60 * 60;
 
 /// Find keys by any of their names

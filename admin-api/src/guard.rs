@@ -1,9 +1,9 @@
 //! What every request passes before its handler: a request id, then checks of the host, the origin
 //! and the token or session. And the headers that every response gets.
 //!
-//! A page in a browser on an operator's machine could speak for the operator. It cannot here: it
-//! gets no answer under another host's name (DNS rebinding), cannot change anything from another
-//! origin (`Sec-Fetch-Site`, or `Origin`), and its cookie is not sent along (SameSite=Strict).
+//! A foreign page in an operator's browser must not act as the operator. So the guard rejects other
+//! host names (DNS rebinding) and changes from other origins (`Sec-Fetch-Site` or `Origin`), and
+//! the cookie is SameSite=Strict.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ const PATH_LOGGED_MAX: usize = 200;
 /// What needs no token: to sign in, and the API's description.
 const PUBLIC: [&str; 2] = ["/session", "/openapi.json"];
 
-/// On every answer. The wasm of the dashboard is compiled from what is served, and nothing else.
+/// Headers for every response. The dashboard may only load code from this server.
 const HEADERS: [(&str, &str); 7] = [
     (
         "content-security-policy",
@@ -65,7 +65,7 @@ pub(super) fn around(routes: Router, admin: Arc<Admin>) -> Router {
 
 async fn guard(State(admin): State<Arc<Admin>>, mut request: Request, next: Next) -> Response {
     let id = tokens::random_hex::<8>();
-    // The path alone: a query may hold a code that signs somebody in.
+    // Only the path: a query may contain a sign-in code.
     let path: String = request.uri().path().chars().take(PATH_LOGGED_MAX).collect();
     let span = info_span!("admin", request = id, method = %request.method(), path);
     async move {
@@ -150,7 +150,7 @@ fn check_origin(headers: &HeaderMap) -> ApiResult<()> {
         Some(_) => return refused(),
         None => {}
     }
-    // Browsers that do not say where a request comes from say its origin.
+    // Browsers without `Sec-Fetch-Site` send `Origin`.
     let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
     let origin = origin.to_str().ok().and_then(|it| it.split_once("://"));
     if origin.is_some_and(|(_, authority)| Some(authority) == text(HOST)) {
@@ -172,7 +172,7 @@ pub(super) async fn who(
         let Some(token) = bearer(authorization.as_bytes()) else { return Ok(None) };
         admin.access.by_token(driver, token).await?.map(Actor::from)
     } else if let Some(session) = SESSION.read(admin, visitor, headers) {
-        // Made-up sessions must not cost any number of reads from the store.
+        // Limit the reads from the store that made-up sessions cause.
         let (known, unknown) = (&admin.access.sessions, &admin.rates.sessions);
         if !known.know(&session) && !unknown.allow(visitor.address) {
             return Ok(None);

@@ -20,11 +20,11 @@ use super::{Admin, audit, body, find};
 /// How many entries of the audit log are read at once for a key's timeline.
 const ACTS_CHUNK: usize = 2_000;
 
-/// Entries are written up to so many µs after what they are about.
+/// The longest delay between an event and its entry, in µs.
 const WRITTEN_LATE_US: u64 = 60_000_000;
 
 impl Admin {
-    /// By what time keys are seen now.
+    /// The current time, for showing keys.
     pub(super) fn view(&self) -> View {
         let stuck_after_us =
             u64::try_from(self.settings.stuck_after.as_micros()).unwrap_or(u64::MAX);

@@ -7,8 +7,8 @@
 //!   A handler's first argument checks the role, and for changes also read-only mode and the rate.
 //! * **Every change is a compare-and-set** on what the operator saw, has a reason, and two entries
 //!   in the audit log: an intent before it, and its outcome after it (`operate`).
-//! * **What needs no store is served without one**: who asks is known from a copy of the tokens,
-//!   gateways from memory. Everything else is 503 with the reason until the store is back.
+//! * **Some requests work without the store**: tokens and gateways are in memory. All others get
+//!   503 with the reason until the store is back.
 //!
 //! Deliberately absent: accounts and passwords (tokens are made on the command line), and any way
 //! to change or drop an entry of the audit log.

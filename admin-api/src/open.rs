@@ -1,4 +1,4 @@
-//! The keys without a final result, read once for all who ask at the same time.
+//! The keys without a final result. Concurrent requests share one read.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -49,7 +49,7 @@ pub(super) struct LastOpen {
 impl LastOpen {
     /// The last keys, if they were read since then.
     fn since(&self, since: Option<Instant>) -> Option<Arc<OpenKeys>> {
-        // Replaced as a whole, so a poisoned lock guards sound keys.
+        // The value is replaced as a whole, so a poisoned lock is safe to use.
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
         last.filter(|last| since.is_none_or(|since| last.began >= since))
     }

@@ -1,4 +1,4 @@
-//! Release, resolve and forget: the requests, and what is wrong with them.
+//! The handlers that release, resolve and delete keys.
 
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ const PROBLEM: &str = "application/problem+json";
 /// What every problem's `type` begins with. The page is `docs/api.md`.
 pub(super) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
 
-/// Why a request is refused.
+/// Why a request is rejected.
 #[derive(Clone, Debug)]
 pub(super) struct Refusal {
     pub(super) code: Code,

@@ -19,7 +19,7 @@ const ADDRESSES_MAX: usize = 1024;
 /// Changes by all operators: more than people make. A bulk release counts as one.
 const CHANGES: Limit = Limit { every: Duration::from_millis(50), at_once: 100 };
 
-/// One `every` so often, and so many `at_once`.
+/// A rate: one per `every`, with bursts of `at_once`.
 pub(super) struct Limit {
     pub(super) every: Duration,
     pub(super) at_once: u32,

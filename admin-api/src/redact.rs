@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_names_is_hidden() {
+    fn text_without_field_names_is_hidden() {
         for text in [
             "the card 4242",
             "<a>4242",

@@ -1,4 +1,4 @@
-//! What the admin plane is told.
+//! The settings of the admin plane.
 
 use std::time::Duration;
 
@@ -37,21 +37,20 @@ use super::secrets::GatewaySecrets;
 /// How the admin plane is set up.
 #[derive(Clone, Debug)]
 pub struct AdminSettings {
-    /// What stands before every path: empty, or `/` and at least one segment, without a `/` at
-    /// the end.
+    /// The prefix of every path: empty, or `/` and at least one segment, without a final `/`.
     pub base_path: String,
-    /// Whether nothing can be changed, whoever asks.
+    /// Whether all changes are disabled.
     pub read_only: bool,
     /// The hosts that requests may be for, without ports, in lower case, besides loopback's names.
     /// A page of another name that resolves here gets nothing (DNS rebinding).
     pub hosts: Vec<String>,
     /// Proxies whose `X-Forwarded-For` counts.
     pub trusted_proxies: Vec<IpNet>,
-    /// What the deployment is called; empty where nobody said.
+    /// The name of the deployment. Empty if it is not set.
     pub environment: String,
     /// An execution that is in progress for longer counts as stuck.
     pub stuck_after: Duration,
-    /// What leads from a key to what else is known of it.
+    /// Links from a key to other tools, such as traces and logs.
     pub links: Vec<LinkTemplate>,
     /// The gateways' secrets.
     pub secrets: GatewaySecrets,

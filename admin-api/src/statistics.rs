@@ -1,4 +1,4 @@
-//! Statistics: sums of spans, told apart as is asked, and what they come to.
+//! Statistics: sums by time, rule and client, with rates and latencies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::problem::{ApiResult, Refusal};
 const MINUTES: u64 = 15;
 const MINUTES_MAX: u64 = 1440;
 
-/// Up to so many minutes are told in spans of ten seconds, which are kept for as long.
+/// Windows up to this length have spans of ten seconds, which are kept this long.
 const FINE_MINUTES: u64 = 60;
 
 /// Which span, rule and client.
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_told_apart_as_is_asked() {
+    fn sums_are_grouped_as_the_query_says() {
         let rows = || {
             vec![
                 row(0, "a", "x", Statistic::FirstExecutions, 2),

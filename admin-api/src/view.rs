@@ -10,7 +10,7 @@ use latchkey_state::Moment;
 /// Digits of a fingerprint.
 const FINGERPRINT_DIGITS: usize = 16;
 
-/// By what time a record is seen.
+/// The time at which a record is shown.
 #[derive(Clone, Copy)]
 pub(super) struct View {
     pub(super) moment: Moment,

@@ -1,7 +1,7 @@
-//! What is drawn, and what listens.
+//! The pages and their event handlers.
 //!
-//! [`App`] is what all pages share: the address, who asks, the time, and what screen readers are
-//! told. Pages are functions of it. Each polls for itself and ends with its page (`poll`).
+//! [`App`] is what all pages share: the address, the user, the time, and announcements for screen
+//! readers. Each page polls for its own data while it is open (`poll`).
 
 mod access;
 mod act;
@@ -59,29 +59,30 @@ pub(crate) struct App {
     pub(crate) location: RwSignal<Location>,
     /// The user.
     pub(crate) who: RwSignal<Who>,
-    /// What screen readers are told.
+    /// The announcement for screen readers.
     pub(crate) said: RwSignal<String>,
     /// The browser's time, in ms, of the last full second.
     pub(crate) second: RwSignal<u64>,
     /// How far the store's clock is ahead of the browser's, in µs.
     pub(crate) ahead_us: RwSignal<i64>,
-    /// How many keys are stuck, where that is known, and whether there are more.
+    /// How many keys are stuck, if known, and whether there are more.
     pub(crate) stuck: RwSignal<Option<(u64, bool)>>,
     /// What the store has lost, until an operator acknowledges it.
     pub(crate) loss: RwSignal<Option<StoreLoss>>,
-    /// What the server tells by itself.
+    /// What the server's events say.
     pub(crate) stream: stream::Stream,
     /// What is about to be done to keys.
     pub(crate) acting: act::Acting,
     /// Whether the dialog is open that finds a key.
     pub(crate) finding: RwSignal<bool>,
-    /// Whether the dialog is open that helps.
+    /// Whether the help dialog is open.
     pub(crate) helping: RwSignal<bool>,
 }
 
 /// Draws the dashboard into the page.
 pub fn start() {
-    // All of it inside: signals belong to what is mounted, and tasks are run only from then on.
+    // Create everything inside: signals belong to the mounted view, and tasks only run after
+    // mounting.
     leptos::mount::mount_to_body(|| {
         let app = App::new();
         location::follow(app);
@@ -140,7 +141,7 @@ impl App {
     pub(crate) fn heard(self, now_us: u64) {
         let ours = dom::now_ms() * 1_000;
         let ahead = now_us.cast_signed().saturating_sub(ours.cast_signed());
-        // The way takes a few ms, which must not make every age twitch.
+        // Ignore a few ms of network delay, so that ages do not flicker.
         if self.ahead_us.get_untracked().abs_diff(ahead) > 500_000 {
             self.ahead_us.set(ahead);
         }

@@ -1,14 +1,14 @@
-//! The dashboard: what operators see of Latchkey, and the hands by which they act.
+//! The dashboard, where operators see and change keys.
 //!
-//! A web application in WebAssembly, drawn in the browser. `latchkey` serves it beside the admin
-//! API, which is all that it talks to: what it can do, the command line and programs can do too.
+//! A web application in WebAssembly. `latchkey` serves it, and it only calls the admin API. So the
+//! command line and other programs can do everything that it can.
 //!
-//! * [`logic`] decides: what an address means, what is said of a key, which actions it allows,
-//!   whether what is on the screen is still true. It has no browser, and is tested natively.
-//! * `app` draws and listens. It is compiled for browsers alone.
+//! * [`logic`] decides: routes, texts, allowed actions, and whether the page is up to date. Its
+//!   tests need no browser.
+//! * `app` draws pages and handles events. It is only compiled for browsers.
 //!
-//! Deliberately absent: state of its own. What can be seen is in the address, so that it can be
-//! shared; what is true is in the store. The colour scheme alone is remembered by the browser.
+//! It has no state of its own. The view is in the address, so you can share it, and the data is in
+//! the store. The browser only remembers the colour scheme.
 
 #![forbid(unsafe_code)]
 

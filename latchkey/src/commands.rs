@@ -61,12 +61,12 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
     }
 }
 
-/// Prints what was asked for, for people.
+/// Prints the result for people.
 fn print(told: &str) {
     crate::say(told);
 }
 
-/// Prints what was asked for, for programs: one JSON text and the end of its line.
+/// Prints the result for programs: one JSON text and a newline.
 fn print_json(json: &str) {
     crate::say(&format!("{}\n", text::shown_json(json.trim_end())));
 }

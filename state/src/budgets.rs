@@ -24,26 +24,26 @@ use priced::Priced;
 
 mod priced;
 
-/// How often first executions are added up in the store: each falls into the slot that it
-/// belongs to, or the next, where windows are of a few seconds.
+/// How often first executions are written to the store. With windows of a few seconds, one may
+/// count in the next slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The most accounts that are known by name: more than a page can show.
 pub const KNOWN_MAX: usize = 1024;
 
-/// How long an account is known that no claim comes with.
+/// How long an unused account is remembered.
 const KNOWN_FOR: Duration = Duration::from_secs(3600);
 
 /// From this round trip on, in µs, other operations would notice that they wait for a retry.
 const FAR_US: u64 = 10_000;
 
-/// A driver whose re-executions are paid.
+/// A driver that pays for re-executions from budgets.
 #[derive(Debug)]
 pub struct Budgets {
     driver: Arc<Driver>,
     /// First executions that the store does not know of yet.
     pending: Mutex<BTreeMap<AccountId, (Limits, u64)>>,
-    /// The accounts that claims came with lately, for operators.
+    /// The accounts that claims used recently, for operators.
     known: Mutex<BTreeMap<AccountId, (Limits, Instant)>>,
 }
 
@@ -88,10 +88,10 @@ impl Budgets {
         Ok(applied)
     }
 
-    /// Adds up in the store what was deposited. What the store does not take is lost.
+    /// Writes the deposits to the store. Those that fail are lost.
     ///
     /// # Errors
-    /// Where the store did not take something.
+    /// If a write fails.
     pub async fn flush(&self) -> Result<(), StoreError> {
         let pending = std::mem::take(&mut *self.pending());
         if pending.is_empty() {
@@ -106,11 +106,11 @@ impl Budgets {
         posted.into_iter().try_for_each(|posted| posted.map(drop))
     }
 
-    /// The accounts that claims came with in the last hour, up to [`KNOWN_MAX`] of them: for
-    /// operators, who are shown what is left in each.
+    /// The accounts that claims used in the last hour, up to [`KNOWN_MAX`]. Operators see what is
+    /// left in each.
     #[must_use]
     pub fn known(&self) -> Vec<(AccountId, Limits)> {
-        // Each entry is sound by itself, so a poisoned lock guards nothing broken.
+        // Entries are independent, so a poisoned lock is safe to use.
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().map(|(id, (limits, _))| (id.clone(), *limits)).collect()
     }
@@ -143,7 +143,7 @@ impl Budgets {
         }
     }
 
-    /// Pays for what is `unpaid` and claims it again, and puts what comes of it into `results`.
+    /// Pays for the `unpaid` claims, repeats them, and puts their replies into `results`.
     async fn pay(&self, unpaid: Vec<Placed>, applied: &mut Applied) {
         let Applied { results, incidents, .. } = applied;
         let mut payers = BTreeMap::new();
@@ -183,7 +183,7 @@ impl Budgets {
         self.refund(refunds).await;
     }
 
-    /// Those who may claim again, and what the others are told.
+    /// The claims to repeat, and the replies for the others.
     async fn withdraw(
         &self,
         payers: Vec<Placed>,
@@ -249,15 +249,14 @@ impl Budgets {
             Err(error) => vec![Err(error); count],
         };
         let settled = |answered| match answered {
-            // What was paid on this key has come to nothing.
+            // The payment for this key was not used.
             Ok(Reply::Unpaid) => Ok(Reply::Refused(Verdict::RetryLater { after_us: 0 })),
             other => other,
         };
         places.zip(results.into_iter().map(settled)).collect()
     }
 
-    /// Gives back what was withdrawn for nothing. Where the store does not take it, the budget
-    /// is smaller until its window is over.
+    /// Refunds unused withdrawals. If that fails, the budget is smaller until its window ends.
     async fn refund(&self, accounts: Vec<(AccountId, Limits)>) {
         if accounts.is_empty() {
             return;

@@ -59,14 +59,14 @@ const BATCH_PATH_V1: &str = "/state/v1/batch";
 /// Where filters report requests that they only observe.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
-/// What requests and replies are.
+/// The media type of requests and replies.
 pub const PROTOBUF: &str = "application/x-protobuf";
 
 /// The longest request, in bytes. Filters split what would be longer.
 pub const REQUEST_BYTES_MAX: u32 = 4 << 20;
 
-/// The longest reply to more than one operation, in bytes: well under the 32 MiB at which Envoy
-/// drops a call-out's answer. What does not fit is answered `Alone` and asked for again.
+/// The longest reply to more than one operation, in bytes. Envoy drops responses at 32 MiB. A
+/// result that does not fit is `Alone`, and the filter asks for it again.
 pub const REPLY_BYTES_MAX: usize = 4 << 20;
 
 /// The most operations in a batch: twice what a worker may execute at once by default, so that
@@ -77,14 +77,13 @@ pub const OPERATIONS_MAX: usize = 8192;
 /// it bounds the memory that requests can take.
 pub const BATCHES_MAX: usize = 256;
 
-/// How long a batch may wait for its turn, and then for its body: many times a filter's own
-/// time-out, after which nobody waits for the answer.
+/// How long a batch may wait for its turn, and then for its body. Filters time out much sooner.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the store may take over a batch. Filters have given up by then.
+/// The store's time limit for a batch. Filters have given up by then.
 pub const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How often the log tells of rejected gateways. Anyone can cause it.
+/// How often rejected gateways are logged. Any caller can cause it.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The state endpoint of one server. Clones are the same endpoint.
@@ -99,7 +98,7 @@ struct Inner {
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
-    /// Whether anything is noted there.
+    /// Whether statistics are kept.
     notes: bool,
     bodies: BodyReader,
 }
@@ -113,7 +112,7 @@ impl Endpoint {
         Self::with(driver, tokens, true)
     }
 
-    /// The same, which notes what becomes of requests only where `notes` says so.
+    /// Like [`Self::new`], but it only keeps statistics if `notes` is set.
     #[must_use]
     pub fn with(driver: Arc<Driver>, tokens: Tokens, notes: bool) -> Self {
         Self(Arc::new(Inner {
@@ -162,7 +161,7 @@ impl Endpoint {
         &self.0.meters
     }
 
-    /// What became of requests. Servers add it up in the store every
+    /// Request outcomes. Servers write them to the store every
     /// [`FLUSH_INTERVAL`](crate::statistics::FLUSH_INTERVAL).
     #[must_use]
     pub fn statistics(&self) -> &Statistics {
@@ -191,7 +190,7 @@ impl Endpoint {
         }
     }
 
-    /// What `gateway` is to remember of the store.
+    /// What `gateway` should remember about the store.
     fn sighted(&self, gateway: &Gateway, access: Option<&Access>) -> Option<Sighting> {
         let only = match access.filter(|it| it.is_limited()) {
             Some(access) => {

@@ -130,7 +130,7 @@ impl Observations {
     }
 }
 
-/// Tells rules that enforce of the runs with keys. Returns the records that such rules have of them.
+/// Reports the runs with keys to enforcing rules. Returns the records that such rules have of them.
 async fn mark_all(
     driver: &Driver,
     namespace: &str,

@@ -43,7 +43,7 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
     }
 }
 
-/// Opens the store at `url`, and returns a driver that is in touch with it.
+/// Opens the store at `url`, and returns a connected driver.
 ///
 /// # Errors
 /// [`StoreError::Unavailable`] if it may help to try again, else [`StoreError::Unfit`].
@@ -115,7 +115,7 @@ pub async fn connect_migrated(
     }
 }
 
-/// A driver that is in touch with `store`.
+/// A driver that is connected to `store`.
 ///
 /// # Errors
 /// If the store does not answer.

@@ -1,7 +1,7 @@
 //! Entries in one SQLite file: the store that needs no setup.
 //!
-//! One thread writes. All swaps that wait when it looks share one transaction, and so one flush to the
-//! disk; none is answered before that. Lists are read on a second connection, so they hold nothing up.
+//! One thread writes. Waiting swaps share one transaction and one flush to the disk, and get their
+//! results after it. Lists use a second connection, so they do not block writes.
 
 mod damage;
 pub(crate) mod first_format;

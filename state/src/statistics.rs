@@ -30,15 +30,14 @@ pub use kept::{read, sweep};
 pub(crate) use note::{CountedOperation, Note};
 pub use statistic::{BOUNDS_MS, Statistic};
 
-/// How often a server adds up in the store what it has noted.
+/// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The client that stands for those of a rule that are not told apart. No client has this name:
-/// a request whose client has none is refused or not guarded.
+/// The name for all clients of a rule that are not counted separately. No client has it: a request
+/// without a client is rejected or not guarded.
 pub const OTHERS: &str = "";
 
-/// The rule that stands for those that are not told apart, and for what no rule is known of. No
-/// rule may have this name.
+/// The name for unknown rules, and those that are not counted separately. No rule may have it.
 pub const NO_RULE: &str = "";
 
 /// How long a span of time is.

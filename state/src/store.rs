@@ -172,7 +172,7 @@ pub struct Write {
     pub name: Name,
     /// The version that it must have; `None` if there must be no such entry.
     pub expected: Option<Version>,
-    /// What becomes of it.
+    /// The change to make.
     pub change: Change,
     /// After this time, by the store's clock, nothing happens.
     pub void_after: StoreTime,
@@ -180,7 +180,7 @@ pub struct Write {
     pub counts: Counts,
 }
 
-/// What becomes of an entry.
+/// A change to an entry.
 #[derive(Clone, Debug)]
 pub enum Change {
     /// Nothing. The write only compares.

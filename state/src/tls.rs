@@ -21,7 +21,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 /// The certificates in a PEM file.
 ///
 /// # Errors
-/// If there is none, or one is invalid.
+/// If it has no certificate, or an invalid one.
 pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     let read = read.map_err(|error| error.to_string())?;
@@ -31,7 +31,7 @@ pub fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> 
 /// The private key in a PEM file.
 ///
 /// # Errors
-/// If there is none, or it is invalid.
+/// If the key is missing or invalid.
 pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     let key = PrivateKeyDer::pem_slice_iter(pem).next();
     let key = key.ok_or_else(|| "it contains no PEM private key".to_owned())?;
@@ -41,7 +41,7 @@ pub fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 /// The certificate authorities in a PEM file.
 ///
 /// # Errors
-/// If there is none, or one is invalid.
+/// If it has no certificate, or an invalid one.
 pub fn authorities(pem: &[u8]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for authority in certificates(pem)? {

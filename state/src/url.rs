@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_url_is_an_error() {
+    fn an_invalid_url_is_an_error() {
         for text in
             ["localhost", "redis:/a", "redis://host:port", "redis://host?a", "redis://host/%ff"]
         {

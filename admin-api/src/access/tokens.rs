@@ -1,4 +1,4 @@
-//! Tokens: random, told once, and kept as digests.
+//! Tokens: random, shown once, and stored as digests.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub enum TokenError {
     /// The name is invalid.
     #[error("a token's name must have 1 to {NAME_MAX} characters and no control characters")]
     Name,
-    /// There are enough.
+    /// The limit of tokens is reached.
     #[error("there are {TOKENS_MAX} tokens already; revoke unused ones")]
     TooMany,
     /// The store does not answer.
@@ -81,13 +81,13 @@ pub async fn create(
     };
     let digest = hex::encode(&digest(secret.as_bytes()));
     let token = Token { info, digest, is_signed: false };
-    // A token is texts and numbers, which serialise.
+    // Texts and numbers always serialise.
     let text = signer.sign(serde_json::to_string(&token).unwrap_or_default());
     driver.add(Collection::Tokens, name_of(&token.info.id), text, Kept::Listed).await?;
     Ok((token.info, secret))
 }
 
-/// All tokens. One that cannot be understood lets nobody in, and is logged.
+/// All tokens. An unreadable one is logged and gives no access.
 pub(crate) async fn all(driver: &Driver, signer: &Signer) -> Result<Vec<Token>, StoreError> {
     let read = |(id, text): (String, String)| match parse(&id, &text, signer) {
         Ok(token) => Some(token),
@@ -133,10 +133,10 @@ pub(super) fn digest(token: &[u8]) -> [u8; 32] {
     Sha256::digest(token).into()
 }
 
-/// So many random bytes.
+/// Random bytes.
 ///
 /// # Panics
-/// Where the system has no random numbers: without them nobody can be told from anybody.
+/// If the system has no random numbers. Tokens would not be safe without them.
 pub(crate) fn random<const BYTES: usize>() -> [u8; BYTES] {
     let mut bytes = [0; BYTES];
     if let Err(error) = getrandom::fill(&mut bytes) {

@@ -26,7 +26,7 @@ use super::super::problem::ApiResult;
 use super::super::{Admin, audit};
 use super::{Command, What, outcome};
 
-/// How long the store may take over what follows a change. Browsers give up after 15 s in all.
+/// The store's time limit for the steps after a change. Browsers give up after 15 s in total.
 const AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// How many keys are read at once after a change.
@@ -76,7 +76,7 @@ pub(super) async fn run(
     };
     let intents: Vec<_> = intents.map(intent).collect();
     let unknown: Vec<_> = intents.iter().map(|it| operated(it.identity, None, force)).collect();
-    // A task of its own, which goes on if the client hangs up: the audit log gets every outcome.
+    // A separate task continues if the client hangs up, so the audit log gets every outcome.
     let changing = tokio::spawn(change(admin, intents).in_current_span());
     Ok(changing.await.unwrap_or_else(|error| {
         error!(%error, "a change has failed");

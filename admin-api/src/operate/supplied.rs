@@ -12,7 +12,7 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Header lines of a supplied response.
 const RESPONSE_HEADERS_MAX: usize = 64;
 
-/// Names that belong to a connection, or are ours to set.
+/// Headers that belong to a connection, or that Latchkey sets.
 const NOT_SUPPLIED: [&str; 8] = [
     "connection",
     "content-length",

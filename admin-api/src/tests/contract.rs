@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::world::{Response, World, defaults, identity};
 use crate::{AdminSettings, document};
 
-/// An operation, with a request that is good.
+/// An operation, with a valid request.
 #[derive(Debug)]
 struct Operation {
     method: String,
@@ -23,7 +23,7 @@ struct Operation {
 
 const KEY: &str = "order-17";
 
-/// Bodies that are good, by path.
+/// Valid bodies, by path.
 fn body(path: &str) -> Option<Value> {
     let seen = json!({ "fence": 1, "revision": 1 });
     let identity = identity(KEY).to_hex();
@@ -88,7 +88,7 @@ async fn world() -> World {
 }
 
 #[tokio::test]
-async fn none_is_answered_to_whoever_has_no_good_token() {
+async fn every_endpoint_needs_a_valid_token() {
     let world = world().await;
     for operation in operations().iter().filter(|it| !it.public) {
         for authorization in [None, Some("Bearer lk_wrong"), Some("Basic eA=="), Some("")] {
@@ -104,7 +104,7 @@ async fn none_is_answered_to_whoever_has_no_good_token() {
 }
 
 #[tokio::test]
-async fn none_is_answered_under_another_hosts_name() {
+async fn every_endpoint_rejects_other_host_names() {
     let world = world().await;
     for operation in operations() {
         for host in ["evil.example", "localhost.evil.example:7072", "", "127.0.0.1.nip.io"] {
@@ -117,7 +117,7 @@ async fn none_is_answered_under_another_hosts_name() {
 }
 
 #[tokio::test]
-async fn nothing_but_reads_is_taken_from_other_origins() {
+async fn other_origins_can_only_read() {
     let world = world().await;
     let foreign = [
         ("sec-fetch-site", "cross-site"),
@@ -179,7 +179,7 @@ async fn a_read_only_server_changes_nothing_and_answers_everything_else() {
 }
 
 #[tokio::test]
-async fn unknown_fields_and_what_is_not_json_are_refused() {
+async fn unknown_fields_and_invalid_json_are_rejected() {
     let world = world().await;
     for operation in operations().iter().filter(|it| it.body.is_some()) {
         let mut unknown = operation.body.clone().unwrap();
@@ -206,7 +206,7 @@ async fn unknown_fields_and_what_is_not_json_are_refused() {
 /// Texts of a schema's pattern.
 fn of_pattern(schema: &Value) -> Vec<String> {
     let pattern = schema["pattern"].as_str().unwrap();
-    // Without anchors, which makers of texts do not know.
+    // Without anchors, which text generators do not support.
     let inner = pattern.strip_prefix('^').and_then(|it| it.strip_suffix('$')).unwrap();
     let texts = string_regex(inner).unwrap();
     let mut runner = TestRunner::deterministic();
@@ -222,7 +222,7 @@ async fn resolve_with(headers: &[Value]) -> Response {
 }
 
 #[tokio::test]
-async fn numbers_are_taken_up_to_what_the_document_says() {
+async fn numbers_are_accepted_up_to_their_documented_maximum() {
     let world = world().await;
     let document = serde_json::to_value(document()).unwrap();
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -241,7 +241,7 @@ async fn numbers_are_taken_up_to_what_the_document_says() {
 }
 
 #[tokio::test]
-async fn texts_that_the_document_allows_are_not_refused() {
+async fn texts_that_the_document_allows_are_accepted() {
     let world = world().await;
     let document = serde_json::to_value(document()).unwrap();
     let schemas = &document["components"]["schemas"];
@@ -251,7 +251,7 @@ async fn texts_that_the_document_allows_are_not_refused() {
     }
     for act in ["Release", "Resolve", "Forget", "BulkRelease"] {
         for text in of_pattern(&schemas[act]["properties"]["reason"]) {
-            // A server takes so many changes a minute.
+            // A server limits the changes per minute.
             let world = World::start().await;
             let identity = identity(KEY).to_hex();
             let seen = json!({ "fence": 1, "revision": 1 });
@@ -299,7 +299,7 @@ async fn every_change_is_in_the_audit_log_before_and_after() {
 }
 
 #[tokio::test]
-async fn every_answer_bears_what_browsers_heed() {
+async fn every_response_has_security_headers() {
     let world = world().await;
     for operation in operations() {
         let reply = operation.send(&world, |_| {}).await;
@@ -320,7 +320,7 @@ async fn every_answer_bears_what_browsers_heed() {
 }
 
 #[test]
-fn every_operation_says_what_it_answers_where_it_refuses() {
+fn every_operation_documents_its_errors() {
     let document = serde_json::to_value(document()).unwrap();
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {

@@ -27,7 +27,7 @@ async fn held() -> (World, Value) {
     (world, json!({ "keys": keys, "reason": "a test" }))
 }
 
-/// Has swaps of the world's store fail from the number `first` to the number `last`.
+/// Lets the store's swaps fail from the number `first` to the number `last`.
 async fn fail(world: &mut World, fault: Fault, first: usize, last: usize) -> Arc<Faulty> {
     let (store, clock) = (world.store.clone(), world.clock.clone());
     let (faulty, driver) = Faulty::start(store, clock, fault).await;
@@ -69,7 +69,7 @@ async fn check(world: &World, response: &Response, place: &str) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whichever_call_of_the_store_fails_no_response_says_what_is_not_so() {
+async fn responses_are_true_whichever_store_call_fails() {
     let (mut world, body) = held().await;
     let sound = fail(&mut world, Fault::Refuses, 0, 0).await;
     world.post("/keys/release", &body).await;

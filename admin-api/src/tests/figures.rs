@@ -22,7 +22,7 @@ async fn statistics(world: &World, query: &str) -> Statistics {
 }
 
 #[tokio::test]
-async fn statistics_tell_what_became_of_requests_and_what_is_open() {
+async fn statistics_show_request_outcomes_and_open_keys() {
     let world = World::start().await;
     let now_s = world.clock.now().0 / 1_000_000;
     let counted = world.endpoint.statistics();
@@ -66,7 +66,7 @@ async fn statistics_tell_what_became_of_requests_and_what_is_open() {
 }
 
 #[tokio::test]
-async fn budgets_tell_what_is_spent_and_left() {
+async fn budgets_show_what_is_spent_and_left() {
     let world = World::start().await;
     let limits = Limits { ratio_permille: 500, min_per_s: 0, window_s: 10 };
     let budget = Budget { rule: Some(limits), client: None };
@@ -112,7 +112,7 @@ impl Listener {
         Self(response.into_body().into_data_stream())
     }
 
-    /// The next event's id and what it tells.
+    /// The next event's id and data.
     async fn next(&mut self) -> Option<(String, State)> {
         let frame = self.0.next().await?.unwrap();
         let text = String::from_utf8(frame.to_vec()).unwrap();
@@ -123,7 +123,7 @@ impl Listener {
 }
 
 #[tokio::test]
-async fn listeners_are_told_what_changes_and_come_back_where_they_were() {
+async fn listeners_get_changes_and_resume_after_reconnecting() {
     let world = World::start().await;
     let mut listener = Listener::start(&world, None).await;
     let (first, state) = listener.next().await.unwrap();
@@ -133,7 +133,7 @@ async fn listeners_are_told_what_changes_and_come_back_where_they_were() {
     assert_eq!(state.open.held, 1);
     assert!(second.parse::<u64>().unwrap() > first.parse::<u64>().unwrap());
     drop(listener);
-    // Nothing is new to whoever has the last one.
+    // A listener that has the last event gets nothing new.
     let mut again = Listener::start(&world, Some(&second)).await;
     let silence = tokio::time::timeout(Duration::from_millis(1_500), again.next()).await;
     assert!(silence.is_err(), "told {silence:?}");

@@ -1,4 +1,4 @@
-//! Release, resolve and forget.
+//! Release, resolve and delete.
 
 use latchkey_api::Named as _;
 use latchkey_api::access::Role;
@@ -35,7 +35,7 @@ async fn a_held_key_is_released_and_the_next_retry_executes_as_the_next_attempt(
 }
 
 #[tokio::test]
-async fn of_two_releases_one_releases_and_both_are_in_the_audit_log() {
+async fn one_of_two_releases_succeeds_and_both_are_in_the_audit_log() {
     let world = World::start().await;
     world.hold("a").await;
     let body = json!({ "seen": world.seen("a").await, "reason": "both of us" });
@@ -51,7 +51,7 @@ async fn of_two_releases_one_releases_and_both_are_in_the_audit_log() {
 }
 
 #[tokio::test]
-async fn a_running_execution_is_released_by_force_alone() {
+async fn releasing_a_running_execution_needs_force() {
     let world = World::start().await;
     world.claim("a", OnAmbiguous::Reexecute).await;
     let mut body = json!({ "seen": world.seen("a").await, "reason": "it hangs" });
@@ -150,7 +150,7 @@ async fn a_token_that_an_administrator_of_the_store_adds_resolves_nothing() {
 }
 
 #[tokio::test]
-async fn what_no_response_can_be_is_refused_and_nothing_is_done() {
+async fn an_invalid_response_is_rejected_and_changes_nothing() {
     let world = World::start().await;
     world.hold("a").await;
     let seen = world.seen("a").await;
@@ -177,7 +177,7 @@ async fn what_no_response_can_be_is_refused_and_nothing_is_done() {
 }
 
 #[tokio::test]
-async fn a_completed_key_is_forgotten_and_a_held_one_is_not() {
+async fn a_completed_key_can_be_deleted_and_a_held_one_cannot() {
     let world = World::start().await;
     world.complete("done").await;
     world.hold("held").await;
@@ -247,7 +247,7 @@ async fn a_key_that_is_selected_twice_is_released_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn more_changes_than_people_make_are_refused() {
+async fn changes_are_rate_limited() {
     let world = World::start().await;
     let body = json!({ "seen": { "fence": 1, "revision": 1 }, "reason": "a flood" });
     let path = format!("/keys/{}/release", identity("none").to_hex());

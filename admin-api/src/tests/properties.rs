@@ -1,8 +1,7 @@
-//! Whatever is sent, what comes back is what the OpenAPI document says, and never a fault.
+//! For any request, the response matches the OpenAPI document and is not a server error.
 //!
-//! Requests are made from the document: parameters and bodies by their schemas, and now and then
-//! something else in their place. Answers are held against the document: their status, and their
-//! body by its schema.
+//! Requests are generated from the document's schemas, sometimes with invalid parts. The status and
+//! body of each response must match the document.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -17,7 +16,7 @@ use crate::document;
 /// How deep a made value may be.
 const DEEP: u32 = 6;
 
-/// Texts that mean something somewhere, or nothing anywhere.
+/// Texts that are valid for some fields, or invalid for all.
 const TEXTS: [&str; 12] =
     ["", "payments", "acme", "prod", "held", "true", "0", "-1", "\u{0}", "é\u{202e}", "a b", "%"];
 
@@ -208,7 +207,7 @@ fn encode(text: &str) -> String {
 }
 
 #[test]
-fn answers_are_as_the_document_says_whatever_is_sent() {
+fn responses_to_any_request_match_the_document() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let contract = Contract::new();
     let config =
@@ -222,7 +221,7 @@ fn answers_are_as_the_document_says_whatever_is_sent() {
     let random = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     TestRunner::new_with_rng(config, random)
         .run(&vec(any::<u8>(), 0..200), |bytes| {
-            // A world takes so many changes before it says that there are too many.
+            // A server limits the rate of changes.
             **used.borrow_mut() += 1;
             if **used.borrow() % 50 == 0 {
                 *world.borrow_mut() = runtime.block_on(ready());

@@ -68,7 +68,7 @@ async fn each_state() -> World {
 }
 
 #[tokio::test]
-async fn open_keys_are_listed_by_what_is_asked_for() {
+async fn open_keys_are_filtered_by_the_query() {
     let world = each_state().await;
     let all = ["exhausted", "held", "lost", "retryable", "running"];
     assert_eq!(names(&world, "").await, all);
@@ -116,7 +116,7 @@ async fn world_renew(
 }
 
 #[tokio::test]
-async fn stuck_keys_come_first_and_pages_meet_in_every_order() {
+async fn stuck_keys_come_first_and_pages_have_no_gaps_in_any_order() {
     let world = World::start().await;
     for nth in 0..60 {
         let name = format!("key-{nth}");
@@ -252,7 +252,7 @@ async fn the_table_of_actions_says_what_happens() {
 }
 
 #[tokio::test]
-async fn a_key_tells_what_happened_to_it_and_what_is_stored() {
+async fn a_key_shows_its_history_and_what_is_stored() {
     let world = World::start().await;
     world.hold("order-17-of-acme").await;
     let seen = world.seen("order-17-of-acme").await;

@@ -77,7 +77,7 @@ async fn successful_sign_ins_are_not_limited() {
 }
 
 /// The browser goes to the sign-in page, without a session.
-fn check_link_is_refused(response: &Response) {
+fn check_link_is_rejected(response: &Response) {
     assert_eq!(response.status, 303);
     assert_eq!(response.headers["location"], "/?link=used");
     assert!(!response.headers.contains_key("set-cookie"));
@@ -94,14 +94,14 @@ async fn the_link_ends_after_ten_minutes_or_with_the_first_token() {
     let world = World::start().await;
     let follow =
         async |link: &str| world.send(plain("GET", link).body(Body::empty()).unwrap()).await;
-    check_link_is_refused(&follow(&world.plane.login_link()).await);
+    check_link_is_rejected(&follow(&world.plane.login_link()).await);
     revoke_all(&world).await;
     let link = world.plane.login_link();
     tokio::time::advance(Duration::from_secs(599)).await;
     assert_eq!(follow(&link).await.status, 303);
     let link = world.plane.login_link();
     tokio::time::advance(Duration::from_secs(600)).await;
-    check_link_is_refused(&follow(&link).await);
+    check_link_is_rejected(&follow(&link).await);
 }
 
 #[tokio::test]
@@ -116,7 +116,7 @@ async fn the_link_signs_in_once() {
     assert_eq!(me(&world, &cookie(&response)).await.json()["actor"], "local");
     let wrong = plain("GET", "/login?once=abc").body(Body::empty()).unwrap();
     for response in [follow().await, world.send(wrong).await] {
-        check_link_is_refused(&response);
+        check_link_is_rejected(&response);
     }
 }
 
@@ -248,7 +248,7 @@ async fn one_user_cannot_take_all_event_streams() {
 }
 
 #[tokio::test]
-async fn tokens_are_listed_without_what_they_are() {
+async fn tokens_are_listed_without_their_secrets() {
     let world = World::start().await;
     let response = world.get("/tokens").await;
     assert_eq!(response["tokens"].as_array().unwrap().len(), 2);

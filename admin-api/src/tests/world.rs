@@ -45,7 +45,7 @@ pub(super) struct World {
     pub(super) viewer: String,
 }
 
-/// The settings of a server that was given none.
+/// The default settings.
 pub(super) fn defaults() -> AdminSettings {
     AdminSettings {
         base_path: String::new(),
@@ -109,7 +109,7 @@ impl World {
         let is_stream =
             head.headers.get("content-type").is_some_and(|it| it == "text/event-stream");
         let bytes = if is_stream {
-            // It has no end: what comes first is what is asked for here.
+            // The stream never ends, so read only its beginning.
             body.into_data_stream().next().await.unwrap().unwrap()
         } else {
             to_bytes(body, usize::MAX).await.unwrap()
@@ -118,7 +118,7 @@ impl World {
         Response { status: head.status, headers: head.headers, text }
     }
 
-    /// A good request of an operator's.
+    /// A valid request from an operator.
     pub(super) fn request(&self, method: &str, path: &str, body: Option<&Value>) -> Request<Body> {
         let builder = Request::builder()
             .method(method)

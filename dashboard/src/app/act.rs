@@ -33,7 +33,7 @@ pub(crate) struct Acting {
     busy: RwSignal<bool>,
 }
 
-/// What you enter, and what comes of it. Each time the dialog opens it is a new one.
+/// Your input and its result. It is reset each time the dialog opens.
 #[derive(Clone, Copy)]
 struct Form {
     app: App,

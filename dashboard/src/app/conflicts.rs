@@ -17,9 +17,9 @@ use crate::logic::series::points;
 /// What the page shows.
 #[derive(Clone, Debug, PartialEq)]
 struct Data {
-    /// Over time, of the rule and client that are asked for.
+    /// The numbers over time, for the selected rule and client.
     over_time: Statistics,
-    /// The whole, of every rule and client.
+    /// The totals of each rule and client.
     whole: Statistics,
     /// The keys that were rejected in the last hour.
     keys: ConflictList,

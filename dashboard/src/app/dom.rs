@@ -1,4 +1,4 @@
-//! The browser, as little of it as is needed.
+//! Small wrappers around the browser's API.
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
@@ -30,7 +30,7 @@ pub(crate) fn root() -> String {
     format!("{}{}", window().location().origin().unwrap_or_default(), base())
 }
 
-/// Where the browser is.
+/// The browser's current address.
 pub(crate) fn location() -> Location {
     let location = window().location();
     let path = location.pathname().unwrap_or_default();
@@ -60,13 +60,13 @@ pub(crate) fn now_ms() -> u64 {
 /// Waits.
 pub(crate) async fn sleep(ms: i32) {
     let promise = js_sys::Promise::new(&mut |resolve, _| {
-        // It fails only where there is no window any more.
+        // It fails only if the window is gone.
         let _ = window().set_timeout_with_callback_and_timeout_and_arguments_0(&resolve, ms);
     });
     let _ = JsFuture::from(promise).await;
 }
 
-/// Whether nobody sees the page.
+/// Whether the page is hidden.
 pub(crate) fn is_hidden() -> bool {
     document().visibility_state() == VisibilityState::Hidden
 }
@@ -93,7 +93,7 @@ pub(crate) fn focus_on(element: Element) {
     }
 }
 
-/// Puts the focus on the row under the keyboard, or else on the page's heading.
+/// Puts the focus on the current row, or else on the page's heading.
 pub(crate) fn focus_page() {
     let row = document().query_selector("tr[aria-current=true] .key-link").ok().flatten();
     match row {
@@ -107,7 +107,7 @@ pub(crate) fn focused() -> Option<Element> {
     document().active_element()
 }
 
-/// Whether nothing has the focus that would do something with a key of the keyboard.
+/// Whether no focused element handles key presses.
 pub(crate) fn is_nothing_focused() -> bool {
     focused().is_none_or(|element| element.tag_name() == "BODY")
 }
@@ -117,7 +117,7 @@ pub(crate) fn is_dialog_open() -> bool {
     document().query_selector("dialog[open]").ok().flatten().is_some()
 }
 
-/// Copies `text`. Browsers allow it on secure pages and loopback alone.
+/// Copies `text`. Browsers only allow it on secure pages and loopback.
 pub(crate) async fn copy(text: &str) -> bool {
     if !window().is_secure_context() {
         return false;

@@ -11,10 +11,10 @@ use web_sys::{AbortSignal, Headers, Request, RequestInit, Response};
 use super::dom;
 use crate::logic::failure::Failure;
 
-/// After so long, in ms, there is no answer: a server that hangs must not look as one that is well.
+/// The timeout in ms. A server that hangs must not look healthy.
 const PATIENCE_MS: u32 = 15_000;
 
-/// What requests come to.
+/// The result of a request.
 pub(crate) type ApiResult<T> = Result<T, Failure>;
 
 /// Asks for `path`, which begins below the API's prefix.
@@ -24,7 +24,7 @@ pub(crate) async fn get<T: DeserializeOwned>(path: &str) -> ApiResult<T> {
 
 /// Sends `body` to `path`.
 pub(crate) async fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    // What is sent are texts, numbers and lists of them, which serialise.
+    // Texts, numbers and lists always serialise.
     let body = serde_json::to_string(body).unwrap_or_default();
     read(raw("POST", path, Some(&body)).await?)
 }
@@ -35,7 +35,7 @@ pub(crate) async fn sign_out() -> ApiResult<()> {
     if status == 204 { Ok(()) } else { Err(Failure::read(status, &text)) }
 }
 
-/// An outcome is an answer, also where its status is no success.
+/// An operation's outcome is a valid response, even with an error status.
 fn read<T: DeserializeOwned>((status, text): (u16, String)) -> ApiResult<T> {
     serde_json::from_str(&text).map_err(|_| Failure::read(status, &text))
 }

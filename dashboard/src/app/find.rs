@@ -74,7 +74,7 @@ pub(crate) fn find(app: App) -> AnyView {
     dialog::dialog(app.finding, busy, || "Find a key".to_owned(), content)
 }
 
-/// Forgets old results when the dialog opens.
+/// Clears old results when the dialog opens.
 fn on_opening(app: App, clear: impl Fn() + 'static) {
     Effect::new(move |_| {
         if app.finding.get() {

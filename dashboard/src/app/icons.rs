@@ -1,4 +1,4 @@
-//! Drawings: each state has a shape of its own, beside its name and its colour.
+//! Icons. Each state has its own shape, as well as a name and a colour.
 
 use latchkey_api::keys::KeyState;
 use leptos::prelude::*;

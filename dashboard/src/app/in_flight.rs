@@ -22,22 +22,22 @@ use crate::logic::selection::Selection;
 use crate::logic::{filters, lines, words};
 use rows::Rows;
 
-/// How often it is asked, in ms, where the server does not tell of changes.
+/// The polling interval without server events, in ms.
 const EVERY_MS: u64 = 2_000;
 
 /// The page, and what is on it.
 #[derive(Clone, Copy)]
 struct Page {
     app: App,
-    /// What is asked for.
+    /// The query.
     query: Memo<KeyQuery>,
-    /// What is listed; none before the first answer.
+    /// The list, or `None` before the first response.
     listed: RwSignal<Option<Listed>>,
     /// The choices of the filters.
     groups: RwSignal<Groups>,
     rows: Rows,
     selection: RwSignal<Selection>,
-    /// The row under the keyboard.
+    /// The current row, for keyboard shortcuts.
     current: RwSignal<Option<String>>,
 }
 
@@ -94,7 +94,7 @@ async fn ask(query: KeyQuery) -> fetch::ApiResult<(KeyQuery, KeyPage)> {
 
 impl Page {
     fn take(self, (query, page): (KeyQuery, KeyPage)) {
-        // An answer to an older question is not shown: the next is on its way.
+        // Ignore the response to an older query: the next one is on its way.
         if self.query.with_untracked(|now| *now != query) {
             return;
         }
@@ -146,7 +146,7 @@ impl Page {
         on_change(move || self.app.acting.done.get(), done);
     }
 
-    /// Asks something else, from the first page on.
+    /// Changes the query, and goes to the first page.
     fn ask_else(self, change: impl FnOnce(&mut KeyQuery)) {
         let mut query = self.query.get_untracked();
         query.page = None;
@@ -176,7 +176,7 @@ impl Page {
         });
     }
 
-    /// Opens the dialog for the selected keys, or else for the row under the keyboard.
+    /// Opens the dialog for the selected keys, or else for the current row.
     fn act(self, action: KeyAction) {
         let Some(me) = self.app.me() else { return };
         let mut keys = self.selection.with_untracked(Selection::keys);

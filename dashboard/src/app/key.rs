@@ -19,14 +19,14 @@ use crate::logic::failure::Failure;
 use crate::logic::lines;
 use crate::logic::route::{Route, start};
 
-/// How often it is asked, in ms, where the server does not tell of changes.
+/// The polling interval without server events, in ms.
 const EVERY_MS: u64 = 2_000;
 
 /// What is on the page.
 #[derive(Clone, Copy)]
 struct Page {
     app: App,
-    /// The key, without the store's time; none before the first answer.
+    /// The key without the store's time, or `None` before the first response.
     detail: RwSignal<Option<KeyDetail>>,
 }
 
@@ -84,7 +84,7 @@ impl Page {
     }
 }
 
-/// The end of a lease is reckoned from two clock readings, which differ by what lies between them.
+/// The end of a lease is computed from two clock readings, so it varies a little.
 const LEASE_STEP_US: u64 = 500_000;
 
 /// The client's key, or the beginning of the identity while that is loading.

@@ -23,7 +23,7 @@ pub(crate) fn follow(app: App) {
     });
 }
 
-/// The address of a link of ours that was clicked plainly.
+/// The address of an internal link that was clicked without modifier keys.
 fn followed(event: &MouseEvent) -> Option<String> {
     let modified = event.ctrl_key() || event.meta_key() || event.shift_key() || event.alt_key();
     if event.button() != 0 || modified || event.default_prevented() {
@@ -35,7 +35,7 @@ fn followed(event: &MouseEvent) -> Option<String> {
         return None;
     }
     let address = link.get_attribute("href")?;
-    // Links within a page, and out of it, are the browser's.
+    // The browser handles anchors and external links.
     address.starts_with('/').then_some(address)
 }
 

@@ -23,7 +23,7 @@ use crate::logic::verdict::{Finding, findings};
 /// What the page shows.
 #[derive(Clone, Debug, PartialEq)]
 struct Data {
-    /// Of the window, by rule.
+    /// The window's statistics, by rule.
     statistics: Statistics,
     gateways: GatewayList,
     budgets: BudgetList,
@@ -33,7 +33,7 @@ struct Data {
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let question = move || {
-        // Of every rule, since problems are shown for all rules.
+        // Load all rules, because problems are shown for all of them.
         let minutes = Some(chart::minutes(app));
         StatisticsQuery { minutes, by: Some(By::Rule), ..StatisticsQuery::default() }
     };

@@ -54,7 +54,7 @@ pub(crate) fn content(
 ) -> AnyView {
     let knows = Memo::new(move |_| poll.connection.with(Connection::has_answer));
     let failure = Memo::new(move |_| poll.failure());
-    // What is known is drawn once, and follows by itself.
+    // The data is drawn once, and then updates automatically.
     let drawn = move || {
         if knows.get() {
             return known();

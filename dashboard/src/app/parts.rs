@@ -14,8 +14,8 @@ use crate::logic::words::{self, Tone};
 
 /// A part that is drawn again whenever the signals that it reads change.
 ///
-/// A closure in a view is compiled with all of the machinery around it. Behind this one type it is
-/// compiled once: the dashboard is a sixth smaller for it.
+/// Each closure in a view generates a lot of code. With this one type it is generated once, which
+/// makes the dashboard a sixth smaller.
 pub(crate) fn live<V: IntoAny + 'static>(draw: impl Fn() -> V + Send + Sync + 'static) -> AnyView {
     fn drawn(draw: Arc<dyn Fn() -> AnyView + Send + Sync>) -> AnyView {
         (move || draw()).into_any()

@@ -1,4 +1,4 @@
-//! Asking again and again, the next time only after the last answer, until the page is left.
+//! Polling while a page is open. Each request waits for the previous response.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -11,21 +11,20 @@ use super::{App, dom};
 use crate::logic::failure::Failure;
 use crate::logic::live::{Connection, Pause};
 
-/// How often it is looked whether it is time, in ms.
+/// How often to check whether a poll is due, in ms.
 const LOOK_MS: i32 = 200;
 
-/// A conversation with the server.
+/// The polling of one page.
 #[derive(Clone, Copy)]
 pub(crate) struct Poll {
     /// How it stands.
     pub(crate) connection: RwSignal<Connection>,
 }
 
-/// One question and what becomes of its answer, of whatever type that is: what follows is
-/// compiled once.
+/// One request and its handler. It hides the response's type, so the code below is compiled once.
 type Round = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), Failure>>>>>;
 
-/// Asks every `every_ms`, and gives what it hears to `take`. It ends with its owner.
+/// Polls every `every_ms`, and gives each response to `take`. It ends with its owner.
 pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>(
     app: App,
     every_ms: u64,
@@ -53,7 +52,7 @@ pub(crate) fn poll<T: 'static, F: Future<Output = Result<T, Failure>> + 'static>
     poll
 }
 
-/// Acts whenever what is watched has become another.
+/// Acts whenever the watched value changes.
 pub(crate) fn on_change<T: PartialEq + 'static>(
     watched: impl Fn() -> T + 'static,
     act: impl Fn() + 'static,
@@ -95,12 +94,12 @@ async fn go_on(app: App, connection: RwSignal<Connection>, alive: Arc<AtomicBool
 // === impl Poll ===
 
 impl Poll {
-    /// Asks as soon as can be.
+    /// Polls as soon as possible.
     pub(crate) fn ask_now(self) {
         self.connection.update(Connection::ask_now);
     }
 
-    /// Asks sooner where the server tells that there is something new.
+    /// Polls sooner if the server reports a change.
     fn follow(self, app: App) {
         let connection = self.connection;
         Effect::new(move |_| {
@@ -110,7 +109,7 @@ impl Poll {
         on_change(move || app.stream.news.get(), move || connection.update(Connection::news));
     }
 
-    /// Asks as soon as can be whenever what is watched has become another.
+    /// Polls as soon as possible whenever the watched value changes.
     pub(crate) fn ask_on_change<T: PartialEq + 'static>(self, watched: impl Fn() -> T + 'static) {
         on_change(watched, move || self.ask_now());
     }
@@ -125,7 +124,7 @@ impl Poll {
         });
     }
 
-    /// Whether what is shown is no longer known to be so, because answers fail.
+    /// Whether the page may be out of date, because requests fail.
     pub(crate) fn failure(self) -> Option<Failure> {
         self.connection.with(|it| match it.standing() {
             crate::logic::live::Standing::Stale(_, failure) => Some(failure),

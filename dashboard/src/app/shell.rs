@@ -17,7 +17,7 @@ use crate::logic::failure::Failure;
 use crate::logic::route::Route;
 use crate::logic::words::{self, Tone};
 
-/// How often it is asked how many keys are stuck, in ms.
+/// The polling interval for the number of stuck keys, in ms.
 const STUCK_EVERY_MS: u64 = 10_000;
 
 /// All of it.

@@ -9,7 +9,7 @@ use super::poll::Poll;
 use crate::logic::live::{Pause, Standing};
 use crate::logic::time;
 
-/// What is on top of a page: its title, and whether it is still so.
+/// The top of a page: its title, and whether it is up to date.
 pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
     view! {
         <div class="page-top">
@@ -20,7 +20,7 @@ pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
     .into_any()
 }
 
-/// Says how the conversation with the server stands.
+/// Shows the status of polling.
 pub(crate) fn status(app: App, poll: Poll) -> AnyView {
     let standing = Memo::new(move |_| poll.connection.with(|it| it.standing()));
     let wanted = Memo::new(move |_| poll.connection.with(|it| it.is_paused(Pause::Wanted)));

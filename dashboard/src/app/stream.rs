@@ -1,4 +1,4 @@
-//! What the server says on its own: server-sent events.
+//! Server-sent events.
 //!
 //! Each event has the present state, and makes the open page load what it shows (`logic::live`).
 //! Pages work without a stream, but load on a schedule.

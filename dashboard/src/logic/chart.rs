@@ -1,8 +1,7 @@
 //! Charts: what is in them, as drawings and as tables.
 //!
-//! Both are markup of numbers and of names that are ours, made without a browser, and tested so.
-//! Layers are told apart by a pattern besides their colour, lines by their dashes; the table has
-//! what the drawing shows, for people who can't see it.
+//! Both are markup that contains only numbers and fixed names. Layers differ in pattern as well as
+//! colour, and lines in their dashes. The table is for people who can't see the drawing.
 
 mod axes;
 mod draw;
@@ -34,7 +33,7 @@ pub struct Chart {
     pub shape: Shape,
     /// What its numbers are.
     pub unit: Unit,
-    /// What is drawn, of as many points each.
+    /// The series. All have the same number of points.
     pub layers: Vec<Layer>,
 }
 
@@ -43,16 +42,16 @@ pub struct Chart {
 pub struct Layer {
     /// What it is called.
     pub name: &'static str,
-    /// Its number among all series that there are, from 1: it has the same colour in every chart.
+    /// Its number among all series, from 1. So it has the same colour in every chart.
     pub number: u8,
-    /// A value for each point; none where there is none.
+    /// The value of each point, if it has one.
     pub values: Vec<Option<u64>>,
 }
 
 /// How a chart is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// Bars, one layer upon the other.
+    /// Stacked bars.
     Stacked,
     /// Lines.
     Lines,
@@ -63,7 +62,7 @@ pub enum Shape {
 pub enum Unit {
     /// How often something happened.
     Count,
-    /// Parts of all, in thousandths.
+    /// Shares, in thousandths.
     Part,
     /// Times, in ms.
     Ms,
@@ -140,7 +139,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn where_nothing_happened_there_is_no_rate_and_no_time() {
+    fn points_without_requests_have_no_rate_and_no_latency() {
         let rates = conflict_rate(&points());
         assert_eq!(rates.layers[0].values[..2], [Some(250), None]);
         let times = claim_latency(&points());
@@ -148,7 +147,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn times_beyond_what_is_told_apart_are_drawn_and_called_so() {
+    fn latencies_above_the_last_bucket_are_drawn_and_labelled() {
         let mut slow = vec![0; 11];
         slow[10] = 1;
         let sums = Sums { claim_ms: slow, ..Sums::default() };

@@ -1,4 +1,4 @@
-//! Why there is no answer, for people.
+//! Error messages for failed requests.
 
 use latchkey_api::problem::{Code, Problem};
 
@@ -16,7 +16,7 @@ pub enum Failure {
 // === impl Failure ===
 
 impl Failure {
-    /// What an answer that is no success says.
+    /// Reads an error response.
     #[must_use]
     pub fn read(status: u16, body: &str) -> Self {
         match serde_json::from_str(body) {
@@ -25,7 +25,7 @@ impl Failure {
         }
     }
 
-    /// The code, where the server gave one.
+    /// The code, if the server sent one.
     #[must_use]
     pub fn code(&self) -> Option<Code> {
         match self {
@@ -40,13 +40,13 @@ impl Failure {
         self.code() == Some(Code::Unauthenticated)
     }
 
-    /// Whether there is no such thing.
+    /// Whether it was not found.
     #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.code() == Some(Code::NotFound)
     }
 
-    /// Whether it may pass by itself: asking again makes sense.
+    /// Whether it may be temporary, so that a retry makes sense.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_passes_is_told_from_what_stays() {
+    fn temporary_failures_differ_from_permanent_ones() {
         assert!(problem(Code::StoreUnavailable).may_pass());
         assert!(problem(Code::TooManyRequests).may_pass());
         assert!(Failure::Unreachable.may_pass());
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proxys_page_is_not_taken_for_ours() {
+    fn an_error_page_of_a_proxy_is_not_read_as_a_problem() {
         assert_eq!(Failure::read(502, "<html>"), Failure::Foreign(502));
         assert!(Failure::Foreign(502).may_pass());
         assert!(!Failure::Foreign(200).may_pass());

@@ -1,4 +1,4 @@
-//! The same on the command line: what is on the screen, to be copied.
+//! Commands to copy, which do the same as the page.
 
 use latchkey_api::PREFIX;
 use latchkey_api::actions::KeyAction;
@@ -17,7 +17,7 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// Looks at a key, or does something with it, with `latchkey`.
+/// The `latchkey` command that shows or changes a key.
 #[must_use]
 pub fn cli(act: Option<KeyAction>, identity: &str) -> String {
     let Some(act) = act else { return format!("latchkey keys show {identity}") };
@@ -67,7 +67,7 @@ mod tests {
     const SEEN: SeenKey = SeenKey { fence: 7, revision: 2 };
 
     #[test]
-    fn what_a_shell_would_change_is_quoted() {
+    fn special_characters_are_quoted_for_the_shell() {
         assert_eq!(quoted("plain-1"), "plain-1");
         assert_eq!(quoted(""), "''");
         assert_eq!(quoted("a b$(c)"), "'a b$(c)'");
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_asked_for_with_the_same_filters() {
+    fn list_commands_have_the_same_filters() {
         let query = KeyQuery {
             rule: Some("pay it".into()),
             age_min_s: Some(5),

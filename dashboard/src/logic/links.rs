@@ -1,4 +1,4 @@
-//! Links from a key to what else is known of it, as its traces and logs.
+//! Links from a key to other tools, such as traces and logs.
 
 use latchkey_api::access::LinkTemplate;
 use latchkey_api::keys::KeySummary;
@@ -29,7 +29,7 @@ mod tests {
     use latchkey_api::keys::KeyState;
 
     #[test]
-    fn what_the_key_has_is_put_in_and_escaped() {
+    fn values_of_the_key_are_inserted_and_escaped() {
         let mut key = key("ab12", KeyState::Held);
         key.client = "a/b&c".to_owned();
         let link = LinkTemplate {

@@ -1,32 +1,31 @@
-//! Whether what is on the screen is still so.
+//! When to poll, and whether the page is up to date.
 //!
-//! Asked again and again, the next time only after the last answer. Whoever selects rows, or has
-//! a dialog open, must not have them move: asking then pauses, and the page says so. When answers
-//! fail, the pauses between attempts grow, and the page says since when it has heard nothing.
-//! Times are in ms, by the browser's clock.
+//! Polling pauses while rows are selected or a dialog is open, so that rows do not move. After
+//! failures it backs off, and the page shows the time of the last response. Times are in ms, by the
+//! browser's clock.
 
 use super::failure::Failure;
 
-/// While the server tells of changes by itself, it is asked so many times less often: what it tells
-/// are sums, in which a change may hide.
+/// Polling slows down by this factor while the server sends events. It does not stop, because
+/// events only have sums, which can hide a change.
 const CONNECTED_FACTOR: u64 = 3;
 
-/// The shortest time between two answers that are shown: more often, nobody can read it.
+/// The shortest time between two updates. Faster ones would be unreadable.
 const SHOWN_EVERY_MS: u64 = 1_000;
 
 /// The longest pause between two attempts.
 const PAUSE_MAX_MS: u64 = 30_000;
 
-/// Why nothing is asked.
+/// Why polling is paused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Pause {
-    /// Somebody said so.
+    /// The user paused it.
     Wanted,
     /// Rows are selected.
     Selection,
     /// A dialog is open.
     Dialog,
-    /// Nobody sees the page.
+    /// The page is hidden.
     Hidden,
 }
 
@@ -35,15 +34,15 @@ pub enum Pause {
 pub enum Standing {
     /// The first answer is still to come.
     Waiting,
-    /// What is shown is as new as can be.
+    /// The page is up to date.
     Live,
-    /// What is shown was so at this time.
+    /// The page shows data from this time.
     Stale(Option<u64>, Failure),
-    /// Nothing is asked; what is shown was so at this time.
+    /// Polling is paused. The page shows data from this time.
     Paused(Option<u64>, Pause),
 }
 
-/// What is known of the conversation with the server.
+/// The state of polling.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Connection {
     every_ms: u64,
@@ -74,7 +73,7 @@ impl Pause {
 // === impl Connection ===
 
 impl Connection {
-    /// One that asks every `every_ms`.
+    /// Polls every `every_ms`.
     #[must_use]
     pub fn every(every_ms: u64) -> Self {
         Self { every_ms, ..Self::default() }
@@ -103,11 +102,11 @@ impl Connection {
         self.ended_at = Some(now);
     }
 
-    /// Pauses for this reason, or no longer.
+    /// Adds or removes a reason to pause.
     pub fn pause(&mut self, why: Pause, on: bool) {
         self.pauses.retain(|it| *it != why);
         if on {
-            // The first is the one that is told.
+            // The page shows the first one.
             let at = self.pauses.partition_point(|before| *before < why);
             self.pauses.insert(at, why);
         }
@@ -119,22 +118,22 @@ impl Connection {
         self.pauses.contains(&why)
     }
 
-    /// The server tells of changes by itself, or no longer.
+    /// Sets whether the server sends events.
     pub fn set_connected(&mut self, on: bool) {
         self.is_connected = on;
     }
 
-    /// The server has told of a change. News that come at once are asked about once.
+    /// The server has reported a change. Several at once cause one request.
     pub fn news(&mut self) {
         self.has_news = true;
     }
 
-    /// Asks as soon as can be, once, even where it pauses.
+    /// Polls once as soon as possible, even while paused.
     pub fn ask_now(&mut self) {
         self.wanted_now = true;
     }
 
-    /// Whether to ask now. While an answer is awaited, nobody asks this.
+    /// Whether to poll now. Do not call it while a request is pending.
     #[must_use]
     pub fn is_due(&self, now: u64) -> bool {
         let Some(ended) = self.ended_at else { return true };
@@ -171,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_question_waits_for_the_last_answer() {
+    fn the_next_poll_waits_for_the_last_response() {
         let mut it = Connection::every(2_000);
         assert!(it.is_due(0), "at once, at first");
         assert_eq!(it.standing(), Standing::Waiting);
@@ -182,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_told_with_the_time_of_the_last_answer_and_asked_about_less_often() {
+    fn failures_show_the_time_of_the_last_response_and_back_off() {
         let mut it = Connection::every(2_000);
         it.answered(0);
         let mut now = 0;
@@ -214,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn one_may_ask_while_it_pauses() {
+    fn a_refresh_works_while_polling_is_paused() {
         let mut it = Connection::every(1);
         it.answered(0);
         it.pause(Pause::Wanted, true);
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_tells_is_asked_about_soon_and_at_most_once_a_second() {
+    fn events_cause_a_poll_soon_and_at_most_once_a_second() {
         let mut it = Connection::every(2_000);
         it.answered(0);
         it.set_connected(true);
@@ -256,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn news_move_nothing_while_it_pauses_or_fails() {
+    fn events_cause_no_poll_during_a_pause_or_failure() {
         let mut it = Connection::every(2_000);
         it.answered(0);
         it.pause(Pause::Selection, true);

@@ -2,10 +2,10 @@
 
 use latchkey_api::audit::{AuditEntry, AuditQuery, Phase};
 
-/// Something that somebody did.
+/// One action of an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Act {
-    /// The entry that says most of it.
+    /// Its most informative entry.
     pub entry: AuditEntry,
     /// What is known of its end.
     pub end: End,
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn an_intent_is_shown_only_where_its_outcome_is_not() {
+    fn an_intent_is_shown_only_if_it_has_no_outcome() {
         let entries = [entry(4, Some(3)), entry(3, None), entry(2, None)];
         let found: Vec<_> = acts(&entries, &AuditQuery::default())
             .into_iter()

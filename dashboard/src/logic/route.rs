@@ -11,17 +11,17 @@ pub enum Route {
     InFlight,
     /// One key, by its identity.
     Key(String),
-    /// What is refused, and why.
+    /// Rejected requests, and their causes.
     Conflicts,
-    /// What may still be retried.
+    /// Retry budgets.
     Budgets,
-    /// Who calls.
+    /// The gateways.
     Gateways,
-    /// Who did what.
+    /// The audit log.
     Audit,
-    /// Who may do what.
+    /// Tokens and their roles.
     Access,
-    /// There is no such page.
+    /// An unknown address.
     Unknown,
 }
 
@@ -37,7 +37,7 @@ pub struct Location {
 // === impl Route ===
 
 impl Route {
-    /// What is reached from every page.
+    /// The pages in the menu.
     pub const MAIN: [Self; 7] = [
         Self::Overview,
         Self::InFlight,
@@ -90,7 +90,7 @@ impl Route {
     }
 }
 
-/// The first digits of an identity, by which people tell it from others.
+/// The first digits of an identity, enough to recognise it.
 #[must_use]
 pub fn start(identity: &str) -> &str {
     identity.get(..8).unwrap_or(identity)
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_where_they_say() {
+    fn the_address_of_each_page_leads_to_it() {
         for base in ["", "/ops/latchkey"] {
             let key = Route::Key("0a".repeat(32));
             for route in Route::MAIN.into_iter().chain([key]) {
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_page_is_told() {
+    fn unknown_addresses_are_not_found() {
         assert_eq!(Route::at("", "/keys/short"), Route::Unknown);
         assert_eq!(Route::at("", "/nowhere"), Route::Unknown);
     }

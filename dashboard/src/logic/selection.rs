@@ -9,12 +9,12 @@ use latchkey_api::keys::KeySummary;
 /// The selected keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
-    /// By their identities.
+    /// The keys, by identity.
     keys: BTreeMap<String, KeySummary>,
     last: Option<String>,
 }
 
-/// The row `step` away from `current` among `rows`; the first, or the last, where there is none.
+/// The row `step` away from `current` in `rows`. If it does not exist, the first or the last.
 #[must_use]
 pub fn moved(rows: &[String], current: Option<&str>, step: isize) -> Option<String> {
     let last = rows.len().checked_sub(1)?;
@@ -61,14 +61,14 @@ impl Selection {
         keys.iter().for_each(|key| self.set(key, true));
     }
 
-    /// Selects `key`, or no longer.
+    /// Selects or deselects `key`.
     pub fn toggle(&mut self, key: &KeySummary) {
         let on = !self.has(&key.identity);
         self.set(key, on);
         self.last = Some(key.identity.clone());
     }
 
-    /// Does to all from the row that was toggled last up to `key` what is done to `key`.
+    /// Toggles `key`, and does the same to all rows between it and the last toggled one.
     pub fn toggle_range(&mut self, rows: &[KeySummary], key: &KeySummary) {
         let on = !self.has(&key.identity);
         let index = |identity: &str| rows.iter().position(|row| row.identity == identity);
@@ -83,7 +83,7 @@ impl Selection {
         self.last = Some(key.identity.clone());
     }
 
-    /// Selects all of `rows`; where they are selected already, none of them.
+    /// Selects all `rows`, or deselects them if all are selected.
     pub fn toggle_all(&mut self, rows: &[KeySummary]) {
         let on = !rows.iter().all(|row| self.has(&row.identity));
         rows.iter().for_each(|row| self.set(row, on));
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_when_it_was_selected_counts() {
+    fn a_selected_key_stays_as_it_was_on_the_screen() {
         let mut rows = rows(1);
         let mut selection = Selection::default();
         selection.toggle(&rows[0]);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn one_moves_from_row_to_row_and_stays_at_the_ends() {
+    fn the_current_row_moves_and_stops_at_the_ends() {
         let rows: Vec<_> = ["a", "b", "c"].map(str::to_owned).to_vec();
         assert_eq!(moved(&rows, None, 1).as_deref(), Some("a"));
         assert_eq!(moved(&rows, None, -1).as_deref(), Some("c"));

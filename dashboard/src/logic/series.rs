@@ -1,8 +1,7 @@
 //! Statistics as series of points over a window of time.
 //!
-//! Spans in which nothing happened are not told by the server, and are points of nothing here. Of
-//! a long window, several spans are one point: more of them than a chart has room for tell nobody
-//! anything.
+//! The server omits empty spans, so they become zeros here. In a long window, several spans make
+//! one point, so that the points fit the chart.
 
 use std::ops::Range;
 
@@ -11,7 +10,7 @@ use latchkey_api::statistics::{BOUNDS_MS, Statistics, Sums, Whole};
 /// The most points of a chart: with a width of a few pixels each.
 pub const POINTS_MAX: u64 = 120;
 
-/// What stands for times beyond the last of [`BOUNDS_MS`]: how far beyond, nobody has measured.
+/// The value shown for latencies above the last bucket.
 pub const OVER_MS: u64 = 1_500;
 
 /// The window, in points.
@@ -28,7 +27,7 @@ pub struct Points {
 /// How far back new statistics are fetched again, in s: servers may report late.
 const FETCHED_AGAIN_S: u64 = 120;
 
-/// From when on the spans are fetched by a page that has `before`.
+/// The start of the spans to fetch, for a page that has `before`.
 #[must_use]
 pub const fn new_from_s(before: &Statistics) -> u64 {
     before.to_s.saturating_sub(FETCHED_AGAIN_S)
@@ -72,7 +71,7 @@ pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
     total
 }
 
-/// The sums of each rule, the busiest first, from wholes that tell clients apart.
+/// The sums of each rule, the busiest first, from wholes by client.
 #[must_use]
 pub fn by_rule(wholes: &[Whole]) -> Vec<(String, Sums)> {
     let mut rules: Vec<(String, Sums)> = Vec::new();
@@ -97,14 +96,13 @@ pub fn most_first<T>(items: Vec<T>, number: impl Fn(&T) -> u64) -> Vec<T> {
     sorted
 }
 
-/// What part of all `requests` a `number` is, in thousandths: at most so many, since something is
-/// not to be told as nothing.
+/// `number` as a share of `requests`, in thousandths. It rounds up, so a small share is not 0.
 #[must_use]
 pub const fn rate(number: u64, requests: u64) -> u64 {
     if requests == 0 { 0 } else { number.saturating_mul(1_000).div_ceil(requests) }
 }
 
-/// What part of all so many `thousandths` are, in words.
+/// `thousandths` as a percentage.
 #[must_use]
 pub fn percent(thousandths: u64) -> String {
     match thousandths {
@@ -113,8 +111,7 @@ pub fn percent(thousandths: u64) -> String {
     }
 }
 
-/// Within how many ms so many `percent` of what is counted was done: the upper bound of its span,
-/// or [`OVER_MS`] where it took longer than the last bound. None where nothing was.
+/// A percentile of latencies in ms, or [`OVER_MS`] above the last bucket. `None` without data.
 #[must_use]
 pub fn quantile_ms(counts: &[u64], percent: u64) -> Option<u64> {
     let all: u64 = counts.iter().sum();
@@ -163,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_told_is_nothing_and_rules_add_up() {
+    fn missing_spans_are_zero_and_rules_add_up() {
         let points = points(
             &statistics(10, 15, &[(1_010, 2), (1_010, 3), (1_890, 1)]),
             &(0..u64::MAX),
@@ -207,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_is_told_apart_where_it_is_asked_for() {
+    fn points_and_totals_can_be_limited_to_a_rule() {
         let mut statistics = statistics(10, 15, &[(1_000, 2)]);
         let whole = |rule: &str, state_failures| Whole {
             rule: rule.to_owned(),
@@ -243,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_of_something_is_something() {
+    fn a_small_rate_is_not_rounded_to_zero() {
         assert_eq!(
             [(0, 0), (0, 9), (1, 4), (9, 9)].map(|(n, all)| rate(n, all)),
             [0, 0, 250, 1_000]

@@ -23,7 +23,7 @@ pub fn age(at_us: u64, now_us: u64) -> String {
     span(now_us.saturating_sub(at_us))
 }
 
-/// In how long `at_us` is at `now_us`, where it is still to come.
+/// The time from `now_us` until `at_us`, if that is in the future.
 #[must_use]
 pub fn left(at_us: u64, now_us: u64) -> Option<String> {
     at_us.checked_sub(now_us).filter(|left| *left > 0).map(span)
@@ -35,7 +35,7 @@ pub fn clock(at_s: u64) -> String {
     format!("{:02}:{:02}:{:02}", at_s / 3_600 % 24, at_s / 60 % 60, at_s % 60)
 }
 
-/// A number with its thousands apart: `12,345`.
+/// A number with thousands separators: `12,345`.
 #[must_use]
 pub fn count(number: u64) -> String {
     let digits = number.to_string();
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_to_come_is_no_age() {
+    fn a_future_time_has_no_age() {
         assert_eq!(age(5 * S, 3 * S), "0 s");
         assert_eq!(left(5 * S, 3 * S).as_deref(), Some("2 s"));
         assert_eq!(left(3 * S, 3 * S), None);

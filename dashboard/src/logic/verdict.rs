@@ -15,14 +15,14 @@ const CONFLICTS_HIGH: u64 = 100;
 /// The fewest requests that make a meaningful rate.
 const REQUESTS_MIN: u64 = 20;
 
-/// Something to look at.
+/// Something that needs attention.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// How bad it is.
     pub tone: Tone,
     /// What it is.
     pub text: String,
-    /// The page that tells more, and its query.
+    /// The page with the details, and its query.
     pub to: (Route, &'static str),
 }
 
@@ -77,7 +77,7 @@ pub fn findings(
     found
 }
 
-/// Whether the next retry would be refused.
+/// Whether the next retry would be rejected.
 #[must_use]
 pub const fn is_spent(budget: &BudgetView) -> bool {
     budget.left == 0
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_is_told_first() {
+    fn the_worst_problem_comes_first() {
         let sums = Sums { state_failures: 3, over_budget: 1, ..Sums::default() };
         let open = Open { stuck: 1, ..Open::default() };
         let spent = BudgetView {

@@ -9,7 +9,7 @@ use latchkey_api::operations::OperationOutcome;
 /// How good something is. A word and a shape always say the same as the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
-    /// As it should be.
+    /// Normal.
     Good,
     /// Going on.
     Busy,

@@ -1,4 +1,4 @@
-//! Where the server is, and with which token it is asked.
+//! The server's address, and the token for it.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -49,7 +49,7 @@ pub(super) fn token(file: Option<&Path>) -> Result<String, Failure> {
         },
     };
     let token = text.trim();
-    // Not what it is: it may be another secret.
+    // Do not show the content: it may be another secret.
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Failure::Usage(format!(
             "{origin}: not a valid token. Expected `lk_…`, as printed by `latchkey token create`."
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_none_is_told_with_what_to_write() {
+    fn errors_for_invalid_addresses_say_what_to_write() {
         for (server, why) in [
             ("127.0.0.1:7072", "--server"),
             ("ftp://host", "must start with http:// or https://"),

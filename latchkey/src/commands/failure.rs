@@ -1,4 +1,4 @@
-//! Why there is nothing to show, and the exit codes.
+//! Why a command fails, and the exit codes.
 
 use latchkey_api::problem::Code;
 use serde_json::Value;
@@ -7,22 +7,22 @@ use super::text;
 use crate::config::ConfigError;
 use latchkey_admin_api::TokenError;
 
-/// Exit code where nothing was done.
+/// Exit code if nothing was done.
 pub const EXIT_NOT_DONE: u8 = 1;
 
-/// Exit code where the command line, a setting or the request is wrong.
+/// Exit code if the command line, a setting or the request is invalid.
 pub const EXIT_USAGE: u8 = 2;
 
-/// Exit code where the server or its store cannot be reached.
+/// Exit code if the server or its store cannot be reached.
 pub const EXIT_UNREACHABLE: u8 = 3;
 
-/// Exit code where the server may have changed something, or not.
+/// Exit code if it is unknown whether the server changed something.
 pub const EXIT_UNKNOWN: u8 = 4;
 
-/// Why there is nothing to show.
+/// Why a command fails.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// What was wanted was not done, and nothing is broken.
+    /// The command did not do what you asked, but nothing is broken.
     #[error("{0}")]
     NotDone(String),
     /// A change was sent, and its result is unknown.
@@ -31,7 +31,7 @@ pub enum Failure {
     /// The command line or a setting is wrong.
     #[error("{0}")]
     Usage(String),
-    /// The server has refused the request, or has a fault.
+    /// The server rejected the request, or failed.
     #[error("{message}")]
     Refused {
         /// The HTTP status.
@@ -41,7 +41,7 @@ pub enum Failure {
         /// For people.
         message: String,
     },
-    /// Nobody answers, or somebody who is not the admin API.
+    /// No response, or one that is not from the admin API.
     #[error("{0}")]
     Unreachable(String),
 }
@@ -61,7 +61,7 @@ impl Failure {
         }
     }
 
-    /// The problem in `json`, answered with `status`. `None` where it is none of the admin API's.
+    /// The problem in a response with `status` and `json`. `None` if it is not from the admin API.
     pub(super) fn problem(status: u16, json: &str) -> Option<Self> {
         let problem: Value = serde_json::from_str(json).ok()?;
         let field = |name: &str| problem.get(name).and_then(Value::as_str);
@@ -91,12 +91,12 @@ impl From<TokenError> for Failure {
     }
 }
 
-/// What an answer of this status ends with: who asked can change something, or cannot.
+/// The exit code for this status. It says whether the user can fix the request.
 pub(super) const fn of_status(status: u16) -> u8 {
     if status >= 500 { EXIT_UNREACHABLE } else { EXIT_USAGE }
 }
 
-/// What to do here, where the server cannot know.
+/// Advice for the command line, which the server cannot give.
 const fn remedy(code: Code) -> Option<&'static str> {
     match code {
         Code::Unauthenticated => Some(
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_code_of_a_later_version_is_told_too() {
+    fn a_code_of_a_later_version_is_shown_too() {
         let failure = Failure::problem(503, r#"{"code": "later", "detail": "Why."}"#).unwrap();
         assert!(failure.to_string().contains("503 later"), "{failure}");
         assert_eq!(failure.exit_code(), EXIT_UNREACHABLE);

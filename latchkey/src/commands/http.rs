@@ -1,7 +1,7 @@
 //! Requests to the admin API.
 //!
-//! No redirect is followed and no proxy of the environment is used: the token goes to the server
-//! that was named, and to nobody else.
+//! It follows no redirects and uses no proxy from the environment, so only the named server gets
+//! the token.
 
 use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
@@ -30,7 +30,7 @@ const REST: Duration = Duration::from_secs(300);
 /// The longest answer that is read as a whole, in bytes.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The server, and who asks it.
+/// The server, and the token for it.
 pub(super) struct Client {
     agent: Agent,
     base: String,
@@ -81,7 +81,7 @@ impl Client {
         Ok(())
     }
 
-    /// Asks for what is at `path`, with what `query` says.
+    /// Gets `path` with `query`.
     pub(super) fn get<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -90,7 +90,7 @@ impl Client {
         self.read(self.send_get(path, query)?)
     }
 
-    /// Calls `each` with the lines of what is at `path`, as they come.
+    /// Gets `path`, and calls `each` with its lines as they arrive.
     pub(super) fn lines(
         &self,
         path: &str,
@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_is_what_is_asked_for_and_nothing_else() {
+    fn a_query_has_only_the_given_filters() {
         let (state, limit) = (Some(KeyState::InProgress), Some(7));
         let query = KeyQuery { state, limit, stuck: Some(true), ..KeyQuery::default() };
         let wanted = [("limit", "7"), ("state", "in_progress"), ("stuck", "true")];

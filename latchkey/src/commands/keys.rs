@@ -9,7 +9,7 @@ use super::table::Table;
 use super::{deprecated, find, print, print_json, show, text};
 use crate::cli::keys::{ListArguments, ShowArguments};
 
-/// Digits of an identity in lists: enough to know it again.
+/// Digits of an identity in lists: enough to recognise it.
 const IDENTITY_DIGITS: usize = 12;
 
 /// Keys per page, unless you say otherwise.

@@ -113,7 +113,7 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
     table.lines()
 }
 
-/// What came of it, in a word.
+/// The result, in one word.
 fn outcome(entry: &AuditEntry) -> &'static str {
     match (entry.phase, entry.outcome, entry.action) {
         (Phase::Intent, _, _) => "(intent)",

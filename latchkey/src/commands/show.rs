@@ -1,4 +1,4 @@
-//! All of a key, for people.
+//! Prints a key's details.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
@@ -9,7 +9,7 @@ use super::text;
 /// Digits of an execution in a timeline.
 const EXECUTION_DIGITS: usize = 8;
 
-/// What there is to know of a key.
+/// The details of a key.
 pub(super) fn all(detail: &KeyDetail) -> String {
     let mut output = facts(detail);
     if !detail.timeline.is_empty() {

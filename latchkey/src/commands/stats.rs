@@ -21,7 +21,7 @@ pub(super) fn stats(arguments: &StatsArguments) -> Result<(), Failure> {
     let query = StatisticsQuery {
         minutes: Some(arguments.minutes),
         by: Some(arguments.by),
-        // Whoever asks for JSON gets all there is.
+        // JSON output has everything.
         spans: Some(arguments.server.json),
         spans_from_s: None,
         rule: arguments.rule.clone(),
@@ -89,7 +89,7 @@ fn bound(whole: &Whole, ms: Option<u64>) -> String {
     }
 }
 
-/// What is open now, and what was counted ever.
+/// The open keys, and the totals since the store was created.
 fn now(statistics: &Statistics) -> String {
     let (open, ever) = (&statistics.open, &statistics.ever);
     let more = if open.more { "+" } else { "" };

@@ -2,7 +2,7 @@
 
 use super::{print, text};
 
-/// A table. What is put in is shown without what it would do to a terminal.
+/// A table. It escapes control characters in its cells.
 pub(super) struct Table {
     rows: Vec<Vec<String>>,
 }
@@ -10,7 +10,7 @@ pub(super) struct Table {
 /// The gap between columns.
 const GAP: &str = "  ";
 
-/// Where there is nothing.
+/// An empty cell.
 const NOTHING: &str = "-";
 
 // === impl Table ===
@@ -32,7 +32,7 @@ impl Table {
         if self.rows.len() > 1 { print(&self.lines()) } else { crate::say_aside(nothing) }
     }
 
-    /// Its lines, of which none ends with spaces.
+    /// Its lines, without trailing spaces.
     pub(super) fn lines(&self) -> String {
         let columns = self.rows.first().map_or(0, Vec::len);
         let width = |column: usize| {

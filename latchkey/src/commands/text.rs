@@ -1,4 +1,4 @@
-//! Texts for people: ages, times, and what clients wrote without what it would do to a terminal.
+//! Texts for people: ages, times, and clients' texts with control characters escaped.
 
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,7 +8,7 @@ const SECOND_US: u64 = 1_000_000;
 /// The last time with four digits for the year.
 const LAST_US: u64 = 253_402_300_799 * SECOND_US;
 
-/// `text` without what could move a terminal's cursor, hide a part or turn its order round.
+/// `text` without characters that move a terminal's cursor, or hide or reorder text.
 pub(super) fn shown(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -21,7 +21,7 @@ pub(super) fn shown(text: &str) -> String {
     shown
 }
 
-/// JSON as it is, in which what is left of control characters is written as escapes.
+/// The same JSON, with its remaining control characters escaped.
 pub(super) fn shown_json(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -35,7 +35,7 @@ pub(super) fn shown_json(text: &str) -> String {
     shown
 }
 
-/// Control characters, and those that are seen only by what they do to others.
+/// Control characters, and invisible ones that affect others.
 fn is_unseen(character: char) -> bool {
     character.is_control()
         || matches!(
@@ -45,7 +45,7 @@ fn is_unseen(character: char) -> bool {
         )
 }
 
-/// At most so many characters of `text`.
+/// `text`, cut to a maximum number of characters.
 pub(super) fn cut(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.to_owned();
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_move_a_terminal_is_escaped() {
+    fn control_characters_are_escaped() {
         assert_eq!(shown("a\u{1b}[2Jb\r\n"), "a\\u{1b}[2Jb\\u{d}\\u{a}");
         assert_eq!(shown("\u{9b}31m \u{202e}x \u{7f}"), "\\u{9b}31m \\u{202e}x \\u{7f}");
         assert_eq!(shown("Größe 支付"), "Größe 支付");
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_long_is_cut() {
+    fn long_texts_are_cut() {
         assert_eq!(cut("abcdef", 4), "abc…");
         assert_eq!(cut("äöüß", 4), "äöüß");
     }

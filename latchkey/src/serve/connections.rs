@@ -64,7 +64,7 @@ pub(super) struct Strangers {
 // === impl Limits ===
 
 impl Limits {
-    /// For a process that may open so many files. Gateways get most of them.
+    /// The limits for a given number of open files. Gateways get most of them.
     pub(super) fn within(files: u32) -> Self {
         let (scrapers, operators) =
             ((files / 16).min(SCRAPERS_MAX), (files / 8).min(OPERATORS_MAX));

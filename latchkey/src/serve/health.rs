@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_is_told_once() {
+    fn a_change_is_reported_once() {
         let health = StoreHealth::up();
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);

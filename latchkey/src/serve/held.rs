@@ -15,7 +15,7 @@ const FRESH: Duration = Duration::from_secs(10);
 
 type ByRule = BTreeMap<String, u64>;
 
-/// Counts held keys, once for all who ask within [`FRESH`].
+/// Counts held keys, at most once within [`FRESH`].
 pub(super) struct HeldKeys {
     driver: Arc<Driver>,
     last: Mutex<Option<(Instant, ByRule)>>,

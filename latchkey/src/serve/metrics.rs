@@ -198,7 +198,7 @@ impl Text {
         self.sample(family, &[], value);
     }
 
-    /// `times` has the numbers of what took up to each bound, and last of everything.
+    /// `times` has the cumulative count for each bound, and then the total.
     fn histogram(&mut self, family: &Family, times: &[u64], sum: Duration) {
         self.family(family);
         let bounds = BOUNDS_MS.iter().map(|ms| (*ms as f64 / 1_000.0).to_string());

@@ -86,7 +86,7 @@ async fn the_store_is_asked_every_interval_also_after_failures() {
     task.abort();
 }
 
-/// Puts so many entries into the store that ended long ago.
+/// Puts `count` expired entries into the store.
 async fn put_expired(store: &Faulty, count: u16) {
     let put = |nth: u16| {
         let mut name = [0; 32];
@@ -99,7 +99,7 @@ async fn put_expired(store: &Faulty, count: u16) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_sweep_goes_on_while_there_is_more_and_comes_again() {
+async fn a_sweep_continues_until_it_is_done_and_repeats() {
     let (store, driver) = start().await;
     let left = async || {
         // Dropping them all says how many there were.
@@ -211,7 +211,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
 }
 
 #[tokio::test]
-async fn what_the_store_counts_is_left_out_while_it_is_down() {
+async fn counters_of_the_store_are_omitted_while_it_is_down() {
     let (store, driver) = start().await;
     let health = Arc::new(StoreHealth::up());
     store.fail(0, usize::MAX);

@@ -9,7 +9,7 @@ use latchkey_state::endpoint::Endpoint;
 
 use super::keeper::every;
 
-/// After so many pings, it is not only a slow start.
+/// After this many pings, it is more than a slow start.
 const PINGS: u64 = 5;
 
 pub(super) async fn follow(driver: Arc<Driver>, endpoint: Endpoint) {

@@ -1,4 +1,4 @@
-//! A claim under a budget, remembered while the store looks at it.
+//! A claim under a budget, kept while the store applies it.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
 use latchkey_core::identity::Identity;

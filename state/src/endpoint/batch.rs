@@ -14,9 +14,8 @@ use super::{Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, Refusal, Res
 use crate::statistics::{CountedOperation, Note};
 use crate::{Applied, StoreError};
 
-/// `BatchRequest` with its operations still in bytes. Each is then decoded by itself, so that
-/// one which is no message fails alone, and only after they were counted, since an empty
-/// operation of two bytes would grow a hundredfold.
+/// `BatchRequest` with its operations still in bytes, so that an invalid one fails alone. They are
+/// counted before they are decoded, because an empty one grows to 100 times its size.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Envelope {
     #[prost(message, optional, tag = "1")]
@@ -30,8 +29,8 @@ pub(super) struct Batch {
     operations: Vec<Result<Operation, WireError>>,
 }
 
-/// What is remembered of a batch while the store applies it: for each operation what it is, and
-/// whose, or why it is none.
+/// What is kept of a batch while the store applies it: each operation's kind and owner, or why it
+/// is invalid.
 pub(super) struct Pending(Vec<Result<(OperationKind, CountedOperation), WireError>>);
 
 /// A result's frame in the reply: its field's number, and its length in up to four bytes, which
@@ -66,8 +65,8 @@ impl Batch {
         Err(refusal)
     }
 
-    /// What the store is to apply, and what is remembered meanwhile: whose it is where that is
-    /// to be noted.
+    /// The operations for the store, and what is kept meanwhile. Owners are only kept for
+    /// statistics.
     pub(super) fn split(self, notes: bool) -> (Pending, Vec<Operation>) {
         let mut good = Vec::with_capacity(self.operations.len());
         let remember = |operation: Result<Operation, WireError>| {
@@ -99,9 +98,8 @@ fn decode_one(bytes: Bytes) -> Result<Operation, WireError> {
 // === impl Pending ===
 
 impl Pending {
-    /// The reply to the batch, in which the store's results take the places of their
-    /// operations, and what it is to be noted as. Of several results, those that the reply has
-    /// no room for are `Alone`.
+    /// The reply with the store's results, and the notes for statistics. If there are several
+    /// results, those that do not fit are `Alone`.
     pub(super) fn encode(
         self,
         applied: Applied,
@@ -131,7 +129,7 @@ impl Pending {
                     (OperationKind::Invalid, None, failed(format!("not an operation: {error}")))
                 }
             };
-            // What comes after has room to be Alone at least.
+            // Leave room for the later results to be at least `Alone`.
             let kept = (count - at) * FRAME_BYTES;
             let length = FRAME_BYTES + message.encoded_len();
             let (result_kind, message, note) = if used + length + kept > room {

@@ -68,8 +68,7 @@ pub struct LiveGateways {
 // === impl Gateways ===
 
 impl Gateways {
-    /// Remembers that `gateway` called at `now`. One whose names are too long to be a filter's
-    /// is not listed.
+    /// Remembers that `gateway` called at `now`, unless its names are too long for a filter.
     pub(super) fn note(&self, gateway: Gateway, now: Instant) {
         let Gateway {
             node,
@@ -121,7 +120,7 @@ impl Gateways {
     pub fn namespaces(&self) -> BTreeSet<String> {
         let workers = self.workers();
         let names: BTreeSet<_> = workers.values().map(|worker| worker.namespace.as_str()).collect();
-        // Gateways of older versions do not tell theirs.
+        // Gateways of older versions do not send theirs.
         names.into_iter().filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
@@ -156,7 +155,7 @@ impl Gateways {
     }
 
     fn workers(&self) -> MutexGuard<'_, HashMap<WorkerId, Worker>> {
-        // Each change is one insert or remove, so a poisoned lock guards a sound map.
+        // Each change is one insert or remove, so a poisoned lock is safe to use.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -212,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_is_bounded_and_the_most_silent_is_dropped() {
+    fn a_full_list_drops_the_worker_that_called_longest_ago() {
         let gateways = Gateways::default();
         let start = Instant::now();
         for nth in 0..=GATEWAYS_MAX {

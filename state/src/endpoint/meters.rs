@@ -19,7 +19,7 @@ counted! {
         Complete = "complete",
         /// To record an end without one.
         Fail = "fail",
-        /// Nothing that can be understood.
+        /// An invalid operation.
         Invalid = "invalid",
     }
 }
@@ -35,7 +35,7 @@ counted! {
         Completed = "completed",
         /// Not yet.
         RetryLater = "retry_later",
-        /// Tried as often as it may be.
+        /// No attempts are left.
         Exhausted = "exhausted",
         /// The outcome is unknown.
         Held = "held",
@@ -43,9 +43,9 @@ counted! {
         Mismatch = "mismatch",
         /// The execution has claimed before.
         Spent = "spent",
-        /// Too many were executed again.
+        /// The retry budget is used up.
         OverBudget = "over_budget",
-        /// The lease goes on.
+        /// The lease was renewed.
         Renewed = "renewed",
         /// Recorded.
         Settled = "settled",
@@ -69,13 +69,13 @@ counted! {
 }
 
 counted! {
-    /// What became of a batch.
+    /// The result of a batch.
     BatchResult {
         /// Each operation has its answer.
         Answered = "answered",
         /// It could not be understood, or was too large.
         Invalid = "invalid",
-        /// It bore no good token.
+        /// Its token was missing or invalid.
         Unauthorised = "unauthorised",
         /// The store, or the server, could not serve it in time.
         Unavailable = "unavailable",

@@ -9,12 +9,13 @@ use super::{
     BatchResult, BodyError, OPERATIONS_MAX, PROTOBUF, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, problem,
 };
 
-/// Why. Nothing was applied, but for [`Refusal::Unavailable`], after which nothing is known.
+/// The reason. Nothing was applied, except with [`Refusal::Unavailable`]: then the result is
+/// unknown.
 #[derive(Debug)]
 pub(crate) enum Refusal {
     /// It came from a web page.
     Browser,
-    /// It bears no token, or a wrong one.
+    /// Its token is missing or invalid.
     Unauthorised,
     /// It has a key outside its caller's namespaces.
     Namespace(String),
@@ -26,7 +27,7 @@ pub(crate) enum Refusal {
     TooMany,
     /// Its turn, or its body, did not come in time.
     TooSlow,
-    /// Its body did not come to its end.
+    /// Its body is incomplete.
     BrokenOff,
     /// It is not protobuf.
     Undecodable(String),

@@ -156,7 +156,7 @@ fn message(operations: &[Operation]) -> BatchRequest {
 }
 
 #[tokio::test]
-async fn what_gateways_let_by_is_added_up_within_reason() {
+async fn unguarded_requests_are_counted_up_to_a_limit() {
     let Bench { endpoint, driver, .. } = Bench::new().await;
     let mut counts = message(&[]);
     if let Some(gateway) = &mut counts.gateway {
@@ -240,7 +240,7 @@ fn complete(key: u8, fence: Fence, bytes: usize) -> Operation {
     operation(key, FilterEvent::Complete { ticket, outcome })
 }
 
-/// The length of a replayed outcome, `None` where the answer is no replay.
+/// The length of a replayed outcome, or `None` if the result is not a replay.
 fn body_bytes(answer: &OperationResult) -> Option<usize> {
     if let OperationResult::Reply(Reply::Refused(Verdict::Completed(outcome))) = answer {
         Some(outcome.text.len())
@@ -264,7 +264,7 @@ async fn a_claim_executes_once_and_its_outcome_is_replayed() {
 }
 
 #[tokio::test]
-async fn an_operation_that_is_none_fails_alone() {
+async fn an_invalid_operation_fails_alone() {
     let bench = Bench::new().await;
     let mut message = message(&[claim(1, 1), claim(2, 2), claim(3, 3)]);
     message.operations[1].kind = None;
@@ -318,7 +318,7 @@ async fn bytes_in_the_place_of_an_operation_fail_alone() {
 }
 
 #[tokio::test]
-async fn a_body_that_is_no_message_is_refused() {
+async fn an_invalid_body_is_rejected() {
     let bench = Bench::new().await;
     let (status, headers, body) = bench.send(request("not protobuf")).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
@@ -329,7 +329,7 @@ async fn a_body_that_is_no_message_is_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_batch_tells_the_clock_and_introduces_the_gateway() {
+async fn an_empty_batch_returns_the_time_and_lists_the_gateway() {
     let bench = Bench::new().await;
     assert_eq!(bench.answers(&[]).await, []);
     let list = bench.endpoint.gateways().list();
@@ -352,7 +352,7 @@ async fn requests_are_bounded_in_bytes_and_in_operations() {
 }
 
 #[tokio::test]
-async fn what_the_reply_has_no_room_for_is_asked_for_alone() {
+async fn results_that_do_not_fit_the_reply_are_requested_alone() {
     let bench = Bench::new().await;
     let large = REPLY_BYTES_MAX - 10_000;
     bench.completed(1, large).await;
@@ -379,7 +379,7 @@ async fn a_single_result_is_sent_whatever_its_length() {
 }
 
 #[tokio::test]
-async fn while_the_store_is_down_batches_are_refused_and_then_served_again() {
+async fn batches_fail_while_the_store_is_down_and_succeed_afterwards() {
     let bench = Bench::new().await;
     bench.fault(Fault::Down);
     let (status, headers, body) = bench.send(request(batch(&[claim(1, 1)]))).await;
@@ -395,7 +395,7 @@ async fn while_the_store_is_down_batches_are_refused_and_then_served_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_store_that_hangs_is_given_up() {
+async fn a_store_that_hangs_times_out() {
     let bench = Bench::new().await;
     bench.fault(Fault::Hangs);
     let (status, ..) = bench.send(request(batch(&[claim(1, 1)]))).await;
@@ -403,7 +403,7 @@ async fn a_store_that_hangs_is_given_up() {
 }
 
 #[tokio::test]
-async fn what_the_store_knows_of_single_operations_is_passed_on() {
+async fn store_errors_of_single_operations_are_passed_on() {
     let bench = Bench::new().await;
     bench.fault(Fault::Some);
     let answers = bench.answers(&[claim(1, 1), claim(2, 2), claim(3, 3)]).await;
@@ -413,7 +413,7 @@ async fn what_the_store_knows_of_single_operations_is_passed_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_that_does_not_come_is_not_waited_for() {
+async fn a_body_that_never_arrives_times_out() {
     let bench = Bench::new().await;
     let (status, ..) = bench.send(request(Body::new(Never))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
@@ -435,7 +435,7 @@ impl HttpBody for Never {
 }
 
 #[tokio::test]
-async fn callers_without_the_token_are_refused_before_their_body_is_read() {
+async fn callers_without_the_token_are_rejected_before_their_body_is_read() {
     let bench = Bench::with(Tokens::parse(TOKEN).unwrap()).await;
     let (status, headers, _) = bench.send(request(Body::new(Never))).await;
     assert_eq!(status, StatusCode::UNAUTHORIZED);
@@ -525,7 +525,7 @@ async fn replaced_tokens_count_at_once() {
 }
 
 #[tokio::test]
-async fn web_pages_and_other_media_types_are_refused() {
+async fn web_pages_and_other_media_types_are_rejected() {
     let bench = Bench::new().await;
     let mut page = request(batch(&[claim(1, 1)]));
     page.headers_mut().insert(ORIGIN, "http://evil.example".parse().unwrap());
@@ -540,7 +540,7 @@ async fn web_pages_and_other_media_types_are_refused() {
 }
 
 #[tokio::test]
-async fn what_became_of_requests_is_noted_by_rule_and_client() {
+async fn request_outcomes_are_counted_by_rule_and_client() {
     let bench = Bench::new().await;
     let claimed = bench.answers(&[claim(1, 1), claim(1, 2)]).await;
     let OperationResult::Reply(Reply::Claimed(claimed)) = &claimed[0] else {
@@ -567,7 +567,7 @@ async fn what_became_of_requests_is_noted_by_rule_and_client() {
 }
 
 #[tokio::test]
-async fn what_is_asked_for_alone_is_noted_once() {
+async fn a_result_that_is_requested_again_alone_counts_once() {
     let bench = Bench::new().await;
     let large = REPLY_BYTES_MAX - 10_000;
     bench.completed(1, large).await;

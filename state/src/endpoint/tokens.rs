@@ -27,7 +27,7 @@ pub struct Tokens(Arc<[Access]>);
 #[derive(Debug)]
 pub(super) struct Access {
     proof: Proof,
-    /// All, if there are none.
+    /// Empty means all.
     namespaces: Vec<String>,
     /// The end of its last day.
     expires: Option<SystemTime>,
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn each_of_the_tokens_is_good_and_nothing_else_is() {
+    fn only_the_listed_tokens_are_accepted() {
         for separator in ["\n", " "] {
             let tokens = Tokens::parse(&format!("{OLD}{separator}{NEW}\n")).unwrap();
             assert!(admits(&tokens, &format!("Bearer {OLD}")));

@@ -130,7 +130,7 @@ impl List {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Key, Listed>> {
-        // Each entry is sound by itself, so a poisoned lock guards nothing broken.
+        // Entries are independent, so a poisoned lock is safe to use.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! What goes to the procedure `swap`, and what comes back.
+//! The arguments and results of the procedure `swap`.
 
 use latchkey_core::counter::Counter;
 use latchkey_core::time::StoreTime;
@@ -14,7 +14,7 @@ const COUNTER_ROWS: u8 = 64;
 /// Writes under way, in the order of their names.
 pub(super) struct Batch(Vec<Sent>);
 
-/// Versions are 0 where there is no entry.
+/// A missing entry has version 0.
 struct Sent {
     /// Its place among the caller's writes.
     place: usize,

@@ -11,7 +11,7 @@ use super::error::{reason, refused};
 use super::settings::Settings;
 use crate::StoreError;
 
-/// How long a dropped connection has to say goodbye. A mute one would wait for its answer forever.
+/// How long a dropped connection may take to close. Without a limit, it could wait forever.
 const GOODBYE: Duration = Duration::from_millis(100);
 
 pub(super) struct Connection {

@@ -28,7 +28,7 @@ pub(super) fn parameter(value: impl ToSql + Sync + Send + 'static, kind: Type) -
 /// How long requests fail at once after a connection failed.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// How long connecting may take. It goes on when the request that needs it has failed.
+/// How long connecting may take. It continues after the request that needs it has failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How much longer than its caller a connection waits for an answer, before it is replaced.
@@ -41,7 +41,7 @@ const LOCK_REMEMBERED: Duration = Duration::from_secs(3);
 pub(super) struct Connections(Arc<Inner>);
 
 struct Inner {
-    /// Where the store was opened. Connections stay there, whichever task needs them first.
+    /// The runtime that opened the store. All connections run on it.
     runtime: Handle,
     settings: Arc<Settings>,
     primary: Arc<Primary>,
@@ -127,7 +127,7 @@ impl Connections {
                 return std::future::pending().await;
             };
             let (inner, place) = (Arc::clone(&self.0), place?);
-            // It goes on if the caller gives up: until Postgres answers, its place is not free.
+            // It continues if the caller gives up: its place is not free until Postgres answers.
             let request = self.0.runtime.spawn(async move {
                 let rows = inner.request(&place, &statement, &parameters).await;
                 drop((place, large));
@@ -263,7 +263,7 @@ impl Inner {
         if has_moved && connected.is_err() {
             pool.close_older(Instant::now());
         }
-        // Postgres may allow no connection more.
+        // Postgres may not allow another connection.
         if connected.is_ok() || pool.len() >= self.settings.connections {
             pool.retire();
         }

@@ -36,7 +36,7 @@ struct Host {
 }
 
 impl Primary {
-    /// Asks all hosts, and goes on asking until it is dropped.
+    /// Polls all hosts until it is dropped.
     pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
         let this = Arc::new(Self(settings.url.hosts.iter().map(|_| Host::default()).collect()));
         if this.0.len() < 2 {

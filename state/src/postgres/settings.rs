@@ -46,7 +46,7 @@ impl Settings {
         if !schema.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
             return Err(unfit("use a schema of a-z, 0-9 and _"));
         }
-        // Not libpq's `prefer`: who can read the traffic can also say that the server has no TLS.
+        // Not libpq's `prefer`: an attacker on the network could say that the server has no TLS.
         let encrypted = match url.option("sslmode") {
             _ if url.hosts.is_empty() => false,
             None | Some("require" | "verify-ca" | "verify-full") => true,

@@ -12,15 +12,15 @@ use tokio::task::JoinError;
 use super::connection::Connection;
 use crate::StoreError;
 
-/// How long a failed attempt is the answer, so that an outage does not cause many more.
+/// How long a failed attempt is cached, so that an outage does not cause many more.
 const PAUSE: Duration = Duration::from_millis(50);
 
 pub(super) type Connected = Result<Arc<Connection>, StoreError>;
 
-/// One connection for each `K`. All who need it wait for the same attempt to connect.
+/// One connection for each `K`. Concurrent callers wait for the same attempt to connect.
 pub(super) struct Links<K> {
     links: Mutex<HashMap<K, Link>>,
-    /// Where the store was opened. Connections stay there, whichever task needs them first.
+    /// The runtime that opened the store. All connections run on it.
     runtime: Handle,
 }
 
@@ -36,7 +36,7 @@ impl<K: Clone + Eq + Hash> Links<K> {
         Self { links: Mutex::default(), runtime: Handle::current() }
     }
 
-    /// What there are connections for.
+    /// The keys that have connections.
     pub(super) fn keys(&self) -> Vec<K> {
         self.links.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
@@ -75,7 +75,7 @@ impl<K: Clone + Eq + Hash> Links<K> {
 
 impl Link {
     fn new(connect: impl Future<Output = Connected> + Send + 'static, runtime: &Handle) -> Self {
-        // A task, since those who wait for it may give up.
+        // A separate task, because callers may give up.
         let task = runtime.spawn(connect);
         let broken = |error: JoinError| Err(StoreError::Unavailable(error.to_string()));
         let connected = async move { task.await.unwrap_or_else(broken) };

@@ -17,7 +17,8 @@ use super::{locate, policy};
 use crate::link::{TimeLimit, keep_renewing};
 use crate::{Name, StoreError};
 
-/// How often Sentinels are asked, and how long they may take. Twice this is when an old master is left.
+/// The interval and timeout for asking Sentinels. The server leaves an old master within twice this
+/// time.
 const SENTINEL_INTERVAL: Duration = Duration::from_millis(700);
 
 /// How often the eviction policy is read. Administrators can change it at any time.

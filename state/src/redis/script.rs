@@ -63,7 +63,7 @@ impl Call {
         let answer = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
         let unknown = ErrorKind::Server(ServerErrorKind::NoScript);
         match answer {
-            // Redis forgets scripts when it restarts. Nothing ran, so this is not a second time.
+            // Redis loses scripts when it restarts. Nothing ran, so it is safe to send again.
             Err(error) if error.kind() == unknown => redis.send(&self.command("EVAL", CODE)).await,
             answer => answer,
         }

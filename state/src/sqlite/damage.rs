@@ -10,7 +10,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 use crate::StoreError;
 
-/// How long writes wait for a check. That of a large file goes on next to them.
+/// How long writes wait for a check. The check of a large file continues in the background.
 const CHECK_WAIT: Duration = Duration::from_secs(2);
 
 /// For this long after another connection has written, it may move its log into the file.

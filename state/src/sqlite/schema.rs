@@ -10,7 +10,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 use super::damage::Damage;
 use crate::StoreError;
 
-/// Says that a file is ours: "LKEY". In SQLite's header, where `file` shows it.
+/// Marks a file as Latchkey's: "LKEY". It is in SQLite's header, where `file` shows it.
 const APPLICATION_ID: i32 = 0x4c4b_4559;
 
 /// The version of the schema below.
@@ -130,7 +130,7 @@ pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), Sto
     transaction.commit().map_err(unavailable)
 }
 
-/// Whether the file has no schema. Fails if it has another than ours.
+/// Whether the file has no schema. Fails if its schema is not Latchkey's.
 fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
     let number = |select| {
         connection
@@ -218,7 +218,7 @@ const fn remote(file_system: u32) -> Option<&'static str> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     #[test]
-    fn network_file_systems_are_told_from_local_ones() {
+    fn network_file_systems_are_detected() {
         assert_eq!(super::remote(rustix::fs::NFS_SUPER_MAGIC as u32), Some("NFS"));
         assert_eq!(super::remote(rustix::fs::statfs("/proc").unwrap().f_type as u32), None);
     }

@@ -28,10 +28,10 @@ const READER_PATIENCE: Duration = Duration::from_secs(8);
 /// How often the same trouble is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Who waits for a result.
+/// A caller that waits for a result.
 type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
 
-/// What the thread is asked to do.
+/// A job for the thread.
 pub(super) enum Job {
     Swap(Collection, Vec<Write>, Waiting<Vec<SwapResult>>),
     DropExpired(usize, Waiting<usize>),
@@ -82,7 +82,7 @@ impl Writer {
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
 
-    /// Has a job done, and returns its result once it is on the disk.
+    /// Runs a job, and returns its result once it is on the disk.
     pub(super) async fn ask<T>(
         &self,
         job: impl FnOnce(Waiting<T>) -> Job,

@@ -17,21 +17,20 @@ use super::note::CountedOperation;
 use super::{Note, Statistic};
 use crate::{Incident, IncidentKind};
 
-/// The most keys: a few screens of them. Finding the oldest among them takes microseconds, and
-/// happens only where a new key is refused.
+/// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
 pub const CLASHES_MAX: usize = 512;
 
-/// After so long without another refusal a key is dropped, in s.
+/// How long a key stays after its last rejection, in s.
 pub const CLASH_KEPT_S: u64 = 3_600;
 
-/// A key that was refused lately.
+/// A key that was rejected recently.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clash {
     /// The key.
     pub identity: Identity,
-    /// The rule that it was last refused by.
+    /// The rule of the last rejected request.
     pub rule: String,
-    /// The client that it was last refused to.
+    /// The client of the last rejected request.
     pub client: String,
     /// How often another request with it was running.
     pub conflicts: u64,
@@ -39,18 +38,18 @@ pub struct Clash {
     pub mismatches: u64,
     /// How often its request may have run twice.
     pub duplicates: u64,
-    /// When it was last refused, by the store's clock.
+    /// When it was last rejected, by the store's clock.
     pub last: StoreTime,
 }
 
-/// The keys that were refused lately.
+/// The keys that were rejected recently.
 #[derive(Debug, Default)]
 pub(super) struct Clashes(Mutex<HashMap<Identity, Clash>>);
 
 // === impl Clashes ===
 
 impl Clashes {
-    /// Notes those of `notes` that were refused at `now` for another request with their key.
+    /// Adds the conflicts and mismatches among `notes`.
     pub(super) fn note(&self, now: StoreTime, notes: &[Note]) {
         for note in notes {
             let (conflicts, mismatches) = match note.what {
@@ -100,7 +99,7 @@ impl Clashes {
         count(clash);
     }
 
-    /// Those that were refused within [`CLASH_KEPT_S`] before `now`, the most often first.
+    /// The keys rejected within [`CLASH_KEPT_S`] before `now`, the most frequent first.
     pub(super) fn list(&self, now: StoreTime) -> Vec<Clash> {
         let from = now.0.saturating_sub(CLASH_KEPT_S * 1_000_000);
         let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -149,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_that_is_refused_most_comes_first() {
+    fn the_key_that_is_rejected_most_comes_first() {
         let clashes = Clashes::default();
         let notes = [
             refused(1, Statistic::Conflicts),
@@ -165,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_that_was_refused_longest_ago_makes_room() {
+    fn the_key_that_was_rejected_longest_ago_makes_room() {
         let clashes = Clashes::default();
         for number in 0..=u16::try_from(CLASHES_MAX).unwrap() {
             clashes.note(at(u64::from(number)), &[refused(number, Statistic::Conflicts)]);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_long_ago_is_forgotten() {
+    fn old_rejections_expire() {
         let clashes = Clashes::default();
         clashes.note(at(10), &[refused(1, Statistic::Conflicts)]);
         assert_eq!(clashes.list(at(10 + CLASH_KEPT_S)).len(), 1);

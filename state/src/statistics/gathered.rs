@@ -16,10 +16,10 @@ use super::note::CountedOperation;
 use super::{NO_RULE, Note, OTHERS, Statistic, Width, kept, seconds};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
-/// The most rules with a client that are told apart in a minute.
+/// The most pairs of rule and client that are counted separately in a minute.
 pub const PAIRS_MAX: usize = 512;
 
-/// How many of them are clients of their own; the rest is left for rules' others.
+/// How many of them are named clients. The rest is for each rule's [`OTHERS`].
 const NAMED_MAX: usize = PAIRS_MAX - 64;
 
 /// The most minutes in memory. Hardly anything is counted while the store is away.
@@ -30,8 +30,8 @@ const SPAN: Width = Width::Minute;
 const PART: Width = Width::TenSeconds;
 const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 
-/// The most requests that one worker can have let by between two calls: many times what it can
-/// handle in the minutes that a call may take to get through.
+/// The most unguarded requests that a worker can report in one call. It is far more than a worker
+/// can handle between two calls.
 const UNGUARDED_MAX: u64 = 100_000_000;
 
 /// How often each statistic was counted in each part.
@@ -43,7 +43,7 @@ pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
     clashes: Clashes,
     incidents: Incidents,
-    /// Tells this server's entries from those of others, and from its own before a restart.
+    /// Separates this server's entries from those of others, and from its own before a restart.
     server: u64,
 }
 
@@ -52,7 +52,7 @@ pub struct Statistics {
 struct Span {
     rules: HashMap<Arc<str>, HashMap<Arc<str>, Box<Tally>>>,
     pairs: usize,
-    /// Whether the store has to be told.
+    /// Whether it has changed since the last write.
     changed: bool,
 }
 
@@ -95,7 +95,7 @@ impl Statistics {
         Some((*start_s, span.text()))
     }
 
-    /// Notes a batch that was answered at `now`, over which the store took `took`.
+    /// Counts a batch that was answered at `now`. `took` is the store's latency.
     pub(crate) fn note(&self, now: StoreTime, took: Duration, notes: &[Note]) {
         if notes.is_empty() {
             return;
@@ -145,8 +145,8 @@ impl Statistics {
         open(&mut self.lock(), at_s).add(at_s, rule, client, what, n);
     }
 
-    /// Notes what a gateway tells of requests that no claim tells of: without a key, and those
-    /// whose key could not be claimed.
+    /// Counts a gateway's requests without a claim: those without a key, and those that could not
+    /// claim it.
     pub(crate) fn note_unguarded(&self, now: StoreTime, (unkeyed, state_failures): (u64, u64)) {
         let at_s = seconds(now);
         // No gateway can have counted more between two calls.
@@ -155,7 +155,7 @@ impl Statistics {
         self.add(at_s, NO_RULE, OTHERS, Statistic::StateFailures, counted(state_failures));
     }
 
-    /// The keys that were refused lately for another request with their key, the most often first.
+    /// The keys with recent conflicts or mismatches, the most frequent first.
     #[must_use]
     pub fn clashes(&self, now: StoreTime) -> Vec<Clash> {
         self.clashes.list(now)

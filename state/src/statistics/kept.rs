@@ -28,7 +28,7 @@ pub(super) fn text(pairs: &[Pair]) -> String {
     serde_json::to_string(pairs).unwrap_or_default()
 }
 
-/// Writes the totals of a minute, whatever was written before.
+/// Writes the totals of a minute, replacing earlier ones.
 pub(super) async fn write(
     driver: &Driver,
     server: u64,

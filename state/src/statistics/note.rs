@@ -97,8 +97,8 @@ impl Note {
         Self { counted, what }
     }
 
-    /// The same where the answer does not reach the filter, which asks again. Only what was
-    /// granted counts now: asked again it is no longer told to be new.
+    /// The note for a reply that is not sent, so the filter asks again. Only a granted claim counts
+    /// now, because it is no longer new the second time.
     pub(crate) fn unanswered(self) -> Self {
         let new = [Statistic::FirstExecutions, Statistic::ReExecutions];
         Self { what: self.what.filter(|what| new.contains(what)), ..self }

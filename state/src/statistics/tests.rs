@@ -19,7 +19,7 @@ use crate::{
     Change, Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value, Write,
 };
 
-/// In s, where a minute begins.
+/// The start of a minute, in s.
 const START: u64 = 1_800_000_000;
 const LEASE_US: u64 = 15_000_000;
 
@@ -227,14 +227,14 @@ fn each_reply_counts_under_one_name() {
 }
 
 #[test]
-fn what_is_asked_again_counts_then_unless_it_was_granted() {
+fn an_unsent_reply_counts_only_if_it_grants_a_claim() {
     let again = |reply| note(&claim("r", "c"), &reply).unanswered().what;
     assert_eq!(again(claimed(1, false)), Some(Statistic::FirstExecutions));
     assert_eq!(again(Reply::Refused(Verdict::Completed(outcome()))), None);
 }
 
 #[tokio::test]
-async fn a_batch_is_added_up_by_whose_it_is_and_by_how_long_it_took() {
+async fn a_batch_is_counted_by_rule_client_and_latency() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     let notes = [
         note(&claim("r", "a"), &claimed(1, false)),
@@ -284,7 +284,7 @@ async fn servers_add_up_and_totals_that_are_written_again_do_not() {
 }
 
 #[tokio::test]
-async fn spans_are_told_until_their_retention_ends_and_then_swept() {
+async fn spans_are_read_until_they_expire_and_then_swept() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     for minute in 0..2 {
         replay(&statistics, START + 60 * minute, &[("r", "c")]);
@@ -327,7 +327,7 @@ async fn clients_that_are_too_many_count_among_the_others() {
 }
 
 #[tokio::test]
-async fn what_the_store_does_not_take_is_written_later_and_memory_is_bounded() {
+async fn failed_writes_are_retried_and_memory_is_bounded() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     world.store.away.store(true, Ordering::SeqCst);
     for minute in 0..20 {

@@ -1,4 +1,4 @@
-//! What re-executions are paid from.
+//! Retry budgets.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub(crate) async fn post(store: &Driver, limits: Limits, firsts: u64, entry: Ent
     store.post(vec![posting]).await.remove(0).unwrap()
 }
 
-/// How many withdrawals there are left, which it takes.
+/// Makes all remaining withdrawals, and returns their number.
 pub(crate) async fn left(store: &Driver, limits: Limits) -> u32 {
     let mut left = 0;
     while post(store, limits, 0, Entry::Withdraw).await == Posted::Done {
@@ -41,7 +41,7 @@ pub(crate) async fn left(store: &Driver, limits: Limits) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_account_that_there_is_not_is_empty() {
+async fn a_missing_account_is_empty() {
     let world = World::start().await;
     let store = world.driver();
     assert_eq!(store.post(vec![]).await, []);
@@ -53,7 +53,7 @@ async fn an_account_that_there_is_not_is_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn withdrawals_side_by_side_never_exceed_the_budget() {
+async fn concurrent_withdrawals_never_exceed_the_budget() {
     let world = World::start().await;
     post(&world.driver(), LIMITS, 50, Entry::Deposit).await;
     let mut servers = JoinSet::new();
@@ -99,7 +99,7 @@ async fn apply(budgets: &Budgets, operations: Vec<Operation>) -> Vec<Reply> {
 }
 
 /// Claims `key`, which must be granted, and fails so that it may be executed again.
-async fn execute_in_vain(budgets: &Budgets, key: u8, claim: Claim) {
+async fn execute_and_fail(budgets: &Budgets, key: u8, claim: Claim) {
     let reply = apply(budgets, vec![claiming(identity(key), claim.clone())]).await.remove(0);
     let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
     let fail = fail(&claim.ticket(claimed), FailKind::Retryable);
@@ -131,9 +131,9 @@ fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
 async fn a_re_execution_is_paid_from_both_accounts() {
     let world = World::start().await;
     let budgets = Budgets::new(world.driver());
-    execute_in_vain(&budgets, 1, priced(1, LIMITS, LIMITS)).await;
+    execute_and_fail(&budgets, 1, priced(1, LIMITS, LIMITS)).await;
     for n in 2..=4 {
-        execute_in_vain(&budgets, 1, priced(n, LIMITS, LIMITS)).await;
+        execute_and_fail(&budgets, 1, priced(n, LIMITS, LIMITS)).await;
     }
     assert_eq!(world.record(1).await.unwrap().attempt, 4);
     let store = world.driver();
@@ -149,7 +149,7 @@ async fn a_denial_leaves_the_record_and_the_other_account_untouched() {
     let world = World::start().await;
     let budgets = Budgets::new(world.driver());
     for n in 1..=3 {
-        execute_in_vain(&budgets, 1, priced(n, LIMITS, TIGHT)).await;
+        execute_and_fail(&budgets, 1, priced(n, LIMITS, TIGHT)).await;
     }
     let before = world.record(1).await;
     for n in 4..=9 {
@@ -165,13 +165,13 @@ async fn a_denial_leaves_the_record_and_the_other_account_untouched() {
     let (scope, ..) = over_budget(&reply[0]).expect("nothing was left of the rule's");
     assert_eq!(scope, Scope::Rule);
     world.pass(10 * SECOND_US).await;
-    execute_in_vain(&budgets, 1, priced(11, LIMITS, TIGHT)).await;
+    execute_and_fail(&budgets, 1, priced(11, LIMITS, TIGHT)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_came_to_nothing_is_given_back() {
+async fn unused_withdrawals_are_refunded() {
     let world = World::start().await;
-    execute_in_vain(&Budgets::new(world.driver()), 1, priced(1, LIMITS, LIMITS)).await;
+    execute_and_fail(&Budgets::new(world.driver()), 1, priced(1, LIMITS, LIMITS)).await;
     let mut retries = JoinSet::new();
     for n in 2..=9 {
         let server = Budgets::new(world.driver());
@@ -203,7 +203,7 @@ async fn a_first_execution_is_deposited_once() {
 async fn retries_of_one_key_in_one_batch_pay_once() {
     let world = World::start().await;
     let budgets = Budgets::new(world.driver());
-    execute_in_vain(&budgets, 1, priced(1, LIMITS, LIMITS)).await;
+    execute_and_fail(&budgets, 1, priced(1, LIMITS, LIMITS)).await;
     let retries = (2..=40).map(|n| claiming(identity(1), priced(n, LIMITS, LIMITS))).collect();
     let replies = apply(&budgets, retries).await;
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
@@ -213,11 +213,11 @@ async fn retries_of_one_key_in_one_batch_pay_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn servers_side_by_side_execute_no_more_than_the_budget() {
+async fn concurrent_servers_execute_no_more_than_the_budget() {
     let world = World::start().await;
     let servers: Vec<_> = (0..4).map(|_| Arc::new(Budgets::new(world.driver()))).collect();
     for key in 1..=60 {
-        execute_in_vain(&servers[usize::from(key) % 4], key, priced(1, LIMITS, LIMITS)).await;
+        execute_and_fail(&servers[usize::from(key) % 4], key, priced(1, LIMITS, LIMITS)).await;
     }
     for server in &servers {
         server.flush().await.unwrap();

@@ -39,7 +39,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
 }
 
 #[tokio::test]
-async fn a_live_claim_is_repeated_for_its_owner_and_refused_to_others() {
+async fn a_live_claim_is_repeated_for_its_owner_and_rejected_for_others() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.pass(4 * SECOND_US).await;
@@ -147,7 +147,7 @@ async fn executions_that_may_have_had_an_effect_exhaust_a_key() {
 }
 
 #[tokio::test]
-async fn who_waited_for_a_failure_does_not_start_the_next_execution() {
+async fn a_request_that_waited_for_a_failure_does_not_start_the_next_execution() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
@@ -254,7 +254,7 @@ async fn stricter_terms_hold_what_was_left_to_be_executed_again() {
 }
 
 #[tokio::test]
-async fn a_long_history_forgets_its_oldest() {
+async fn a_long_history_drops_its_oldest_entries() {
     let world = World::start().await;
     let last = u8::try_from(HISTORY_MAX).unwrap() + 4;
     let terms = Terms { attempts_max: 100, ..terms(OnAmbiguous::Reexecute) };
@@ -274,7 +274,7 @@ async fn a_long_history_forgets_its_oldest() {
 }
 
 #[tokio::test]
-async fn what_comes_too_late_does_nothing() {
+async fn late_operations_do_nothing() {
     let world = World::start().await;
     let void_after = world.now();
     let event = Event::Filter { void_after, event: FilterEvent::Claim(claim(1)) };

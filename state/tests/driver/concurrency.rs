@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::support::{LEASE_US, World, claim, claiming, completing, identity, response, scattered};
 
-/// What one operation is answered.
+/// The reply to one operation.
 async fn one(store: Arc<Driver>, operation: latchkey_core::operation::Operation) -> Reply {
     store.apply(vec![operation]).await.unwrap().results.remove(0).unwrap()
 }
@@ -56,7 +56,7 @@ async fn a_take_over_never_overwrites_a_completion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn batches_side_by_side_lose_nothing() {
+async fn concurrent_batches_lose_nothing() {
     let world = World::start().await;
     let mut gateways = JoinSet::new();
     for gateway in 1..=8_u8 {

@@ -23,7 +23,7 @@ async fn a_text_is_added_once_read_and_deleted() {
 }
 
 #[tokio::test]
-async fn servers_side_by_side_lose_no_update() {
+async fn concurrent_servers_lose_no_update() {
     let world = World::start().await;
     let mut servers = JoinSet::new();
     for _ in 0..6 {

@@ -1,6 +1,6 @@
-//! Random histories: two servers by turns answer and keep what the core alone would.
+//! Random histories: two servers take turns. Their replies and records must match the core's.
 //!
-//! A history is a list of steps that speak of keys and executions by number.
+//! A history is a list of steps that refer to keys and executions by number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -153,12 +153,12 @@ fn view() -> impl Strategy<Value = View> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_histories_end_as_the_core_alone_has_them() {
+async fn random_histories_match_the_core() {
     let config = Config {
         cases: HISTORIES,
         rng_seed: match std::env::var("PROPTEST_RNG_SEED") {
             Ok(seed) => RngSeed::Fixed(seed.parse().expect("PROPTEST_RNG_SEED is a number")),
-            // The same histories in every run, so that a failure is one for everybody.
+            // Every run has the same histories, so you can reproduce a failure.
             Err(_) => RngSeed::Fixed(0x1a7c_4ee1),
         },
         failure_persistence: None,
@@ -352,7 +352,7 @@ impl Play {
 
     /// Compares what both keep.
     async fn compare(&mut self) {
-        // The first server reads the records, and so hears of the clock.
+        // The first server reads the records, and so learns the store's time.
         self.model.heard(0, self.world.now());
         for key in 0..KEYS {
             let expected = self.model.get(identity(key), self.world.now());
@@ -416,8 +416,8 @@ impl Play {
         Event::Operator { seen, event }
     }
 
-    /// What `execution` holds of `key`; where it never claimed, what a store that has lost the
-    /// record would hear.
+    /// The ticket of `execution` for `key`. If it never claimed, one as if the store had lost the
+    /// record.
     fn ticket(&self, key: u8, execution: u8) -> Ticket {
         self.tickets.get(&(key, execution)).cloned().unwrap_or_else(|| Ticket {
             execution: latchkey_core::record::ExecutionId([execution; 16]),

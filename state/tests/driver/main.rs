@@ -1,4 +1,4 @@
-//! The driver between the core and a store: what filters and operators are answered.
+//! The driver between the core and a store: its replies to filters and operators.
 //!
 //! The store is the one in memory, with a clock that tests move, and with pauses in which other
 //! servers come first. That the other stores do the same is shown by their own suite.

@@ -27,7 +27,7 @@ async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {
 }
 
 #[tokio::test]
-async fn of_two_gateways_with_different_names_exactly_one_gets_the_claim() {
+async fn exactly_one_of_two_gateways_with_different_names_gets_the_claim() {
     for other in [&["old"][..], &["new"], &["old", "new"], &["new", "old"]].repeat(20) {
         let world = World::start().await;
         let (a, b) = (world.driver(), world.another().await);

@@ -34,7 +34,7 @@ async fn a_release_lets_the_next_retry_execute() {
 }
 
 #[tokio::test]
-async fn a_running_execution_is_released_by_force_alone() {
+async fn only_a_forced_release_ends_a_running_execution() {
     let world = World::start().await;
     world.win(1, 1).await;
     world.pass(SECOND_US).await;
@@ -48,7 +48,7 @@ async fn a_running_execution_is_released_by_force_alone() {
 }
 
 #[tokio::test]
-async fn a_resolution_is_what_everybody_gets() {
+async fn all_retries_get_the_resolved_outcome() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     assert_eq!(world.operate(1, resolve(true)).await, OperatorReply::Resolved);
@@ -63,7 +63,7 @@ async fn a_resolution_is_what_everybody_gets() {
 }
 
 #[tokio::test]
-async fn forgetting_needs_an_outcome_or_a_retryable_key() {
+async fn deleting_needs_an_outcome_or_a_retryable_key() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     assert_eq!(world.operate(1, OperatorEvent::Forget).await, OperatorReply::Refused);

@@ -12,7 +12,7 @@ use crate::support::{
 
 const RENEWED: Reply = Reply::Renewed { lease_left_us: LEASE_US };
 
-/// What an execution holds that the store knows nothing of.
+/// A ticket that the store does not know.
 fn foreign(fence: Fence) -> Ticket {
     Ticket {
         execution: execution(9),

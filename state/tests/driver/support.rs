@@ -26,7 +26,7 @@ pub(crate) const LEASE_US: u64 = 10 * SECOND_US;
 pub(crate) const TTL_US: u64 = 60 * SECOND_US;
 pub(crate) const HELD_TTL_US: u64 = 90 * SECOND_US;
 
-/// Where clocks start: in 2027, so that times have as many digits as they will.
+/// Clocks start in 2027, so that times have a realistic number of digits.
 pub(crate) const START: StoreTime = StoreTime(1_800_000_000_000_000);
 
 /// The store in memory, which lets others go first before and after it does something.
@@ -112,7 +112,7 @@ impl World {
         }
     }
 
-    /// Lets `us` pass while nobody serves the store.
+    /// Lets `us` pass while no server uses the store.
     pub(crate) fn outage(&self, us: u64) {
         self.clock.advance(us);
     }
@@ -168,13 +168,13 @@ impl World {
         self.pass(REST_US).await;
     }
 
-    /// What an operator sees now, who must see something.
+    /// What an operator sees now. The key must exist.
     pub(crate) async fn seen(&self, key: u8) -> Seen {
         let record = self.record(key).await.expect("a record");
         Seen { fence: record.fence, revision: record.revision }
     }
 
-    /// Does what an operator asks who sees the record as it is.
+    /// Applies the event of an operator who has seen the current record.
     pub(crate) async fn operate(&self, key: u8, event: OperatorEvent) -> OperatorReply {
         let seen = self.seen(key).await;
         self.operate_seeing(key, seen, event).await
@@ -298,13 +298,13 @@ pub(crate) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
     }
 }
 
-/// An outcome with every byte in it, numbered so that two can be told apart.
+/// An outcome with every byte value in it. Outcomes with different `n` differ.
 pub(crate) fn response(n: u8) -> Sealed {
     let text = [n].into_iter().chain(0..=255).collect();
     Sealed { status: 201, version: 1, secret: "2026-12".to_owned(), salt: [n; 16], text }
 }
 
-/// `event`, with all the time in the world.
+/// `event`, without a deadline.
 pub(crate) fn in_time(event: FilterEvent) -> Event {
     Event::Filter { void_after: StoreTime(u64::MAX), event }
 }

@@ -9,7 +9,7 @@ use crate::support::{
 };
 
 #[tokio::test]
-async fn retention_ends_and_the_fence_goes_on() {
+async fn the_fence_keeps_growing_after_a_key_expires() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(SECOND_US).await;
@@ -26,7 +26,7 @@ async fn retention_ends_and_the_fence_goes_on() {
 }
 
 #[tokio::test]
-async fn what_expires_unresolved_is_counted_once() {
+async fn a_key_that_expires_unresolved_counts_once() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Retryable).await;

@@ -1,4 +1,4 @@
-//! Records that cannot be understood: refused, reported, not executed, left alone.
+//! Unreadable records are rejected and reported. They are not executed or changed.
 
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
@@ -85,7 +85,7 @@ async fn refuses_everything(kind: Damage) {
 }
 
 #[tokio::test]
-async fn a_corrupt_record_is_refused_and_left_alone() {
+async fn a_corrupt_record_is_rejected_and_left_alone() {
     refuses_everything(Damage::Garbage).await;
 }
 
@@ -95,7 +95,7 @@ async fn a_record_without_a_lease_is_not_taken_over() {
 }
 
 #[tokio::test]
-async fn a_record_of_a_newer_version_is_refused_and_left_alone() {
+async fn a_record_of_a_newer_version_is_rejected_and_left_alone() {
     refuses_everything(Damage::Newer).await;
 }
 

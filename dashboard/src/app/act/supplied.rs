@@ -38,7 +38,7 @@ impl Supplied {
         action != KeyAction::Resolve || is_complete && self.number().is_some()
     }
 
-    /// The status, and the response where there is one.
+    /// The status, and the response if there is one.
     pub(super) fn result(self) -> (u16, Option<SuppliedResponse>) {
         let kind = self.kind.get_untracked().trim().to_owned();
         let header = |value| HeaderLine { name: "content-type".to_owned(), value };
@@ -46,7 +46,7 @@ impl Supplied {
             headers: Some(kind).filter(|kind| !kind.is_empty()).map(header).into_iter().collect(),
             body: self.body.get_untracked(),
         });
-        // The button is off while it is no status.
+        // The button is disabled while the status is invalid.
         (self.number().unwrap_or(200), response)
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn drawing(
 ) -> AnyView {
     let (node, width) = (NodeRef::<Div>::new(), RwSignal::new(0));
     let fit = move || {
-        // The page may be left by now, and the chart with it.
+        // The page may be closed by now.
         let Some(Some(node)) = node.try_get_untracked() else { return };
         let now = u32::try_from(node.client_width()).unwrap_or_default();
         if width.try_get_untracked().is_some_and(|before| before != now) {

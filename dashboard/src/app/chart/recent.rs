@@ -28,7 +28,7 @@ impl Recent {
         if let Some(before) = before {
             add_earlier(&mut now, before);
         }
-        // The page may be left by now.
+        // The page may be closed by now.
         self.0.try_set_value(Some((query, now.clone())));
         Ok(now)
     }

@@ -15,7 +15,7 @@ use crate::logic::series::{by_rule, most_first, percent, rate};
 use crate::logic::time::count;
 use crate::logic::words;
 
-/// How many lines a table has: those below have next to nothing.
+/// The most rows of a table. Further ones have very small numbers.
 const LINES_MAX: usize = 20;
 
 /// By rule, by client, and by key.

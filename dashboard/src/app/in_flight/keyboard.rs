@@ -43,8 +43,7 @@ fn toggle(it: Page) {
     }
 }
 
-/// Opens the row under the keyboard. Where something has the focus, as its link has, the browser
-/// does that.
+/// Opens the current row. If an element has the focus, the browser handles the key.
 fn open(it: Page) {
     if let Some(identity) = it.current.get_untracked() {
         it.app.go(&crate::logic::route::Route::Key(identity), "");

@@ -16,13 +16,12 @@ use crate::logic::filters;
 use crate::logic::route::Route;
 use crate::logic::words;
 
-/// The id of a row's link, which has the focus when the row is under the keyboard.
+/// The id of a row's link. The link of the current row has the focus.
 pub(super) fn link_id(identity: &str) -> String {
     format!("key-{identity}")
 }
 
-/// The row. The box and the link stay as they are when the rest is drawn anew, so that the focus
-/// does too.
+/// The row. Its checkbox and link are not redrawn, so they keep the focus.
 pub(super) fn row(it: Page, row: Row) -> AnyView {
     let Row { identity, key } = row;
     let (key, here) = (key.read_only(), identity.clone());
@@ -62,7 +61,7 @@ fn toggled(it: Page, identity: String) -> impl Fn(MouseEvent) {
             it.selection
                 .update(|all| if shift { all.toggle_range(rows, &key) } else { all.toggle(&key) });
         });
-        // Where no more can be selected, the box must not look as if it were.
+        // If the selection is full, the box must not look checked.
         let selected = it.selection.with_untracked(|all| all.has(&identity));
         if let Some(target) = event.target().and_then(|it| it.dyn_into::<HtmlInputElement>().ok()) {
             target.set_checked(selected);

@@ -1,4 +1,4 @@
-//! The rows of the table, each of which changes by itself.
+//! The rows of the table. Each one updates separately.
 
 use latchkey_api::keys::KeySummary;
 use leptos::prelude::*;
@@ -21,7 +21,7 @@ pub(super) struct Rows {
 // === impl Rows ===
 
 impl Rows {
-    /// None.
+    /// No rows.
     pub(super) fn new() -> Self {
         Self { list: RwSignal::new(Vec::new()) }
     }

@@ -15,13 +15,13 @@ const PAGE: usize = 50;
 
 /// The table, or the reason if it is empty.
 pub(super) fn content(it: Page, poll: Poll) -> AnyView {
-    // Whether there are rows, whether there are on other pages, and whether there are filters.
+    // Whether this page has rows, whether other pages have rows, and whether filters are set.
     let found = Memo::new(move |_| {
         let found = |it: &Listed| (it.number > 0, it.total > 0, filters::narrows(&it.query));
         it.listed.with(|listed| listed.as_ref().map(found))
     });
     let drawn = move || match found.get() {
-        // The answer was to an older question.
+        // The response is for an older query.
         None => parts::waiting(),
         Some((true, ..)) => table(it),
         Some((_, true, _)) => page_end(it),

@@ -19,7 +19,7 @@ enum Content {
     Failed(Failure),
 }
 
-/// The response, where there is one.
+/// The response, if there is one.
 pub(super) fn response(it: Page, identity: String) -> AnyView {
     let stored =
         Memo::new(move |_| it.detail.with(|it| it.as_ref().and_then(|it| it.response.clone())));

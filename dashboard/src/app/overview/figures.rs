@@ -11,7 +11,7 @@ use crate::logic::route::Route;
 use crate::logic::series::{percent, rate, total};
 use crate::logic::time::{count, span};
 
-/// The name of each in the page, its label, and where it leads to.
+/// Each number's name in the page, its label and its link.
 const FIGURES: [(&str, &str, Route, &str); 7] = [
     ("in_flight", "In flight", Route::InFlight, ""),
     ("stuck", "Stuck", Route::InFlight, "?stuck=true"),
@@ -40,7 +40,8 @@ fn values(Statistics { open, ever, .. }: &Statistics, sums: &Sums, failures: u64
         share(sums.conflicts),
         share(sums.replays),
         (count(sums.re_executions), over_budget, sums.over_budget > 0),
-        // Never marked: the mark would stay for ever. New ones are among what needs attention.
+        // Never marked, because the mark would stay forever. New ones are listed as needing
+        // attention.
         (count(ever.suspected_duplicates), "all time".to_owned(), false),
         (count(failures), "requests rejected".to_owned(), failures > 0),
     ]

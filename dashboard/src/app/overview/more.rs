@@ -15,7 +15,7 @@ use crate::logic::time::count;
 use crate::logic::verdict::is_spent;
 use crate::logic::words;
 
-/// The window, and the rules there are.
+/// The choice of window and rule.
 pub(super) fn choices(app: App, data: page::Data<Data>) -> AnyView {
     view! {
         <div class="choices">

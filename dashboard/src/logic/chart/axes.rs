@@ -1,4 +1,4 @@
-//! Where times and values are in a drawing, and the labels that say so.
+//! The axes of a chart: positions and labels.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -19,7 +19,7 @@ pub(super) const BOTTOM: u64 = 174;
 /// must not look like a peak.
 const LINES_MAX: u64 = 4;
 
-/// How much room a time needs, and what may lie between two of them, in s.
+/// The room that a time label needs, and the possible steps between labels, in s.
 const TIME_WIDTH: u64 = 56;
 const TIMES_S: [u64; 11] = [10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600];
 
@@ -29,7 +29,7 @@ pub(super) struct Plot {
     pub(super) width: u64,
     /// How many points there are from left to right.
     pub(super) points: u64,
-    /// What lies between two lines of the scale, and its end.
+    /// The scale's step and its end.
     step: u64,
     top: u64,
 }
@@ -89,7 +89,7 @@ impl Plot {
             r#"<text class="y" x="{zone}" y="{below}">{}</text>"#,
             chart.zone(to_local)
         );
-        // Where clocks change within the chart, what is round before is not round after.
+        // If clocks change within the chart, round times shift.
         let every_s = usize::try_from(apart_s.min(60)).unwrap_or(60);
         let first_s = chart.from_s.next_multiple_of(apart_s.min(60));
         for at_s in (first_s..chart.from_s + length_s).step_by(every_s) {
@@ -104,7 +104,7 @@ impl Plot {
     }
 }
 
-/// The least of 1, 2, 5, 10, … of which a few reach `highest`.
+/// The smallest of 1, 2, 5, 10, … that reaches `highest` in a few steps.
 fn step(highest: u64) -> u64 {
     let mut power = 1_u64;
     while power.saturating_mul(5 * LINES_MAX) < highest {

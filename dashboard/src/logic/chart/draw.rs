@@ -55,7 +55,7 @@ fn of(texts: &[&'static str; 7], number: u8) -> &'static str {
     texts.get(usize::from(number.saturating_sub(1))).copied().unwrap_or_default()
 }
 
-/// What is drawn how. Screen readers have the table.
+/// The legend. Screen readers use the table.
 fn legend(chart: &Chart, id: &str) -> String {
     if chart.layers.len() < 2 {
         return String::new();
@@ -107,7 +107,7 @@ fn bars(sink: &mut String, chart: &Chart, id: &str, plot: Plot) {
         let mut path = String::new();
         for ((at, value), below) in (0..).zip(&layer.values).zip(&mut below) {
             let Some(value) = value.filter(|value| *value > 0) else { continue };
-            // What happened is seen, be it but a pixel among thousands of others.
+            // Every value above zero gets at least one pixel.
             let height = (BOTTOM - plot.y(value)).max(1);
             let (from, x) = (*below, plot.x(at));
             let width = (plot.x(at + 1) - x).saturating_sub(1).max(1);
@@ -118,7 +118,7 @@ fn bars(sink: &mut String, chart: &Chart, id: &str, plot: Plot) {
     }
 }
 
-/// A line, which has gaps where there is no value. A value alone is a dash of its point's width.
+/// A line with gaps for missing values. A single value is a dash as wide as its point.
 fn line(sink: &mut String, layer: &Layer, plot: Plot) {
     let (mut path, mut drawing) = (String::new(), false);
     for (at, value) in (0..).zip(&layer.values) {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn bars_stand_upon_each_other() {
+    fn bars_are_stacked() {
         let svg = drawing(&outcomes(&points()), |at_s| at_s, "out", "Outcomes", 640);
         // 3 first executions, and a conflict upon them, of at most 8.
         assert!(svg.contains("M56 174V112h"), "{svg}");
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_rare_is_seen_beside_what_is_not() {
+    fn small_values_are_visible_next_to_large_ones() {
         let sums = latchkey_api::statistics::Sums {
             first_executions: 100_000,
             conflicts: 1,
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_has_gaps_where_there_is_nothing() {
+    fn a_line_has_gaps_for_missing_values() {
         let svg = drawing(&conflict_rate(&points()), |at_s| at_s, "rate", "Conflict rate", 640);
         let line = svg.split("class=\"line s4\" d=\"").nth(1).unwrap();
         assert_eq!(line.split('"').next().unwrap().matches('M').count(), 2, "{line}");

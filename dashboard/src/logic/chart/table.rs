@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::{Chart, ToLocal};
 
-/// The points of the chart in which anything is, the latest first, as the rows of a table.
+/// The chart's non-empty points as table rows, the latest first.
 #[must_use]
 pub fn table(chart: &Chart, to_local: ToLocal) -> String {
     let mut table = format!(r#"<thead><tr><th scope="col">From ({})</th>"#, chart.zone(to_local));
@@ -37,7 +37,7 @@ mod tests {
     use crate::logic::chart::tests::points;
 
     #[test]
-    fn rows_are_where_something_happened() {
+    fn only_points_with_requests_have_rows() {
         let table = table(&conflicts(&points()), |at_s| at_s);
         assert_eq!(table.matches("<tr><th scope=\"row\">").count(), 1, "{table}");
         assert!(table.contains(

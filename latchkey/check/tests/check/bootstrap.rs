@@ -1,4 +1,4 @@
-//! What is in `deploy/`, which nothing is wrong with, and changes of it.
+//! The valid files in `deploy/`, and ways to change them.
 
 use latchkey_check::{Document, Findings, check};
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ impl Bootstrap {
         Self(serde_saphyr::from_str(BOOTSTRAP).unwrap())
     }
 
-    /// What stands at a path, made where there is nothing.
+    /// The value at a path. It is created if it is missing.
     pub(crate) fn at(&mut self, path: &str) -> &mut Value {
         within(&mut self.0, path)
     }
@@ -101,11 +101,11 @@ impl Bootstrap {
 
     /// What is found in it alone.
     pub(crate) fn findings(&self) -> Findings {
-        self.findings_beside(None)
+        self.findings_with_file(None)
     }
 
-    /// What is found in it beside a file for the filter.
-    pub(crate) fn findings_beside(&self, filter: Option<&str>) -> Findings {
+    /// Its findings, together with a file for the filter.
+    pub(crate) fn findings_with_file(&self, filter: Option<&str>) -> Findings {
         let filter = filter.map(|text| document("filter.json", text));
         let envoy = document("envoy.yaml", &self.0.to_string());
         check(filter.as_ref(), Some(&envoy)).unwrap()
@@ -125,7 +125,7 @@ pub(crate) fn ids(found: &Findings) -> Vec<&'static str> {
     found.all().iter().map(|it| it.lint.id()).collect()
 }
 
-/// An HTTP filter of this type, of which no more is said.
+/// An HTTP filter of this type, without settings.
 pub(crate) fn filter(name: &str, kind: &str) -> Value {
     let kind = format!("type.googleapis.com/envoy.extensions.filters.http.{kind}");
     json!({ "name": name, "typed_config": { "@type": kind } })

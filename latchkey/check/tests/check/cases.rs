@@ -7,7 +7,7 @@ use crate::bootstrap::{
     Bootstrap, certificates, cluster_policy, cors, filter, http_options, jwt, remove,
 };
 
-/// What is found, and what has to be changed for that.
+/// Each finding, and a change that causes it.
 type Case = (&'static str, fn(&mut Bootstrap));
 
 #[rustfmt::skip]
@@ -270,7 +270,7 @@ fn each_change_causes_one_finding() {
 
 #[test]
 fn every_lint_has_a_change() {
-    // It takes a file beside the document: see `told`.
+    // It needs a second file, so it has a test of its own.
     let apart = [Lint::ConfigurationDiffers];
     let made: Vec<&str> = CASES
         .iter()

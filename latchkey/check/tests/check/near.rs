@@ -13,7 +13,7 @@ fn clean(change: impl FnOnce(&mut Bootstrap)) {
     assert_eq!(bootstrap.ids(), [""; 0]);
 }
 
-/// Puts a route before the one that there is, in a listener.
+/// Puts a route before a listener's existing one.
 fn route_first(it: &mut Bootstrap, listener: usize, route: Value) {
     let routes = it.manager(listener, "route_config.virtual_hosts.0.routes");
     routes.as_array_mut().unwrap().insert(0, route);

@@ -99,11 +99,11 @@ fn text_output_counts_no_findings() {
 fn a_file_overrides_the_embedded_configuration() {
     let mut it = Bootstrap::new();
     let embedded = it.plugin("configuration.value").as_str().unwrap().to_owned();
-    assert_eq!(ids(&it.findings_beside(Some(&embedded))), [""; 0]);
+    assert_eq!(ids(&it.findings_with_file(Some(&embedded))), [""; 0]);
     let other = embedded.replace("30000", "59000");
-    assert_eq!(ids(&it.findings_beside(Some(&other))), ["configuration-differs"]);
+    assert_eq!(ids(&it.findings_with_file(Some(&other))), ["configuration-differs"]);
     let longer = embedded.replace("30000", "60000");
-    let found = it.findings_beside(Some(&longer));
+    let found = it.findings_with_file(Some(&longer));
     let expected = [
         "inner-timeout-too-short",
         "outer-timeout-too-short",
@@ -112,7 +112,7 @@ fn a_file_overrides_the_embedded_configuration() {
     ];
     assert_eq!(ids(&found), expected);
     *it.plugin("configuration") = serde_json::Value::Null;
-    assert_eq!(ids(&it.findings_beside(Some(&embedded))), ["configuration-differs"]);
+    assert_eq!(ids(&it.findings_with_file(Some(&embedded))), ["configuration-differs"]);
 }
 
 #[test]

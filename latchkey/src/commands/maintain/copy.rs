@@ -68,7 +68,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
     let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.at_us));
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.at_us }), &text);
-    // So that a nightly job does not replace the good backups.
+    // A nightly job must not replace the good backups.
     stamp.open_loss().map_or(Ok(()), |it| {
         let lost = loss::sentence(&loss::view(it));
         Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))

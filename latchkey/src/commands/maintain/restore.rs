@@ -51,7 +51,7 @@ pub(super) async fn restore(
 ) -> Result<(), Failure> {
     let backup = Opened::file(file)?;
     backup.verify(true).await?;
-    // A backup of an older version does not say whose it is.
+    // A backup of an older version does not name its store.
     let is_named = backup.ask(whole_stamp(&*backup.store)).await?.is_some();
     let mut stamp = backup.stamp().await?;
     let to = Opened::at(locate(arguments, Absent::Make)?).await?;
