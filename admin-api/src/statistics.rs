@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use latchkey_api::latency::{BOUNDS_MS, BUCKETS, percentile};
 use latchkey_api::problem::Code;
 use latchkey_api::statistics::{
-    BOUNDS_MS, By, ConflictList, Ever, KeyConflicts, Span, Statistics, StatisticsQuery, Sums, Whole,
+    By, ConflictList, Ever, KeyConflicts, Span, Statistics, StatisticsQuery, Sums, Whole,
 };
 use latchkey_core::counter::Counts;
 use latchkey_state::statistics::{Clash, Row, Statistic, Width, read};
@@ -123,53 +124,14 @@ pub(super) fn sum(rows: Vec<Row>) -> Sums {
 }
 
 fn none() -> Sums {
-    let times = vec![0; BOUNDS_MS.len() + 1];
+    let times = vec![0; BUCKETS];
     Sums { claim_ms: times.clone(), complete_ms: times, ..Sums::default() }
 }
 
 fn add(sums: &mut Sums, what: Statistic, n: u64) {
-    if let Some(count) = count_of(sums, what) {
+    if let Some(count) = sums.get_mut(what) {
         *count += n;
-        return;
     }
-    let time = |times: &[Statistic]| times.iter().position(|time| *time == what);
-    let slot = match time(&Statistic::CLAIM_TIMES) {
-        Some(at) => sums.claim_ms.get_mut(at),
-        None => time(&Statistic::COMPLETE_TIMES).and_then(|at| sums.complete_ms.get_mut(at)),
-    };
-    if let Some(slot) = slot {
-        *slot += n;
-    }
-}
-
-/// The count that `what` is, unless it is a time.
-fn count_of(sums: &mut Sums, what: Statistic) -> Option<&mut u64> {
-    let counts: [(Statistic, &mut u64); 23] = [
-        (Statistic::FirstExecutions, &mut sums.first_executions),
-        (Statistic::ReExecutions, &mut sums.re_executions),
-        (Statistic::Replays, &mut sums.replays),
-        (Statistic::Conflicts, &mut sums.conflicts),
-        (Statistic::Mismatches, &mut sums.mismatches),
-        (Statistic::RetryLater, &mut sums.retry_later),
-        (Statistic::Held, &mut sums.held),
-        (Statistic::Exhausted, &mut sums.exhausted),
-        (Statistic::OverBudget, &mut sums.over_budget),
-        (Statistic::Fenced, &mut sums.fenced),
-        (Statistic::Completions, &mut sums.completions),
-        (Statistic::Failures, &mut sums.failures),
-        (Statistic::UnknownResults, &mut sums.unknown_results),
-        (Statistic::Duplicates, &mut sums.duplicates),
-        (Statistic::Unkeyed, &mut sums.unkeyed),
-        (Statistic::StateFailures, &mut sums.state_failures),
-        (Statistic::Observed, &mut sums.observed.requests),
-        (Statistic::ObservedPrevented, &mut sums.observed.prevented),
-        (Statistic::ObservedAllowed, &mut sums.observed.allowed),
-        (Statistic::ObservedBlocked, &mut sums.observed.blocked),
-        (Statistic::ObservedAlike, &mut sums.observed.alike),
-        (Statistic::ObservedReused, &mut sums.observed.key_reused),
-        (Statistic::ObservedRejected, &mut sums.observed.rejected),
-    ];
-    counts.into_iter().find(|(statistic, _)| *statistic == what).map(|(_, count)| count)
 }
 
 fn wholes(spans: &[Span]) -> Vec<Whole> {
@@ -196,16 +158,9 @@ fn whole(rule: &str, client: &str, sums: Sums) -> Whole {
     }
 }
 
-/// The least bound within which so many of a hundred are.
+/// The upper bound of the bucket with this percentile. The last bucket has no bound.
 fn quantile(times: &[u64], percent: u64) -> Option<u64> {
-    let all: u64 = times.iter().sum();
-    let wanted = (all * percent).div_ceil(100).max(1);
-    let mut sum = 0;
-    let within = times.iter().position(|count| {
-        sum += count;
-        sum >= wanted
-    })?;
-    BOUNDS_MS.get(within).copied()
+    BOUNDS_MS.get(percentile(times, percent)?).copied()
 }
 
 #[cfg(test)]
@@ -217,15 +172,14 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_those_of_the_store_and_every_statistic_has_its_place() {
-        assert_eq!(BOUNDS_MS, latchkey_state::statistics::BOUNDS_MS);
-        for what in Statistic::ALL {
-            let mut sums = none();
-            add(&mut sums, *what, 3);
-            let times = sums.claim_ms.iter().chain(&sums.complete_ms).sum::<u64>();
-            let counted = count_of(&mut sums, *what).map_or(0, |count| *count);
-            assert_eq!(times + counted, 3, "{what:?} is lost");
+    fn every_statistic_has_its_own_position_and_number() {
+        let mut sums = none();
+        for position in 0..Statistic::COUNT {
+            let what = Statistic::at(position).unwrap();
+            add(&mut sums, what, 3);
+            assert_eq!((what.position(), sums.get_mut(what).copied()), (position, Some(3)));
         }
+        assert_eq!(Statistic::at(Statistic::COUNT), None);
     }
 
     #[test]

@@ -10,7 +10,6 @@
 
 pub mod budgets;
 pub mod clock;
-mod counted;
 pub mod driver;
 pub mod endpoint;
 #[cfg(feature = "faulty")]

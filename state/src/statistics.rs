@@ -14,12 +14,12 @@ mod gathered;
 mod incidents;
 mod kept;
 mod note;
-mod statistic;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
+pub use latchkey_api::statistics::Statistic;
 use latchkey_core::time::StoreTime;
 
 pub use clashes::{CLASH_KEPT_S, CLASHES_MAX, Clash};
@@ -28,7 +28,6 @@ pub use incidents::{IncidentCounts, RULES_MAX};
 pub(crate) use kept::minute;
 pub use kept::{read, sweep};
 pub(crate) use note::{CountedOperation, Note};
-pub use statistic::{BOUNDS_MS, Statistic};
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);

@@ -32,7 +32,7 @@ async fn statistics_show_request_outcomes_and_open_keys() {
         (now_s, "other", Statistic::Replays, 2),
         (now_s - 120, "acme", Statistic::FirstExecutions, 10),
         (now_s - 1_800, "acme", Statistic::FirstExecutions, 100),
-        (now_s, "acme", Statistic::CLAIM_TIMES[2], 9),
+        (now_s, "acme", Statistic::ClaimTime(2), 9),
     ] {
         counted.add(at_s, "payments", client, what, n);
     }

@@ -3,26 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-/// Numbers of requests that rules only observed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Observed {
-    /// All of them.
-    pub requests: u64,
-    /// Requests that ran twice, which the rule would have prevented.
-    pub prevented: u64,
-    /// Requests that ran twice, which the rule would have allowed, because the first result was
-    /// unknown.
-    pub allowed: u64,
-    /// Requests that ran after an error. The rule would have returned the error again, or held the key.
-    pub blocked: u64,
-    /// Requests without a key that look like retries.
-    pub alike: u64,
-    /// Requests whose key was already used for a different request.
-    pub key_reused: u64,
-    /// Requests that the rule would have rejected for another reason, such as a missing key.
-    pub rejected: u64,
-}
+pub use crate::sums::Observed;
 
 /// What a rule would have done with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr)]
@@ -81,17 +62,6 @@ pub struct ObservationList {
 // === impl Observed ===
 
 impl Observed {
-    /// Adds the numbers of `other`.
-    pub const fn join(&mut self, other: &Self) {
-        self.requests += other.requests;
-        self.prevented += other.prevented;
-        self.allowed += other.allowed;
-        self.blocked += other.blocked;
-        self.alike += other.alike;
-        self.key_reused += other.key_reused;
-        self.rejected += other.rejected;
-    }
-
     /// Requests that ran, although they had run before.
     #[must_use]
     pub const fn ran_twice(&self) -> u64 {

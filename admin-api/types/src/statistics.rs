@@ -3,10 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-use crate::observations::Observed;
-
-/// The upper bounds of the latency buckets, in ms. One more bucket counts everything above.
-pub const BOUNDS_MS: [u64; 10] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];
+pub use crate::sums::{Statistic, Sums};
 
 /// How requests are grouped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
@@ -51,57 +48,6 @@ pub struct StatisticsQuery {
     /// Only requests of this client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-}
-
-/// Numbers of requests by outcome.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct Sums {
-    /// Requests that ran as the first with their key.
-    pub first_executions: u64,
-    /// Retries that ran.
-    pub re_executions: u64,
-    /// Requests that got a stored response.
-    pub replays: u64,
-    /// Requests that came while another request with the same key was running.
-    pub conflicts: u64,
-    /// Requests whose key was already used for a different request.
-    pub mismatches: u64,
-    /// Retries that came too early.
-    pub retry_later: u64,
-    /// Requests whose key needs a decision.
-    pub held: u64,
-    /// Retries of keys without attempts left.
-    pub exhausted: u64,
-    /// Retries that a retry budget rejected.
-    pub over_budget: u64,
-    /// Outcomes that were rejected because another execution had taken over.
-    pub fenced: u64,
-    /// Final outcomes.
-    pub completions: u64,
-    /// Executions that ended without a final outcome. They are not counted by rule.
-    pub failures: u64,
-    /// Requests that ended without a known result.
-    #[serde(default)]
-    pub unknown_results: u64,
-    /// Requests that may have run twice.
-    #[serde(default)]
-    pub duplicates: u64,
-    /// Requests without a key, if the rule does not require one. They are not counted by rule.
-    #[serde(default)]
-    pub unkeyed: u64,
-    /// Requests that could not claim their key, because the server or the store was unavailable.
-    /// They are not counted by rule.
-    #[serde(default)]
-    pub state_failures: u64,
-    /// Requests that rules only observed.
-    #[serde(default)]
-    pub observed: Observed,
-    /// Claims by store latency. The buckets end at 1, 2, 5, 10, 20, 50, 100, 200, 500 and 1000 ms;
-    /// the last one counts slower claims.
-    pub claim_ms: Vec<u64>,
-    /// Final outcomes by store latency, in the same buckets.
-    pub complete_ms: Vec<u64>,
 }
 
 /// The numbers of one span of time.
@@ -230,53 +176,4 @@ pub struct Statistics {
     pub ever: Ever,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
-}
-
-// === impl Sums ===
-
-impl Sums {
-    /// Adds the numbers of `other`.
-    pub fn join(&mut self, other: &Self) {
-        self.first_executions += other.first_executions;
-        self.re_executions += other.re_executions;
-        self.replays += other.replays;
-        self.conflicts += other.conflicts;
-        self.mismatches += other.mismatches;
-        self.retry_later += other.retry_later;
-        self.held += other.held;
-        self.exhausted += other.exhausted;
-        self.over_budget += other.over_budget;
-        self.fenced += other.fenced;
-        self.completions += other.completions;
-        self.failures += other.failures;
-        self.unknown_results += other.unknown_results;
-        self.duplicates += other.duplicates;
-        self.unkeyed += other.unkeyed;
-        self.state_failures += other.state_failures;
-        self.observed.join(&other.observed);
-        join_all(&mut self.claim_ms, &other.claim_ms);
-        join_all(&mut self.complete_ms, &other.complete_ms);
-    }
-
-    /// Requests with a key: executed, replayed or rejected.
-    #[must_use]
-    pub const fn requests(&self) -> u64 {
-        self.first_executions
-            + self.re_executions
-            + self.replays
-            + self.conflicts
-            + self.mismatches
-            + self.refused()
-    }
-
-    /// Retries that were rejected for another reason than a conflict or a mismatch.
-    #[must_use]
-    pub const fn refused(&self) -> u64 {
-        self.retry_later + self.held + self.exhausted + self.over_budget
-    }
-}
-
-fn join_all(numbers: &mut Vec<u64>, others: &[u64]) {
-    numbers.resize(numbers.len().max(others.len()), 0);
-    numbers.iter_mut().zip(others).for_each(|(number, other)| *number += other);
 }

@@ -5,7 +5,8 @@
 
 use std::ops::Range;
 
-use latchkey_api::statistics::{BOUNDS_MS, Statistics, Sums, Whole};
+use latchkey_api::latency::{BOUNDS_MS, percentile};
+use latchkey_api::statistics::{Statistics, Sums, Whole};
 
 /// The most points of a chart: with a width of a few pixels each.
 pub const POINTS_MAX: u64 = 120;
@@ -114,14 +115,7 @@ pub fn percent(thousandths: u64) -> String {
 /// A percentile of latencies in ms, or [`OVER_MS`] above the last bucket. `None` without data.
 #[must_use]
 pub fn quantile_ms(counts: &[u64], percent: u64) -> Option<u64> {
-    let all: u64 = counts.iter().sum();
-    let mut below = 0;
-    let reached = |(bound, count): (u64, &u64)| {
-        below += count;
-        (below * 100 >= all * percent).then_some(bound)
-    };
-    let bounds = BOUNDS_MS.into_iter().chain([OVER_MS]);
-    if all == 0 { None } else { bounds.zip(counts).find_map(reached) }
+    percentile(counts, percent).map(|bucket| BOUNDS_MS.get(bucket).copied().unwrap_or(OVER_MS))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use latchkey_core::counter::{Counter, Counts};
 use latchkey_state::Driver;
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
-use latchkey_state::statistics::BOUNDS_MS;
+use latchkey_api::latency::BOUNDS_MS;
 use tokio::time::timeout;
 
 use super::StoreHealth;

@@ -3,10 +3,29 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use latchkey_api::latency::{BUCKETS, bucket};
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 
-use crate::counted::counted;
-use crate::statistics::BOUNDS_MS;
+/// Defines an enum whose values are counted: its values and their names in one place.
+macro_rules! counted {
+    ($(#[$doc:meta])* $name:ident { $($(#[$value_doc:meta])* $value:ident = $text:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum $name { $($(#[$value_doc])* $value,)* }
+
+        impl $name {
+            /// All of them.
+            pub const ALL: &'static [Self] = &[$(Self::$value),*];
+
+            /// The name in metrics.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$value => $text,)* }
+            }
+        }
+    };
+}
+
 
 counted! {
     /// What a filter asked for.
@@ -87,8 +106,8 @@ counted! {
 pub struct Meters {
     operations: [[AtomicU64; ResultKind::ALL.len()]; OperationKind::ALL.len()],
     batches: [AtomicU64; BatchResult::ALL.len()],
-    /// Batches by how long the store took, one number for each of [`BOUNDS_MS`] and one for more.
-    store_times: [AtomicU64; BOUNDS_MS.len() + 1],
+    /// Batches by the bucket of the store's latency.
+    store_times: [AtomicU64; BUCKETS],
     store_us: AtomicU64,
 }
 
@@ -111,10 +130,9 @@ impl Meters {
         self.batches.get(result as usize).map_or(0, |count| count.load(Ordering::Relaxed))
     }
 
-    /// Answered batches over which the store took up to each of [`BOUNDS_MS`], then all of them, and
-    /// how long it took in all.
+    /// The cumulative number of answered batches for each latency bucket, and their total time.
     #[must_use]
-    pub fn store_times(&self) -> ([u64; BOUNDS_MS.len() + 1], Duration) {
+    pub fn store_times(&self) -> ([u64; BUCKETS], Duration) {
         let mut sum = 0;
         let times = self.store_times.each_ref().map(|count| {
             sum += count.load(Ordering::Relaxed);
@@ -124,8 +142,7 @@ impl Meters {
     }
 
     pub(super) fn store_took(&self, took: Duration) {
-        let bound = BOUNDS_MS.partition_point(|ms| Duration::from_millis(*ms) < took);
-        if let Some(count) = self.store_times.get(bound) {
+        if let Some(count) = self.store_times.get(bucket(took)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
         let us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);

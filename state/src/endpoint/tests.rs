@@ -5,6 +5,7 @@ use std::task::Poll;
 use async_trait::async_trait;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::http::{HeaderMap, Method, StatusCode};
+use latchkey_api::latency::BUCKETS;
 use latchkey_core::budget::Budget;
 use latchkey_core::counter::Counts;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
@@ -560,7 +561,8 @@ async fn request_outcomes_are_counted_by_rule_and_client() {
     assert_eq!(n(&[Statistic::FirstExecutions]), 2, "of those that failed nothing is known");
     let others = [Statistic::Conflicts, Statistic::Completions, Statistic::Replays];
     assert_eq!(others.map(|it| n(&[it])), [1, 1, 1]);
-    assert_eq!((n(&Statistic::CLAIM_TIMES), n(&Statistic::COMPLETE_TIMES)), (4, 1));
+    let times = [Statistic::ClaimTime, Statistic::CompleteTime];
+    assert_eq!(times.map(|time| (0..BUCKETS).map(|at| n(&[time(at)])).sum::<u64>()), [4, 1]);
     let clashes = bench.endpoint.statistics().clashes(StoreTime(0));
     let known: Vec<_> = clashes.iter().map(|it| (&*it.client, it.conflicts)).collect();
     assert_eq!(known, [("acme", 1)], "which key it was that two requests came with");

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use latchkey_api::latency::bucket;
 use latchkey_core::time::StoreTime;
 
 use super::clashes::{Clash, Clashes};
@@ -35,7 +36,7 @@ const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 const UNGUARDED_MAX: u64 = 100_000_000;
 
 /// How often each statistic was counted in each part.
-type Tally = [[u64; Statistic::ALL.len()]; PARTS];
+type Tally = [[u64; Statistic::COUNT]; PARTS];
 
 /// What this server has counted.
 #[derive(Debug)]
@@ -107,10 +108,10 @@ impl Statistics {
         for Note { counted, what } in notes {
             let (rule, client, time) = match counted {
                 CountedOperation::Claim(who) => {
-                    (&*who.rule, &*who.client, Some(Statistic::claim_time(took)))
+                    (&*who.rule, &*who.client, Some(Statistic::ClaimTime(bucket(took))))
                 }
                 CountedOperation::Complete(who) => {
-                    (&*who.rule, &*who.client, Some(Statistic::complete_time(took)))
+                    (&*who.rule, &*who.client, Some(Statistic::CompleteTime(bucket(took))))
                 }
                 CountedOperation::Fail => (NO_RULE, OTHERS, None),
                 CountedOperation::Other => continue,
@@ -188,10 +189,10 @@ impl Span {
         if !self.has(rule, client) {
             self.pairs += 1;
             let clients = self.rules.entry(Arc::from(rule)).or_default();
-            clients.insert(Arc::from(client), Box::new([[0; Statistic::ALL.len()]; PARTS]));
+            clients.insert(Arc::from(client), Box::new([[0; Statistic::COUNT]; PARTS]));
         }
         let tally = self.rules.get_mut(rule).and_then(|clients| clients.get_mut(client));
-        let count = tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what as usize));
+        let count = tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what.position()));
         if let Some(count) = count {
             *count = count.saturating_add(n);
             self.changed = true;

@@ -11,12 +11,12 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 /// How many entries are read at once.
 const CHUNK: usize = 20;
 
-/// A rule and a client, and how often what happened to them: the part of the minute, the place in
-/// [`Statistic::ALL`], and the number.
+/// A rule and a client, and their counts: the part of the minute, the
+/// [position](Statistic::position), and the number.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Pair(String, String, Vec<(u8, u8, u64)>);
 
-pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::ALL.len()]]) -> Pair {
+pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) -> Pair {
     let counts = (0..).zip(parts).flat_map(|(part, counts)| {
         (0..).zip(counts).filter(|(_, n)| **n > 0).map(move |(what, n)| (part, what, *n))
     });
@@ -43,7 +43,7 @@ pub(super) async fn write(
 pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for Row { rule, client, what, n, .. } in rows {
-        pairs.entry((rule, client)).or_default().push((0, what as u8, n));
+        pairs.entry((rule, client)).or_default().push((0, what.position() as u8, n));
     }
     let pairs: Vec<_> =
         pairs.into_iter().map(|((rule, client), it)| Pair(rule, client, it)).collect();
@@ -88,9 +88,9 @@ pub async fn read(
                     let at_s = start_of(name) + u64::from(part) * Width::TenSeconds.seconds();
                     let start_s = width.start(at_s);
                     // A newer version may count more.
-                    let what = Statistic::ALL.get(usize::from(what));
+                    let what = Statistic::at(usize::from(what));
                     if let Some(what) = what.filter(|_| range.contains(&start_s)) {
-                        *sums.entry((start_s, *what)).or_default() += n;
+                        *sums.entry((start_s, what)).or_default() += n;
                     }
                 }
             }

@@ -251,16 +251,16 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
     statistics.flush(&world.driver).await.unwrap();
     let rows = world.rows(Width::TenSeconds).await;
     let found: Vec<_> =
-        rows.iter().map(|it| (&*it.rule, &*it.client, it.what.name(), it.n)).collect();
+        rows.iter().map(|it| (&*it.rule, &*it.client, it.what, it.n)).collect();
     assert_eq!(
         found,
         [
-            (NO_RULE, OTHERS, "failures", 1),
-            ("r", "a", "first_executions", 1),
-            ("r", "a", "mismatches", 1),
-            ("r", "a", "claim_ms_le_5", 2),
-            ("r", "b", "completions", 1),
-            ("r", "b", "complete_ms_le_5", 1),
+            (NO_RULE, OTHERS, Statistic::Failures, 1),
+            ("r", "a", Statistic::FirstExecutions, 1),
+            ("r", "a", Statistic::Mismatches, 1),
+            ("r", "a", Statistic::ClaimTime(2), 2),
+            ("r", "b", Statistic::Completions, 1),
+            ("r", "b", Statistic::CompleteTime(2), 1),
         ]
     );
     assert_eq!(world.store.writes.load(Ordering::SeqCst), 1, "nothing new is not written again");

@@ -64,8 +64,9 @@ fn collections_and_statistics_keep_their_positions() {
         observed observed_prevented observed_allowed observed_alike observed_reused
         observed_rejected observed_blocked";
     for (position, name) in statistics.split_whitespace().enumerate() {
-        assert_eq!(Statistic::ALL[position].name(), name);
+        assert_eq!(Statistic::from_name(name).map(Statistic::position), Some(position), "{name}");
     }
+    assert_eq!(Statistic::from_name("first executions"), None);
 }
 
 #[test]

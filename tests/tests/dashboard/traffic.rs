@@ -71,9 +71,9 @@ fn shares(load: f64, severity: f64) -> [(Statistic, f64); 9] {
         (Statistic::ReExecutions, 0.002 + 0.2 * severity),
         (Statistic::Conflicts, 0.008 + 0.008 * load + 0.25 * severity),
         (Statistic::Mismatches, 0.000_05),
-        (Statistic::ClaimMs1, 0.85),
-        (Statistic::ClaimMs2, 0.19 + 0.6 * severity),
-        (Statistic::ClaimMs5, 0.03 * load * load),
-        (Statistic::ClaimMs10, 0.1 * severity),
+        (Statistic::ClaimTime(0), 0.85),
+        (Statistic::ClaimTime(1), 0.19 + 0.6 * severity),
+        (Statistic::ClaimTime(2), 0.03 * load * load),
+        (Statistic::ClaimTime(3), 0.1 * severity),
     ]
 }

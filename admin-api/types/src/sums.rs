@@ -1,0 +1,206 @@
+//! The table of all statistics. To add one, add a row with the next free position.
+
+use serde::{Deserialize, Serialize};
+use strum::EnumString;
+
+use crate::latency::{BOUNDS_MS, BUCKETS};
+
+/// Defines [`Sums`], [`Observed`] and [`Statistic`] from rows of `field: Variant = position`.
+macro_rules! statistics {
+    (
+        Sums { $($(#[$meta:meta])* $field:ident: $name:ident = $at:literal,)* }
+        Observed { $($(#[$o_meta:meta])* $o_field:ident: $o_name:ident = $o_at:literal,)* }
+    ) => {
+        /// Numbers of requests by outcome.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+        pub struct Sums {
+            $($(#[$meta])* pub $field: u64,)*
+            /// Requests that rules only observed.
+            #[serde(default)]
+            pub observed: Observed,
+            /// Claims by store latency. The buckets end at 1, 2, 5, 10, 20, 50, 100, 200, 500 and 1000 ms;
+            /// the last one counts slower claims.
+            pub claim_ms: Vec<u64>,
+            /// Final outcomes by store latency, in the same buckets.
+            pub complete_ms: Vec<u64>,
+        }
+
+        /// Numbers of requests that rules only observed.
+        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+        pub struct Observed {
+            $($(#[$o_meta])* pub $o_field: u64,)*
+        }
+
+        /// One of the numbers in [`Sums`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, EnumString)]
+        #[strum(serialize_all = "snake_case")]
+        pub enum Statistic {
+            $(#[doc = concat!("[`Sums::", stringify!($field), "`].")] $name,)*
+            $(#[doc = concat!("[`Observed::", stringify!($o_field), "`].")] $o_name,)*
+            /// A [bucket](crate::latency::bucket) of [`Sums::claim_ms`].
+            #[strum(disabled)]
+            ClaimTime(usize),
+            /// A bucket of [`Sums::complete_ms`].
+            #[strum(disabled)]
+            CompleteTime(usize),
+        }
+
+        impl Statistic {
+            /// The number of positions.
+            pub const COUNT: usize = [$($at,)* $($o_at,)*].len() + 2 * BUCKETS;
+
+            /// Its position in stores.
+            #[must_use]
+            pub const fn position(self) -> usize {
+                match self {
+                    $(Self::$name => $at,)*
+                    $(Self::$o_name => $o_at,)*
+                    Self::ClaimTime(bucket) => CLAIM_TIMES + bucket,
+                    Self::CompleteTime(bucket) => COMPLETE_TIMES + bucket,
+                }
+            }
+
+            /// The statistic at `position`. `None` if only a later version knows it.
+            #[must_use]
+            pub const fn at(position: usize) -> Option<Self> {
+                Some(match position {
+                    CLAIM_TIMES..COMPLETE_TIMES => Self::ClaimTime(position - CLAIM_TIMES),
+                    COMPLETE_TIMES..TIMES_END => Self::CompleteTime(position - COMPLETE_TIMES),
+                    $($at => Self::$name,)*
+                    $($o_at => Self::$o_name,)*
+                    _ => return None,
+                })
+            }
+        }
+
+        impl Sums {
+            /// The number for `statistic`. `None` if its bucket is missing.
+            pub fn get_mut(&mut self, statistic: Statistic) -> Option<&mut u64> {
+                match statistic {
+                    $(Statistic::$name => Some(&mut self.$field),)*
+                    $(Statistic::$o_name => Some(&mut self.observed.$o_field),)*
+                    Statistic::ClaimTime(bucket) => self.claim_ms.get_mut(bucket),
+                    Statistic::CompleteTime(bucket) => self.complete_ms.get_mut(bucket),
+                }
+            }
+
+            /// Adds the numbers of `other`.
+            pub fn join(&mut self, other: &Self) {
+                $(self.$field += other.$field;)*
+                $(self.observed.$o_field += other.observed.$o_field;)*
+                join_all(&mut self.claim_ms, &other.claim_ms);
+                join_all(&mut self.complete_ms, &other.complete_ms);
+            }
+        }
+    };
+}
+
+// Stores keep positions, so never change one. The latency buckets have 14 to 35.
+const CLAIM_TIMES: usize = 14;
+const COMPLETE_TIMES: usize = CLAIM_TIMES + BUCKETS;
+const TIMES_END: usize = COMPLETE_TIMES + BUCKETS;
+
+statistics! {
+    Sums {
+        /// Requests that ran as the first with their key.
+        first_executions: FirstExecutions = 0,
+        /// Retries that ran.
+        re_executions: ReExecutions = 1,
+        /// Requests that got a stored response.
+        replays: Replays = 2,
+        /// Requests that came while another request with the same key was running.
+        conflicts: Conflicts = 3,
+        /// Requests whose key was already used for a different request.
+        mismatches: Mismatches = 4,
+        /// Retries that came too early.
+        retry_later: RetryLater = 5,
+        /// Requests whose key needs a decision.
+        held: Held = 6,
+        /// Retries of keys without attempts left.
+        exhausted: Exhausted = 7,
+        /// Retries that a retry budget rejected.
+        over_budget: OverBudget = 8,
+        /// Outcomes that were rejected because another execution had taken over.
+        fenced: Fenced = 9,
+        /// Final outcomes.
+        completions: Completions = 10,
+        /// Executions that ended without a final outcome. They are not counted by rule.
+        failures: Failures = 11,
+        /// Requests that ended without a known result.
+        #[serde(default)]
+        unknown_results: UnknownResults = 36,
+        /// Requests that may have run twice.
+        #[serde(default)]
+        duplicates: Duplicates = 37,
+        /// Requests without a key, if the rule does not require one. They are not counted by rule.
+        #[serde(default)]
+        unkeyed: Unkeyed = 12,
+        /// Requests that could not claim their key, because the server or the store was unavailable.
+        /// They are not counted by rule.
+        #[serde(default)]
+        state_failures: StateFailures = 13,
+    }
+    Observed {
+        /// All of them.
+        requests: Observed = 38,
+        /// Requests that ran twice, which the rule would have prevented.
+        prevented: ObservedPrevented = 39,
+        /// Requests that ran twice, which the rule would have allowed, because the first result was
+        /// unknown.
+        allowed: ObservedAllowed = 40,
+        /// Requests that ran after an error. The rule would have returned the error again, or held the key.
+        blocked: ObservedBlocked = 44,
+        /// Requests without a key that look like retries.
+        alike: ObservedAlike = 41,
+        /// Requests whose key was already used for a different request.
+        key_reused: ObservedReused = 42,
+        /// Requests that the rule would have rejected for another reason, such as a missing key.
+        rejected: ObservedRejected = 43,
+    }
+}
+
+// === impl Statistic ===
+
+impl Statistic {
+    /// Reads a name such as `replays` or `claim_ms_le_5`. The stores' first format has them.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        let bucket = |bound: &str| match bound {
+            "inf" => Some(BOUNDS_MS.len()),
+            ms => BOUNDS_MS.binary_search(&ms.parse().ok()?).ok(),
+        };
+        match name.split_once("_ms_le_") {
+            Some(("claim", bound)) => bucket(bound).map(Self::ClaimTime),
+            Some(("complete", bound)) => bucket(bound).map(Self::CompleteTime),
+            Some(_) | None => name.parse().ok(),
+        }
+    }
+}
+
+// === impl Sums ===
+
+impl Sums {
+    /// Requests with a key: executed, replayed or rejected.
+    #[must_use]
+    pub const fn requests(&self) -> u64 {
+        self.first_executions
+            + self.re_executions
+            + self.replays
+            + self.conflicts
+            + self.mismatches
+            + self.refused()
+    }
+
+    /// Retries that were rejected for another reason than a conflict or a mismatch.
+    #[must_use]
+    pub const fn refused(&self) -> u64 {
+        self.retry_later + self.held + self.exhausted + self.over_budget
+    }
+}
+
+fn join_all(numbers: &mut Vec<u64>, others: &[u64]) {
+    numbers.resize(numbers.len().max(others.len()), 0);
+    numbers.iter_mut().zip(others).for_each(|(number, other)| *number += other);
+}
