@@ -1,13 +1,10 @@
 use std::convert::Infallible;
-use std::sync::Mutex;
 use std::task::Poll;
 
-use async_trait::async_trait;
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::http::{HeaderMap, Method, StatusCode};
 use latchkey_api::latency::BUCKETS;
 use latchkey_core::budget::Budget;
-use latchkey_core::counter::Counts;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
@@ -21,68 +18,12 @@ use latchkey_core::wire::{Message, OperationResult, decode_result, encode_operat
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::memory::MemoryStore;
+use crate::faulty::{Fault, Faulty};
 use crate::statistics::{Statistic, Width, read};
-use crate::{Collection, Driver, Name, Store, StoreClock, StoreError, Value, Write};
+use crate::{Driver, StoreClock};
 
 const NOW: StoreTime = StoreTime(1_000_000_000);
 const TOKEN: &str = "0123456789abcdef";
-
-/// What is wrong with the store.
-#[derive(Clone, Copy, Debug, Default)]
-enum Fault {
-    #[default]
-    None,
-    /// Nothing is known of any operation.
-    Down,
-    /// It does not answer.
-    Hangs,
-    /// Nothing is known of the first operation, and the second's record is corrupt.
-    Some,
-}
-
-/// The store in memory, with faults.
-#[derive(Debug)]
-struct Faulty {
-    store: MemoryStore,
-    fault: Mutex<Fault>,
-}
-
-#[async_trait]
-impl Store for Faulty {
-    async fn swap(
-        &self,
-        collection: Collection,
-        writes: Vec<Write>,
-    ) -> Vec<Result<crate::SwapResult, StoreError>> {
-        let fault = *self.fault.lock().unwrap();
-        let down = || Err(StoreError::Unavailable("connection refused".into()));
-        match fault {
-            Fault::Down => return writes.iter().map(|_| down()).collect(),
-            Fault::Hangs => std::future::pending::<()>().await,
-            Fault::None | Fault::Some => {}
-        }
-        let mut answers = self.store.swap(collection, writes).await;
-        if let Fault::Some = fault {
-            answers[0] = Err(StoreError::Unavailable("time-out".into()));
-            answers[1] = Err(StoreError::Unreadable("no lease".into()));
-        }
-        answers
-    }
-
-    async fn list(
-        &self,
-        collection: Collection,
-        after: Option<Name>,
-        limit: usize,
-    ) -> Result<Vec<(Name, Value)>, StoreError> {
-        self.store.list(collection, after, limit).await
-    }
-
-    async fn counts(&self) -> Result<Counts, StoreError> {
-        self.store.counts().await
-    }
-}
 
 /// An endpoint in front of a store with faults.
 struct Bench {
@@ -97,16 +38,8 @@ impl Bench {
     }
 
     async fn with(tokens: Tokens) -> Self {
-        let clock = StoreClock::manual(NOW);
-        let store = MemoryStore::new(clock.clone());
-        let store = Arc::new(Faulty { store, fault: Mutex::default() });
-        let driver = Arc::new(Driver::new(store.clone(), clock));
-        driver.ping().await.unwrap();
+let (store, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
         Self { endpoint: Endpoint::new(driver.clone(), tokens), store, driver }
-    }
-
-    fn fault(&self, fault: Fault) {
-        *self.store.fault.lock().unwrap() = fault;
     }
 
     async fn send(&self, request: axum::http::Request<Body>) -> (StatusCode, HeaderMap, Bytes) {
@@ -382,13 +315,13 @@ async fn a_single_result_is_sent_whatever_its_length() {
 #[tokio::test]
 async fn batches_fail_while_the_store_is_down_and_succeed_afterwards() {
     let bench = Bench::new().await;
-    bench.fault(Fault::Down);
+    bench.store.fail_all(Fault::Refuses);
     let (status, headers, body) = bench.send(request(batch(&[claim(1, 1)]))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(headers["retry-after"], "1");
-    assert!(String::from_utf8_lossy(&body).contains("connection refused"), "{body:?}");
+    assert!(String::from_utf8_lossy(&body).contains("connection reset"), "{body:?}");
     assert_eq!(bench.endpoint.meters().batches(BatchResult::Unavailable), 1);
-    bench.fault(Fault::None);
+    bench.store.recover();
     assert!(matches!(
         bench.answers(&[claim(1, 1)]).await[0],
         OperationResult::Reply(Reply::Claimed(_))
@@ -398,7 +331,7 @@ async fn batches_fail_while_the_store_is_down_and_succeed_afterwards() {
 #[tokio::test(start_paused = true)]
 async fn a_store_that_hangs_times_out() {
     let bench = Bench::new().await;
-    bench.fault(Fault::Hangs);
+    bench.store.fail_all(Fault::Hangs);
     let (status, ..) = bench.send(request(batch(&[claim(1, 1)]))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
 }
@@ -406,9 +339,9 @@ async fn a_store_that_hangs_times_out() {
 #[tokio::test]
 async fn store_errors_of_single_operations_are_passed_on() {
     let bench = Bench::new().await;
-    bench.fault(Fault::Some);
+    bench.store.fail_all(Fault::FailsFirstTwo);
     let answers = bench.answers(&[claim(1, 1), claim(2, 2), claim(3, 3)]).await;
-    assert!(answers.contains(&OperationResult::Failed("time-out".into())));
+    assert!(answers.contains(&OperationResult::Failed("connection reset".into())));
     assert!(answers.contains(&OperationResult::Unreadable("no lease".into())));
     assert!(answers.iter().any(|it| matches!(it, OperationResult::Reply(Reply::Claimed(_)))));
 }
@@ -548,9 +481,9 @@ async fn request_outcomes_are_counted_by_rule_and_client() {
         panic!("{claimed:?}")
     };
     bench.answers(&[complete(1, claimed.fence, 10), claim(1, 3)]).await;
-    bench.fault(Fault::Some);
+    bench.store.fail_all(Fault::FailsFirstTwo);
     bench.answers(&[claim(4, 4), claim(5, 5), claim(6, 6)]).await;
-    bench.fault(Fault::None);
+    bench.store.recover();
     bench.endpoint.statistics().flush(&bench.driver).await.unwrap();
     let rows = read(&bench.driver, Width::Minute, 0, u64::MAX).await.unwrap();
     assert!(rows.iter().all(|row| (&*row.rule, &*row.client) == ("payments", "acme")));
@@ -576,7 +509,6 @@ async fn a_result_that_is_requested_again_alone_counts_once() {
     bench.completed(2, large).await;
     bench.answers(&[claim(1, 11), claim(2, 12)]).await;
     bench.answers(&[claim(2, 12)]).await;
-    bench.fault(Fault::None);
     bench.endpoint.statistics().flush(&bench.driver).await.unwrap();
     let rows = read(&bench.driver, Width::Minute, 0, u64::MAX).await.unwrap();
     let replays = rows.iter().find(|row| row.what == Statistic::Replays);

@@ -1,10 +1,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use latchkey_core::budget::{Budget, Denied, Scope};
-use latchkey_core::counter::Counts;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
@@ -14,67 +12,26 @@ use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 
 use super::*;
-use crate::memory::MemoryStore;
+use crate::faulty::{Fault, Faulty};
 use crate::{
-    Change, Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value, Write,
+    Collection, Driver, Store, StoreClock
 };
 
 /// The start of a minute, in s.
 const START: u64 = 1_800_000_000;
 const LEASE_US: u64 = 15_000_000;
 
-/// The store in memory, which can go away.
-#[derive(Debug)]
-struct Fickle {
-    store: MemoryStore,
-    away: AtomicBool,
-    writes: AtomicU64,
-}
-
-#[async_trait]
-impl Store for Fickle {
-    async fn swap(
-        &self,
-        collection: Collection,
-        writes: Vec<Write>,
-    ) -> Vec<Result<SwapResult, StoreError>> {
-        if self.away.load(Ordering::SeqCst) {
-            let away = || Err(StoreError::Unavailable("connection refused".into()));
-            return writes.iter().map(|_| away()).collect();
-        }
-        let puts = writes.iter().filter(|write| matches!(write.change, Change::Put(..))).count();
-        self.writes.fetch_add(puts as u64, Ordering::SeqCst);
-        self.store.swap(collection, writes).await
-    }
-
-    async fn list(
-        &self,
-        collection: Collection,
-        after: Option<Name>,
-        limit: usize,
-    ) -> Result<Vec<(Name, Value)>, StoreError> {
-        self.store.list(collection, after, limit).await
-    }
-
-    async fn counts(&self) -> Result<Counts, StoreError> {
-        self.store.counts().await
-    }
-}
-
-/// A driver over it, at the time [`START`].
+/// A driver over a faulty store, at the time [`START`].
 struct World {
     clock: StoreClock,
-    store: Arc<Fickle>,
-    driver: Driver,
+    store: Arc<Faulty>,
+    driver: Arc<Driver>,
 }
 
 impl World {
     async fn start() -> Self {
         let clock = StoreClock::manual(StoreTime(START * 1_000_000));
-        let (store, away) = (MemoryStore::new(clock.clone()), AtomicBool::new(false));
-        let store = Arc::new(Fickle { store, away, writes: AtomicU64::new(0) });
-        let driver = Driver::new(store.clone(), clock.clone());
-        driver.ping().await.unwrap();
+let (store, driver) = Faulty::empty(&clock).await;
         Self { clock, store, driver }
     }
 
@@ -263,7 +220,7 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
             ("r", "b", Statistic::CompleteTime(2), 1),
         ]
     );
-    assert_eq!(world.store.writes.load(Ordering::SeqCst), 1, "nothing new is not written again");
+    assert_eq!(world.store.puts.load(Ordering::SeqCst), 1, "nothing new is not written again");
 }
 
 #[tokio::test]
@@ -329,12 +286,12 @@ async fn clients_that_are_too_many_count_among_the_others() {
 #[tokio::test]
 async fn failed_writes_are_retried_and_memory_is_bounded() {
     let (statistics, world) = (Statistics::default(), World::start().await);
-    world.store.away.store(true, Ordering::SeqCst);
+    world.store.fail_all(Fault::Refuses);
     for minute in 0..20 {
         replay(&statistics, START + 60 * minute, &[("r", "c")]);
         statistics.flush(&world.driver).await.unwrap_err();
     }
-    world.store.away.store(false, Ordering::SeqCst);
+    world.store.recover();
     statistics.flush(&world.driver).await.unwrap();
     let found: Vec<_> = world.sums(Width::Minute).await.iter().map(|(at, _)| at / 60).collect();
     assert_eq!(found, (20 - SPANS_MAX as u64..20).collect::<Vec<_>>());

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use latchkey_core::budget::Budget;
 use latchkey_core::counter::Counts;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
@@ -16,9 +15,9 @@ use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::REST_US;
 use latchkey_state::driver::SILENCE_US;
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{
-    Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value, Write,
+    Driver, StoreClock, StoreError
 };
 
 pub(crate) const SECOND_US: u64 = 1_000_000;
@@ -29,60 +28,18 @@ pub(crate) const HELD_TTL_US: u64 = 90 * SECOND_US;
 /// Clocks start in 2027, so that times have a realistic number of digits.
 pub(crate) const START: StoreTime = StoreTime(1_800_000_000_000_000);
 
-/// The store in memory, which lets others go first before and after it does something.
-#[derive(Debug)]
-pub(crate) struct Polite(pub(crate) MemoryStore);
-
 /// A driver and its clock.
 pub(crate) struct World {
-    pub(crate) store: Arc<Polite>,
+    pub(crate) store: Arc<Faulty>,
     pub(crate) clock: StoreClock,
     driver: Arc<Driver>,
-}
-
-async fn pause() {
-    for _ in 0..fastrand::u8(0..3) {
-        tokio::task::yield_now().await;
-    }
-}
-
-#[async_trait]
-impl Store for Polite {
-    async fn swap(
-        &self,
-        collection: Collection,
-        writes: Vec<Write>,
-    ) -> Vec<Result<SwapResult, StoreError>> {
-        pause().await;
-        let answers = self.0.swap(collection, writes).await;
-        pause().await;
-        answers
-    }
-
-    async fn list(
-        &self,
-        collection: Collection,
-        after: Option<Name>,
-        limit: usize,
-    ) -> Result<Vec<(Name, Value)>, StoreError> {
-        self.0.list(collection, after, limit).await
-    }
-
-    async fn counts(&self) -> Result<Counts, StoreError> {
-        self.0.counts().await
-    }
-
-    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
-        self.0.drop_expired(limit).await
-    }
 }
 
 impl World {
     pub(crate) async fn start() -> Self {
         let clock = StoreClock::manual(START);
-        let store = Arc::new(Polite(MemoryStore::new(clock.clone())));
-        let driver = Arc::new(Driver::new(store.clone(), clock.clone()));
-        driver.ping().await.unwrap();
+let (store, driver) = Faulty::empty(&clock).await;
+store.fail_all(Fault::Yields);
         Self { store, clock, driver }
     }
 
