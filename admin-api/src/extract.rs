@@ -21,11 +21,11 @@ use super::visitor::Visitor;
 /// An actor who may read.
 pub(super) struct Viewer(pub(super) Actor);
 
-/// An actor with the role to change keys.
-pub(super) struct Operator(pub(super) Actor);
+/// An actor with the role `operator`, for requests that change nothing.
+pub(super) struct OperatorRole(pub(super) Actor);
 
-/// An operator who changes something now: the server allows changes, and this is not one too many.
-pub(super) struct Change(pub(super) Actor);
+/// An operator who may make a change now. This also checks read-only mode and the rate limit.
+pub(super) struct Operator(pub(super) Actor);
 
 /// A client that may try to sign in.
 pub(super) struct SignInFrom(pub(super) Visitor);
@@ -47,7 +47,7 @@ impl FromRequestParts<Arc<Admin>> for Viewer {
     }
 }
 
-impl FromRequestParts<Arc<Admin>> for Operator {
+impl FromRequestParts<Arc<Admin>> for OperatorRole {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, _: &Arc<Admin>) -> Result<Self, Refusal> {
@@ -62,11 +62,11 @@ impl FromRequestParts<Arc<Admin>> for Operator {
     }
 }
 
-impl FromRequestParts<Arc<Admin>> for Change {
+impl FromRequestParts<Arc<Admin>> for Operator {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, admin: &Arc<Admin>) -> Result<Self, Refusal> {
-        let Operator(actor) = Operator::from_request_parts(parts, admin).await?;
+        let OperatorRole(actor) = OperatorRole::from_request_parts(parts, admin).await?;
         if admin.settings.read_only {
             let why = "Changes are disabled by admin_read_only. Use another server of the fleet.";
             return Err(Refusal::new(Code::ReadOnly, why));

@@ -15,7 +15,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use latchkey_api::PREFIX;
 use latchkey_api::problem::Code;
-use latchkey_state::endpoint::Caller;
+use latchkey_state::endpoint::{Caller, bearer};
 use tracing::{Instrument as _, debug, info_span};
 
 use super::access::sessions::Use;
@@ -186,12 +186,6 @@ pub(super) async fn who(
         None
     };
     Ok(actor.map(|actor| actor.at(visitor)))
-}
-
-/// What follows `Bearer`, whose case does not matter (RFC 9110 §11.1).
-fn bearer(authorization: &[u8]) -> Option<&[u8]> {
-    let (scheme, rest) = authorization.split_at_checked(7)?;
-    scheme.eq_ignore_ascii_case(b"bearer ").then(|| rest.trim_ascii())
 }
 
 fn finish(mut response: Response, id: &str) -> Response {

@@ -58,6 +58,7 @@ mod slots;
 mod sso;
 mod statistics;
 mod store;
+pub mod tls;
 mod view;
 mod visitor;
 

@@ -16,7 +16,7 @@ use latchkey_core::record::Outcome;
 
 use super::Admin;
 use super::access::Actor;
-use super::extract::{Change, identity};
+use super::extract::{Operator, identity};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 
@@ -74,13 +74,12 @@ impl What {
 )]
 pub(super) async fn release(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Path(text): Path<String>,
     Body(Release { seen, reason, force }, _room): Body<Release>,
 ) -> ApiResult<Response> {
     let what = What::Release { force };
-    let command = Command { reason, what };
-    one(admin, &actor, &text, seen, command).await
+    one(admin, &actor, &text, seen, Command { reason, what }).await
 }
 
 /// Resolve a key: record its result
@@ -97,14 +96,13 @@ pub(super) async fn release(
 )]
 pub(super) async fn resolve(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Path(text): Path<String>,
     Body(resolve, _room): Body<Resolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Response> {
     let Resolve { seen, reason, force, status, response } = resolve;
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force };
-    let command = Command { reason, what };
-    one(admin, &actor, &text, seen, command).await
+    one(admin, &actor, &text, seen, Command { reason, what }).await
 }
 
 /// Delete a finished key
@@ -120,12 +118,11 @@ pub(super) async fn resolve(
 )]
 pub(super) async fn forget(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Path(text): Path<String>,
     Body(Forget { seen, reason }, _room): Body<Forget>,
 ) -> ApiResult<Response> {
-    let command = Command { reason, what: What::Forget };
-    one(admin, &actor, &text, seen, command).await
+    one(admin, &actor, &text, seen, Command { reason, what: What::Forget }).await
 }
 
 /// Release several keys
@@ -138,12 +135,11 @@ pub(super) async fn forget(
 )]
 pub(super) async fn bulk_release(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Body(BulkRelease { keys, reason, force }, _room): Body<BulkRelease>,
 ) -> ApiResult<Json<BulkOperated>> {
     let what = What::Release { force };
-    let command = Command { reason, what };
-    several(admin, &actor, keys, command).await
+    several(admin, &actor, keys, Command { reason, what }).await
 }
 
 /// Resolve several keys with the same result
@@ -156,13 +152,12 @@ pub(super) async fn bulk_release(
 )]
 pub(super) async fn bulk_resolve(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Body(resolve, _room): Body<BulkResolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Json<BulkOperated>> {
     let BulkResolve { keys, reason, force, status, response } = resolve;
     let what = What::Resolve { outcome: supplied::outcome(status, response)?, force };
-    let command = Command { reason, what };
-    several(admin, &actor, keys, command).await
+    several(admin, &actor, keys, Command { reason, what }).await
 }
 
 /// Does `command` to each of `keys`.

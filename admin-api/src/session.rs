@@ -17,7 +17,7 @@ use tracing::info;
 use super::access::sessions::LIFE;
 use super::access::{Actor, Proof, tokens};
 use super::cookie::SESSION;
-use super::extract::{Operator, QueryParams, SignInFrom, Viewer};
+use super::extract::{OperatorRole, QueryParams, SignInFrom, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 use super::visitor::Visitor;
@@ -157,7 +157,7 @@ fn me_of(admin: &Admin, actor: Actor) -> Me {
 )]
 pub(super) async fn tokens(
     State(admin): State<Arc<Admin>>,
-    _operator: Operator,
+    _operator: OperatorRole,
 ) -> ApiResult<Json<TokenList>> {
     let tokens = tokens::all(&admin.driver, &Signer::default()).await?;
     Ok(Json(TokenList { tokens: tokens.into_iter().map(|token| token.info).collect() }))

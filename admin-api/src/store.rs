@@ -11,7 +11,7 @@ use latchkey_core::stamp::{Cause, Loss};
 use latchkey_state::{Driver, StoreError};
 
 use super::access::Actor;
-use super::extract::{Change, Viewer};
+use super::extract::{Operator, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 use super::{Admin, audit};
@@ -37,7 +37,7 @@ pub(super) async fn show_store(
 )]
 pub(super) async fn acknowledge_loss(
     State(admin): State<Arc<Admin>>,
-    Change(actor): Change,
+    Operator(actor): Operator,
     Body(Acknowledge { until_us, reason }, _room): Body<Acknowledge>,
 ) -> ApiResult<Json<StoreStatus>> {
     Ok(Json(acknowledge(&admin.driver, &actor, until_us, audit::reason(&reason)?).await?))

@@ -5,7 +5,7 @@
 //!
 //! * **Each operation stands alone.** If one fails, the others do not. A whole batch fails only if
 //!   nothing is known about any of them. It is always safe to retry.
-//! * **Everything has a limit**: the size of requests and replies, batches at once, and the time
+//! * **Everything has a limit**: the size of requests and replies, bodies in memory, and the time
 //!   for a body to arrive and for the store to respond.
 //! * **Only filters have access.** Tokens are compared by digest in constant time. They may be limited
 //!   to namespaces. Browsers are rejected, because a web page could otherwise call a server on
@@ -45,7 +45,7 @@ pub use caller::Caller;
 pub use gateways::{GATEWAY_LIVE, GATEWAYS_MAX, GatewaySeen, Gateways, LiveGateways};
 pub use meters::{BatchResult, Meters, OperationKind, ResultKind};
 pub use problem::problem;
-pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens};
+pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
 use batch::Batch;
 pub(crate) use refusal::Refusal;
@@ -73,9 +73,9 @@ pub const REPLY_BYTES_MAX: usize = 4 << 20;
 /// all its leases can be renewed together.
 pub const OPERATIONS_MAX: usize = 8192;
 
-/// The most batches that are worked on at once; more of them wait. With [`REQUEST_BYTES_MAX`]
-/// it bounds the memory that requests can take.
-pub const BATCHES_MAX: usize = 256;
+/// How many bytes of request bodies the endpoint holds at once: 1 GiB. Further requests wait.
+/// The number of batches has no limit.
+const BODIES_BYTES_MAX: usize = 1 << 30;
 
 /// How long a batch may wait for its turn, and then for its body. Filters time out much sooner.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -124,7 +124,7 @@ impl Endpoint {
             meters: Meters::default(),
             statistics: Statistics::default(),
             notes,
-            bodies: BodyReader::new(BATCHES_MAX * REQUEST_BYTES_MAX as usize, REQUEST_TIMEOUT),
+            bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
         }))
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_api::access::Role;
-use latchkey_state::tls::{provider, system_authorities};
+use latchkey_state::tls::system_authorities;
 use openidconnect::core::{
     CoreAuthDisplay, CoreAuthPrompt, CoreAuthenticationFlow, CoreErrorResponseType,
     CoreGenderClaim, CoreJsonWebKey, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm,
@@ -21,9 +21,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
 
 use crate::settings::{Rights, SsoSettings};
+use crate::tls::trusting;
 
 /// How long a request to the provider may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -127,7 +127,7 @@ impl Provider {
             .http_status_as_error(false)
             .max_redirects(0)
             .max_redirects_will_error(false)
-            .tls_config(tls())
+            .tls_config(trusting(&system_authorities()))
             .timeout_global(Some(TIMEOUT))
             .build()
             .new_agent();
@@ -232,14 +232,6 @@ fn user(claims: &IdTokenClaims<Groups, CoreGenderClaim>) -> User {
         },
         life: (claims.expiration() - claims.issue_time()).to_std().unwrap_or_default(),
     }
-}
-
-/// Trusts the authorities of this system.
-fn tls() -> TlsConfig {
-    let trusted = system_authorities();
-    let trusted: Vec<_> = trusted.iter().map(|it| Certificate::from_der(it).to_owned()).collect();
-    let config = TlsConfig::builder().root_certs(RootCerts::from(trusted));
-    config.unversioned_rustls_crypto_provider(provider()).build()
 }
 
 fn send(agent: &Agent, request: HttpRequest) -> Result<HttpResponse, ureq::Error> {

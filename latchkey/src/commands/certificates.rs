@@ -2,8 +2,9 @@
 
 use std::path::Path;
 
-use latchkey_state::tls::{certificates, provider, system_authorities};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use latchkey_admin_api::tls::trusting;
+use latchkey_state::tls::{certificates, system_authorities};
+use ureq::tls::TlsConfig;
 
 use super::failure::Failure;
 
@@ -17,9 +18,7 @@ pub(super) fn tls(own: Option<&Path>) -> Result<TlsConfig, Failure> {
         });
         trusted.extend(read?);
     }
-    let trusted: Vec<_> = trusted.iter().map(|it| Certificate::from_der(it).to_owned()).collect();
-    let config = TlsConfig::builder().root_certs(RootCerts::from(trusted));
-    Ok(config.unversioned_rustls_crypto_provider(provider()).build())
+    Ok(trusting(&trusted))
 }
 
 /// Why the server's certificate is not trusted, if the request failed for this reason.

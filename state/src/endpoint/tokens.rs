@@ -233,7 +233,8 @@ fn digest(token: &[u8]) -> [u8; 32] {
 }
 
 /// What follows `Bearer`, whose case does not matter (RFC 9110 §11.1).
-fn bearer(authorization: &[u8]) -> Option<&[u8]> {
+#[must_use]
+pub fn bearer(authorization: &[u8]) -> Option<&[u8]> {
     let (scheme, rest) = authorization.split_at_checked(7)?;
     scheme.eq_ignore_ascii_case(b"bearer ").then(|| rest.trim_ascii())
 }
