@@ -6,8 +6,7 @@ use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 
 use super::Admin;
-use super::guard::without_port;
-use super::visitor::Visitor;
+use super::visitor::{Visitor, without_port};
 
 /// A cookie.
 pub(super) struct Cookie {

@@ -1,4 +1,4 @@
-//! What handlers get besides [`Body`](super::json::Body): the actor and the query.
+//! What handlers get besides [`Body`](super::json::Body): the actor, the query and names of keys.
 //!
 //! Extractors run in the order of a handler's arguments, and the body comes last. So a request
 //! that is not allowed is rejected before its body is read.
@@ -11,12 +11,16 @@ use axum::http::request::Parts;
 use latchkey_api::access::Role;
 use latchkey_api::problem::Code;
 use latchkey_core::identity::Identity;
+use latchkey_core::key::{Key, KeySyntax, parse};
 use serde::de::DeserializeOwned;
 
 use super::Admin;
 use super::access::Actor;
 use super::problem::Refusal;
 use super::visitor::Visitor;
+
+/// The longest text, in characters: as long as keys can be.
+pub(super) const TEXT_MAX: usize = 1024;
 
 /// An actor who may read.
 pub(super) struct Viewer(pub(super) Actor);
@@ -110,4 +114,12 @@ pub(super) fn identity(text: &str) -> Result<Identity, Refusal> {
     Identity::from_hex(text).ok_or_else(|| {
         Refusal::new(Code::BadRequest, "An identity has 64 hexadecimal digits.".to_owned())
     })
+}
+
+/// Reads a key as the gateway does. One that clients have to quote may also come without quotes,
+/// as it is shown.
+pub(super) fn read_key(text: &str) -> Option<Key> {
+    let read = |text: &str| parse(&[text.as_bytes()], KeySyntax::Lenient, TEXT_MAX).ok().flatten();
+    let quoted = || format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
+    read(text).or_else(|| read(&quoted()))
 }

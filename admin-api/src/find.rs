@@ -10,18 +10,15 @@ use latchkey_api::keys::KeySummary;
 use latchkey_api::list::{FindKeys, FoundKeys};
 use latchkey_api::problem::Code;
 use latchkey_core::identity::Identity;
-use latchkey_core::key::{Key, KeySyntax, parse};
+use latchkey_core::key::Key;
 use latchkey_core::record::Record;
 use latchkey_state::statistics::{Width, read};
 
 use super::Admin;
 use super::deprecated::find::{FindRequest, FindResponse, one};
-use super::extract::Viewer;
+use super::extract::{TEXT_MAX, Viewer, read_key};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
-
-/// The longest text, in characters: as long as keys can be.
-const TEXT_MAX: usize = 1024;
 
 /// How many keys are returned.
 const FOUND_MAX: usize = 50;
@@ -104,14 +101,6 @@ fn rank(found: &KeySummary, text: &str, lower: &str, key: &Key) -> Option<Rank> 
         return Some(Rank::Whole);
     }
     found.key.to_ascii_lowercase().contains(lower).then_some(Rank::Part)
-}
-
-/// Reads a key as the gateway does. One that clients have to quote may also come without quotes,
-/// as it is shown.
-pub(super) fn read_key(text: &str) -> Option<Key> {
-    let read = |text: &str| parse(&[text.as_bytes()], KeySyntax::Lenient, TEXT_MAX).ok().flatten();
-    let quoted = || format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
-    read(text).or_else(|| read(&quoted()))
 }
 
 /// Completed keys have no index. But an identity is made from namespace, client and key, so each

@@ -22,7 +22,7 @@ use super::access::sessions::Use;
 use super::access::{Actor, tokens};
 use super::cookie::SESSION;
 use super::problem::{ApiResult, Refusal};
-use super::visitor::Visitor;
+use super::visitor::{Visitor, without_port};
 use super::{Admin, LOCAL_NAME, Peer};
 
 /// Loopback's names.
@@ -130,13 +130,6 @@ fn check_host(admin: &Admin, headers: &HeaderMap, uri: &Uri) -> ApiResult<()> {
         "This server does not answer as {name:?}. To allow the name, add it to admin_hosts."
     );
     Err(Refusal::new(Code::WrongHost, why))
-}
-
-pub(super) fn without_port(host: &str) -> &str {
-    match host.rsplit_once(':') {
-        Some((name, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => name,
-        Some(_) | None => host,
-    }
 }
 
 fn check_origin(headers: &HeaderMap) -> ApiResult<()> {

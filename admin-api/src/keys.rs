@@ -11,11 +11,11 @@ use latchkey_api::problem::Code;
 use latchkey_core::identity::Identity;
 use latchkey_core::record::{Record, State as RecordState};
 
-use super::extract::{Viewer, identity};
+use super::extract::{Viewer, identity, read_key};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 use super::view::View;
-use super::{Admin, audit, body, find};
+use super::{Admin, audit, body};
 
 /// How many entries of the audit log are read at once for a key's timeline.
 const ACTS_CHUNK: usize = 2_000;
@@ -84,7 +84,7 @@ pub(super) async fn open_response(
     let RecordState::Completed { outcome, .. } = &record.state else {
         return Err(Refusal::new(Code::NotFound, "The key has no stored response."));
     };
-    let key = find::read_key(&key);
+    let key = read_key(&key);
     let key = key.as_ref().map_or("", |key| key.as_str());
     let opened = admin.settings.secrets.open(&actor, &identity, &record, outcome, key).await?;
     let Some(outcome) = opened else {

@@ -13,6 +13,7 @@ use crate::config::Flags;
 pub mod deprecated;
 pub mod keys;
 pub mod operator;
+pub mod shared;
 pub mod store;
 pub mod token;
 pub mod up;

@@ -1,4 +1,4 @@
-//! The commands for operators: a client of the [`admin`](crate::admin) API.
+//! The commands for operators: a client of the admin API.
 //!
 //! Results go to standard output and messages to standard error. With `--json` standard output has
 //! the API's own JSON. Control characters in what clients wrote are escaped.
@@ -15,6 +15,7 @@ mod deprecated;
 mod failure;
 mod find;
 mod http;
+mod key_table;
 mod keys;
 mod look;
 mod maintain;
@@ -23,14 +24,13 @@ mod stats;
 mod store;
 mod table;
 mod terminal;
-mod text;
 mod tokens;
 
 pub use failure::{EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure};
-pub(crate) use text::time;
 
 use crate::cli::keys::KeysCommand;
 use crate::cli::operator::OperatorCommand;
+use crate::text;
 
 /// Runs the subcommand.
 #[must_use]
@@ -62,8 +62,8 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
 }
 
 /// Prints the result for people.
-fn print(told: &str) {
-    crate::say(told);
+fn print(text: &str) {
+    crate::say(text);
 }
 
 /// Prints the result for programs: one JSON text and a newline.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use latchkey_state::StoreUrl;
 use latchkey_state::endpoint::Tokens;
 
-use crate::cli::ServeArguments;
 use latchkey_admin_api::{AdminSettings, GatewaySecrets};
 
 mod deprecated;
@@ -86,8 +85,12 @@ pub struct ConfigError(String);
 ///
 /// # Errors
 /// If the file or a setting is invalid.
-pub fn resolve(arguments: &ServeArguments, variables: &Variables) -> Result<Config, ConfigError> {
-    let settings = Settings::read(arguments.config.as_deref(), &arguments.flags, variables)?;
+pub fn resolve(
+    file: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<Config, ConfigError> {
+    let settings = Settings::read(file, flags, variables)?;
     let tokens = tokens(&settings, variables)?;
     let tls = TlsFiles::resolve(&settings)?;
     let only = settings.get("only").parse(value::only)?;

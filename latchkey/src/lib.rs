@@ -25,6 +25,7 @@ pub mod logs;
 mod loss;
 pub mod serve;
 pub mod store;
+mod text;
 mod up;
 
 use cli::{CheckArguments, Cli, Command};

@@ -3,7 +3,7 @@
 pub(crate) use latchkey_admin_api::{loss_view as view, store_status as status};
 use latchkey_api::store::StoreLoss;
 
-use crate::commands::time;
+use crate::text::time;
 
 pub(crate) const ADVICE: &str =
     "Restore your latest backup, if you have not yet. Then run `latchkey store acknowledge`.";

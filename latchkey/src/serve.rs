@@ -65,7 +65,7 @@ const EXIT_CONFIGURATION: u8 = 2;
 
 /// Runs `latchkey serve`.
 pub(crate) fn main(arguments: &ServeArguments) -> ExitCode {
-    let served = resolve(arguments, &process_variables())
+    let served = resolve(arguments.config.as_deref(), &arguments.flags, &process_variables())
         .map_err(ServeError::from)
         .and_then(|config| serve_until_signalled(&config));
     match served {

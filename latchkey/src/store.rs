@@ -9,8 +9,8 @@ use latchkey_state::{Collection, Driver, Inventory, StoreError, StoreUrl};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::commands::time;
 use crate::config::Config;
+use crate::text::time;
 use latchkey_admin_api::token_texts;
 
 /// The pause between attempts.

@@ -26,7 +26,7 @@ use tracing::warn;
 
 use crate::Driver;
 use crate::budgets::Budgets;
-use crate::observations::{Observations, Reported};
+use crate::observations::Observations;
 use crate::statistics::Statistics;
 
 mod batch;
@@ -36,6 +36,7 @@ mod gateways;
 mod meters;
 mod problem;
 mod refusal;
+mod reports;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -48,7 +49,7 @@ pub use problem::problem;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
 use batch::Batch;
-pub(crate) use refusal::Refusal;
+use refusal::Refusal;
 use tokens::Access;
 
 pub use latchkey_core::wire::BATCH_PATH;
@@ -178,7 +179,7 @@ impl Endpoint {
         let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
         let access = check(&request, &tokens)?;
         let (body, _room) = self.0.bodies.read(request, REQUEST_BYTES_MAX).await?;
-        let reported = Reported::decode(body)?;
+        let reported = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
             return Err(Refusal::Namespace(reported.namespace));
         }

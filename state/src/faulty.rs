@@ -1,11 +1,13 @@
 //! A store that fails at some of its swaps: for tests.
 
-use std::sync::{Arc, Mutex};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::memory::MemoryStore;
-use crate::{Change, Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value, Write};
+use crate::{
+    Change, Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value, Write,
+};
 use async_trait::async_trait;
 use latchkey_core::counter::Counts;
 
@@ -126,7 +128,8 @@ impl Store for Faulty {
             Fault::Refuses => return lost(),
             Fault::IsSlow => tokio::time::sleep(Duration::from_secs(1)).await,
             Fault::Yields => pause().await,
-Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {}
+            Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {
+            }
         }
         let mut answers = self.store.swap(collection, writes).await;
         match fault {
@@ -137,11 +140,11 @@ Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirst
                 lost.into_iter().for_each(|at| answers[at] = Err(reset()));
             }
             Fault::FailsFirstTwo => {
-answers[0] = Err(reset());
-answers[1] = Err(StoreError::Unreadable("no lease".to_owned()));
-}
-Fault::Yields => pause().await,
-Fault::Refuses | Fault::IsSlow => {}
+                answers[0] = Err(reset());
+                answers[1] = Err(StoreError::Unreadable("no lease".to_owned()));
+            }
+            Fault::Yields => pause().await,
+            Fault::Refuses | Fault::IsSlow => {}
         }
         answers
     }

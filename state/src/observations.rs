@@ -7,26 +7,19 @@ mod list;
 
 use std::collections::BTreeMap;
 
-use axum::body::Bytes;
 use latchkey_core::identity::Identity;
 use latchkey_core::mark::Stored;
 use latchkey_core::observe::{Comparison, PastRun, compare, kept_us, mark};
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::Message;
-use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::Observation;
 use sha2::{Digest as _, Sha256};
 
 pub use list::{LISTED_MAX, Listed, What};
 
 use crate::driver::Text;
-use crate::endpoint::Refusal;
 use crate::statistics::{Statistic, Statistics, seconds};
 use crate::{Collection, Driver, Kept, Name, StoreError};
-
-/// The most reports in a call: more than a filter sends.
-const REPORTS_MAX: usize = 4096;
 
 /// What rules would have done.
 #[derive(Debug, Default)]
@@ -36,41 +29,7 @@ pub struct Observations(list::List);
 #[derive(Debug)]
 pub(crate) struct Reported {
     pub(crate) namespace: String,
-    observations: Vec<Observation>,
-}
-
-/// The message with its parts still in bytes: an empty one of two bytes would grow a hundredfold.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Envelope {
-    #[prost(string, tag = "1")]
-    namespace: String,
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    observations: Vec<Bytes>,
-}
-
-// === impl Reported ===
-
-impl Reported {
-    pub(crate) fn decode(body: Bytes) -> Result<Self, Refusal> {
-        let invalid = |error: prost::DecodeError| Refusal::Undecodable(error.to_string());
-        let Envelope { namespace, observations } = Envelope::decode(body).map_err(invalid)?;
-        if observations.len() > REPORTS_MAX {
-            return Err(Refusal::TooMany);
-        }
-        let observations = observations.into_iter().map(Observation::decode);
-        let observations = observations.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
-        if !observations.iter().all(is_short) {
-            return Err(Refusal::Undecodable("a text is too long".to_owned()));
-        }
-        Ok(Self { namespace, observations })
-    }
-}
-
-fn is_short(it: &Observation) -> bool {
-    let texts = [&it.rule, &it.client, &it.request, &it.request_id, &it.rejected];
-    let digests = [&it.name, &it.fingerprint];
-    texts.iter().all(|text| text.len() <= TEXT_BYTES_MAX)
-        && digests.iter().all(|digest| digest.len() <= 32)
+    pub(crate) observations: Vec<Observation>,
 }
 
 // === impl Observations ===

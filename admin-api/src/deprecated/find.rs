@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::Admin;
-use crate::find::read_key;
+use crate::extract::read_key;
 use crate::problem::{ApiResult, Refusal};
 
 /// A search with `text`, or the deprecated one with `key`.

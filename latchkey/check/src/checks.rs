@@ -22,7 +22,6 @@ use crate::link::Link;
 use crate::lint::Lint;
 use crate::read::{Case, Gateway, Guard, Inner, Manager};
 use crate::rules::{self, execute_cluster};
-pub(crate) use clusters::has_tls;
 
 /// A configuration of the filter, embedded in Envoy's.
 pub(crate) struct Embedded {

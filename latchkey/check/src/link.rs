@@ -9,7 +9,7 @@ use latchkey_core::link::{
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
-use crate::read::Case;
+use crate::read::{Case, has_tls};
 
 /// Envoy's default.
 const CONNECT_TIMEOUT_MS: u64 = 5_000;
@@ -97,7 +97,7 @@ impl Link {
     pub(crate) fn check_cluster(self, case: &Case<'_>, found: &mut Findings) {
         let Some(cluster) = case.gateway.cluster(&case.config.state.cluster) else { return };
         // TCP takes one round trip, and TLS 1.2 two more. A health check may have to connect first.
-        let handshake = if crate::checks::has_tls(cluster) { 3 } else { 1 };
+        let handshake = if has_tls(cluster) { 3 } else { 1 };
         let checks = cluster.items("health_checks");
         let checks = checks.iter().map(|it| (it, "timeout", "a health check", handshake + 1));
         let connect = (cluster, "connect_timeout", "a new connection", handshake);

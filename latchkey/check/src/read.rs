@@ -139,3 +139,9 @@ pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = cluster.entries("typed_extension_protocol_options").into_iter();
     options.map(|(_, it)| it).find(|it| it.kind() == Some("HttpProtocolOptions"))
 }
+
+pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
+    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
+    cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
+        || cluster.get("transport_socket_matches").is_some()
+}

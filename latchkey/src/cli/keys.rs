@@ -7,7 +7,7 @@ use latchkey_api::keys::{Cause, HeaderLine, KeyState};
 use latchkey_api::list::SortBy;
 
 use super::deprecated::{KeyFlags, ListFlags};
-use super::operator::{AFTER, ServerArguments, named};
+use super::shared::{AFTER, ServerArguments, named};
 
 /// What can be done with keys.
 #[derive(Debug, Subcommand)]

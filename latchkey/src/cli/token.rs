@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use latchkey_api::access::Role;
 
-use super::operator::named;
+use super::shared::named;
 use crate::config::Flags;
 
 /// The commands for tokens.

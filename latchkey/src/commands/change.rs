@@ -18,7 +18,7 @@ use latchkey_api::operations::{
 use super::deprecated::Results;
 use super::failure::Failure;
 use super::http::Client;
-use super::keys::{short, table};
+use super::key_table::{short, table};
 use super::table::Table;
 use super::{find, print, print_json, show, terminal, text};
 use crate::cli::keys::{

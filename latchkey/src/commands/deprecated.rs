@@ -6,7 +6,7 @@ use latchkey_core::key::{KEY_LENGTH_MAX_BYTES, KeySyntax, parse};
 use serde::Serialize;
 
 use super::failure::Failure;
-use super::find;
+use super::terminal;
 use crate::cli::deprecated::KeyFlags;
 
 /// The identity that `--namespace`, `--client` and `--key` name, if you passed them.
@@ -15,7 +15,7 @@ pub(super) fn identity(flags: &KeyFlags, client: Option<&str>) -> Result<Option<
     else {
         return Ok(None);
     };
-    let text = find::name_or_input(key)?;
+    let text = terminal::name_or_input(key)?;
     let Ok(Some(key)) = parse(&[text.as_bytes()], KeySyntax::Lenient, KEY_LENGTH_MAX_BYTES) else {
         return Err(Failure::Usage(
             "--key is invalid. Write it as the client sends it.".to_owned(),

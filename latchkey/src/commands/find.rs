@@ -8,11 +8,8 @@ use latchkey_api::problem::Code;
 
 use super::failure::Failure;
 use super::http::{ApiResponse, Client};
-use super::{deprecated, keys, terminal, text};
+use super::{deprecated, key_table, terminal, text};
 use crate::cli::keys::{Filters, Which};
-
-/// Stands for standard input.
-const STANDARD_INPUT: &str = "-";
 
 /// Everything about the key that `name` names, or is a part of.
 pub(super) fn detail(
@@ -38,7 +35,7 @@ fn one(
     of_client: Option<&str>,
     whole: bool,
 ) -> Result<(KeySummary, u64), Failure> {
-    let text = name_or_input(name)?;
+    let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = client.post::<FoundKeys>("/keys/find", &query)?;
     match found.keys.as_slice() {
@@ -48,7 +45,7 @@ fn one(
             // A client can have one key under several identities. Only the wide table has whole ones.
             let clients: HashSet<_> = several.iter().map(|it| &it.client).collect();
             let needs_identity = found.exact && clients.len() < several.len();
-            crate::say_aside(&keys::table(several, found.now_us, needs_identity).lines());
+            crate::say_aside(&key_table::table(several, found.now_us, needs_identity).lines());
             let why = match (several.len(), found.exact) {
                 (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
                 (number, true) if needs_identity => {
@@ -60,17 +57,6 @@ fn one(
             Err(Failure::Usage(why))
         }
     }
-}
-
-/// `name`, or a line of standard input if it is `-`.
-pub(super) fn name_or_input(name: &str) -> Result<String, Failure> {
-    if name != STANDARD_INPUT {
-        return Ok(name.to_owned());
-    }
-    if terminal::is_there() {
-        crate::say_aside("Key: ");
-    }
-    terminal::line()
 }
 
 /// Up to 10,000 keys that match: as many as the server looks at.

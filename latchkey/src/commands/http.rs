@@ -16,7 +16,7 @@ use ureq::{Agent, Body};
 use super::certificates::{tls, why_untrusted};
 use super::failure::{EXIT_USAGE, Failure, of_status};
 use super::{address, print_json};
-use crate::cli::operator::ServerArguments;
+use crate::cli::shared::ServerArguments;
 
 /// How long to wait for a connection.
 const CONNECT: Duration = Duration::from_secs(5);

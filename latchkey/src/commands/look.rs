@@ -8,10 +8,11 @@ use latchkey_api::keys::is_identity;
 
 use super::failure::Failure;
 use super::http::Client;
-use super::keys::short;
+use super::key_table::short;
 use super::table::{Table, fields};
 use super::{print, print_json, text};
-use crate::cli::operator::{AuditArguments, ServerArguments};
+use crate::cli::operator::AuditArguments;
+use crate::cli::shared::ServerArguments;
 
 /// The longest reason in lists, in characters.
 const REASON_SHOWN: usize = 60;

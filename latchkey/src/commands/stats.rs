@@ -8,7 +8,8 @@ use super::failure::Failure;
 use super::http::Client;
 use super::print;
 use super::table::{Table, fields};
-use crate::cli::operator::{ServerArguments, StatsArguments};
+use crate::cli::operator::StatsArguments;
+use crate::cli::shared::ServerArguments;
 
 /// Stands for all rules or clients.
 const ALL: &str = "(all)";

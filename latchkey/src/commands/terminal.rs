@@ -10,6 +10,9 @@ use crate::cli::keys::ChangeArguments;
 /// The longest line that is read, in bytes.
 const LINE_BYTES_MAX: u64 = 64 << 10;
 
+/// Stands for standard input.
+const STANDARD_INPUT: &str = "-";
+
 /// Whether questions can be asked here.
 pub(super) fn is_there() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
@@ -70,6 +73,17 @@ pub(super) fn valid_reason(text: &str) -> Result<String, Failure> {
             "--reason: write 1 to {REASON_MAX} characters on one line. Nothing was changed."
         ))
     })
+}
+
+/// `name`, or a line of standard input if it is `-`.
+pub(super) fn name_or_input(name: &str) -> Result<String, Failure> {
+    if name != STANDARD_INPUT {
+        return Ok(name.to_owned());
+    }
+    if is_there() {
+        crate::say_aside("Key: ");
+    }
+    line()
 }
 
 #[cfg(test)]

@@ -5,10 +5,6 @@ use latchkey_state::StoreUrl;
 use super::ConfigError;
 use super::settings::Settings;
 
-/// Rows like those of [`SETTINGS`](super::table::SETTINGS), without help.
-pub(super) const DEPRECATED: [(&str, &str, &str, &str); 1] =
-    [("sqlite_synchronous", "MODE", "", "")];
-
 /// Adds `sqlite_synchronous` to the URL of a SQLite file, unless the URL has this option.
 pub(super) fn with_synchronous(
     url: StoreUrl,

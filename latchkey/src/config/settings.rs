@@ -8,8 +8,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use toml::Spanned;
 
 use super::ConfigError;
-use super::deprecated::DEPRECATED;
-use super::table::SETTINGS;
+use super::table::{DEPRECATED, SETTINGS};
 
 /// Variables of the environment.
 pub type Variables = BTreeMap<String, String>;

@@ -93,3 +93,7 @@ pub(super) const SETTINGS: [(&str, &str, &str, &str); 29] = [
     ("log", "FILTER", "info", "Log level, or directives such as `info,latchkey_state=debug`"),
     ("log_format", "FORMAT", "text", "`text`, or `json` for a JSON object per line"),
 ];
+
+/// Settings of earlier versions, without help. The module `deprecated` applies them.
+pub(super) const DEPRECATED: [(&str, &str, &str, &str); 1] =
+    [("sqlite_synchronous", "MODE", "", "")];

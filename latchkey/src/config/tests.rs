@@ -27,7 +27,7 @@ fn config(
     };
     let all = [("HOME", "/home/ada")].iter().chain(variables);
     let variables = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    let resolved = resolve(&arguments, &variables);
+    let resolved = resolve(arguments.config.as_deref(), &arguments.flags, &variables);
     resolved.map_err(|error| error.to_string().replace(path, "/etc/latchkey.toml"))
 }
 

@@ -1,12 +1,18 @@
 //! Whether the store answers its regular pings, and takes its stamp. Readiness probes do not call the store.
 
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use super::losses::Losses;
-
 /// The maximum age of the last successful ping.
 pub(super) const READY: Duration = Duration::from_secs(3);
+
+/// What this server has seen, for metrics. The store cannot count its own losses.
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    pub(super) count: AtomicU64,
+    pub(super) is_open: AtomicBool,
+}
 
 /// The result of the last ping.
 #[derive(Debug)]

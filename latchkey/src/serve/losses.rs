@@ -1,7 +1,7 @@
 //! Watches the store for lost data, and reports it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use latchkey_state::driver::PING_INTERVAL;
@@ -12,13 +12,6 @@ use tracing::{debug, error, info};
 use super::health::StoreHealth;
 use super::keeper::every;
 use crate::loss::{ADVICE, sentence, view};
-
-/// What this server has seen, for metrics. The store cannot count its own losses.
-#[derive(Debug, Default)]
-pub(super) struct Losses {
-    pub(super) count: AtomicU64,
-    pub(super) is_open: AtomicBool,
-}
 
 pub(super) async fn watch(driver: Arc<Driver>, endpoint: Endpoint, health: Arc<StoreHealth>) {
     let (mut due, mut reported_until) = (every(PING_INTERVAL), 0);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use latchkey_api::latency::BOUNDS_MS;
 use latchkey_core::counter::{Counter, Counts};
 use latchkey_state::Driver;
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
-use latchkey_api::latency::BOUNDS_MS;
 use tokio::time::timeout;
 
 use super::StoreHealth;

@@ -26,7 +26,6 @@ macro_rules! counted {
     };
 }
 
-
 counted! {
     /// What a filter asked for.
     OperationKind {

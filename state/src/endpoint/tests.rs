@@ -38,7 +38,7 @@ impl Bench {
     }
 
     async fn with(tokens: Tokens) -> Self {
-let (store, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
+        let (store, driver) = Faulty::empty(&StoreClock::manual(NOW)).await;
         Self { endpoint: Endpoint::new(driver.clone(), tokens), store, driver }
     }
 

@@ -39,7 +39,7 @@ SET enable_sort = off SET enable_bitmapscan = off SET enable_seqscan = off AS $$
     ORDER BY e.name LIMIT most
 $$;
 
--- Carries out conditional writes, each for itself. Version 0 means no entry: a write from
+-- Carries out conditional writes independently. Version 0 means no entry: a write from
 -- 0 creates, one to 0 deletes, and one to the expected version only compares.
 --
 -- Writes come in the order of their names, so that two batches never wait for each other.

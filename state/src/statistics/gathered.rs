@@ -192,7 +192,8 @@ impl Span {
             clients.insert(Arc::from(client), Box::new([[0; Statistic::COUNT]; PARTS]));
         }
         let tally = self.rules.get_mut(rule).and_then(|clients| clients.get_mut(client));
-        let count = tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what.position()));
+        let count =
+            tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what.position()));
         if let Some(count) = count {
             *count = count.saturating_add(n);
             self.changed = true;

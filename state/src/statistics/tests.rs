@@ -13,9 +13,7 @@ use latchkey_core::seal::Sealed;
 
 use super::*;
 use crate::faulty::{Fault, Faulty};
-use crate::{
-    Collection, Driver, Store, StoreClock
-};
+use crate::{Collection, Driver, Store, StoreClock};
 
 /// The start of a minute, in s.
 const START: u64 = 1_800_000_000;
@@ -31,7 +29,7 @@ struct World {
 impl World {
     async fn start() -> Self {
         let clock = StoreClock::manual(StoreTime(START * 1_000_000));
-let (store, driver) = Faulty::empty(&clock).await;
+        let (store, driver) = Faulty::empty(&clock).await;
         Self { clock, store, driver }
     }
 
@@ -207,8 +205,7 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
     statistics.flush(&world.driver).await.unwrap();
     statistics.flush(&world.driver).await.unwrap();
     let rows = world.rows(Width::TenSeconds).await;
-    let found: Vec<_> =
-        rows.iter().map(|it| (&*it.rule, &*it.client, it.what, it.n)).collect();
+    let found: Vec<_> = rows.iter().map(|it| (&*it.rule, &*it.client, it.what, it.n)).collect();
     assert_eq!(
         found,
         [

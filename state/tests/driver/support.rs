@@ -16,9 +16,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::REST_US;
 use latchkey_state::driver::SILENCE_US;
 use latchkey_state::faulty::{Fault, Faulty};
-use latchkey_state::{
-    Driver, StoreClock, StoreError
-};
+use latchkey_state::{Driver, StoreClock, StoreError};
 
 pub(crate) const SECOND_US: u64 = 1_000_000;
 pub(crate) const LEASE_US: u64 = 10 * SECOND_US;
@@ -38,8 +36,8 @@ pub(crate) struct World {
 impl World {
     pub(crate) async fn start() -> Self {
         let clock = StoreClock::manual(START);
-let (store, driver) = Faulty::empty(&clock).await;
-store.fail_all(Fault::Yields);
+        let (store, driver) = Faulty::empty(&clock).await;
+        store.fail_all(Fault::Yields);
         Self { store, clock, driver }
     }
 

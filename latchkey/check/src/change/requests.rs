@@ -12,12 +12,12 @@ use super::{Lint, Report, paths};
 const OTHER_HOST: &str = "";
 
 /// An example of requests that both configurations treat alike.
-pub(super) struct Request<'a> {
-    pub(super) method: &'a str,
+struct Request<'a> {
+    method: &'a str,
     host: &'a str,
     path: &'a str,
     /// The condition of a route that it meets.
-    pub(super) condition: Option<&'a str>,
+    condition: Option<&'a str>,
 }
 
 /// What the filter does with a request.
@@ -149,7 +149,8 @@ fn handling(config: &Config, named: Option<&str>, target: &Target<'_>) -> Handli
 
 impl Request<'_> {
     fn handling(&self, config: &Config, routes: &[&Choice<'_>]) -> Handling {
-        let named = routes.iter().find(|it| it.takes(self)).and_then(|it| it.rule);
+        let named =
+            routes.iter().find(|it| it.takes(self.method, self.condition)).and_then(|it| it.rule);
         let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
         handling(config, named, &Target::new(vec![method], host, path))
     }

@@ -4,7 +4,6 @@ use latchkey_core::config::NO_RULE;
 use regex_lite::Regex;
 
 use super::paths::literal;
-use super::requests::Request;
 use crate::node::Node;
 use crate::read::{Gateway, Guard, RULE, best_domain};
 
@@ -68,9 +67,9 @@ impl Choice<'_> {
     }
 
     /// Whether it takes a request that has its host and path.
-    pub(super) fn takes(&self, request: &Request<'_>) -> bool {
-        self.method.is_none_or(|it| it == request.method)
-            && (self.condition.is_none() || self.condition.as_deref() == request.condition)
+    pub(super) fn takes(&self, method: &str, condition: Option<&str>) -> bool {
+        self.method.is_none_or(|it| it == method)
+            && (self.condition.is_none() || self.condition.as_deref() == condition)
     }
 }
 

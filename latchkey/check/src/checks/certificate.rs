@@ -1,14 +1,7 @@
 //! Client certificates.
 
-use latchkey_core::config::Rule;
-
-use super::identity::{Proof, header_proof};
-use super::order::is_authentication;
 use super::{Case, Findings, Lint};
 use crate::node::Node;
-
-/// Envoy writes the client's certificate to this header.
-pub(super) const HEADER: &str = "x-forwarded-client-cert";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let chain = &case.guard.manager.chain;
@@ -51,19 +44,4 @@ fn verifies(context: &Node<'_>) -> bool {
     ];
     context.text("trust_chain_verification") != Some("ACCEPT_UNTRUSTED")
         && anchors.iter().any(|it| context.get(it).is_some())
-}
-
-/// Checks that clients cannot send the header themselves.
-pub(super) fn header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let manager = &case.guard.manager.node;
-    if manager.text("forward_client_cert_details") == Some("SANITIZE_SET") {
-        return;
-    }
-    if header_proof(case, HEADER, rule, is_authentication) != Proof::None {
-        return;
-    }
-    let place = case.place(&manager.path_of("forward_client_cert_details"));
-    let what = format!("`{HEADER}` names the clients, and they can send it themselves");
-    let instead = "forward_client_cert_details: SANITIZE_SET, or `\"uri_san\": true`";
-    found.add(Lint::ClientForgeable, place, what, instead);
 }

@@ -2,7 +2,7 @@
 
 use super::{Case, Findings, Inner, Lint};
 use crate::node::Node;
-use crate::read::Manager;
+use crate::read::{Manager, has_tls};
 use crate::rules::execute_cluster;
 use crate::write::is_local;
 
@@ -64,12 +64,6 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         let what = format!("{part} of the rule `{}` is not in this document", rule.name);
         found.add(Lint::NotJudged, gateway.place(path, None), what, ELSEWHERE);
     }
-}
-
-pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
-    let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
-    cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
-        || cluster.get("transport_socket_matches").is_some()
 }
 
 /// Checks that connections to the state on other machines are encrypted.

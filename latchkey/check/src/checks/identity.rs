@@ -5,9 +5,13 @@
 use latchkey_core::config::{ClientName, Rule};
 
 use super::certificate;
+use super::order::is_authentication;
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{Filter, Overlap, Route, overlap};
+
+/// Envoy writes the client's certificate to this header.
+const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
 /// Filters that never set a client's name.
 const KNOWN: [&str; 14] = [
@@ -29,7 +33,7 @@ const KNOWN: [&str; 14] = [
 
 /// Whether a filter makes a header safe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Proof {
+enum Proof {
     /// It neither sets nor verifies the header.
     None,
     /// This check cannot see what it does.
@@ -43,9 +47,9 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         // An old name still gives access to stored responses.
         for client in rule.clients() {
             match &client.name {
-                ClientName::Header(name) if name == certificate::HEADER => {
+                ClientName::Header(name) if name == CERTIFICATE_HEADER => {
                     certificate::check(case, found);
-                    certificate::header(case, rule, found);
+                    certificate_header(case, rule, found);
                 }
                 ClientName::Header(name) => header(case, rule, name, found),
                 ClientName::JwtClaim { payload, .. } => jwt(case, at, payload, found),
@@ -80,8 +84,23 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
     }
 }
 
+/// Checks that clients cannot send the certificate's header themselves.
+fn certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let manager = &case.guard.manager.node;
+    if manager.text("forward_client_cert_details") == Some("SANITIZE_SET") {
+        return;
+    }
+    if header_proof(case, CERTIFICATE_HEADER, rule, is_authentication) != Proof::None {
+        return;
+    }
+    let place = case.place(&manager.path_of("forward_client_cert_details"));
+    let what = format!("`{CERTIFICATE_HEADER}` names the clients, and they can send it themselves");
+    let instead = "forward_client_cert_details: SANITIZE_SET, or `\"uri_san\": true`";
+    found.add(Lint::ClientForgeable, place, what, instead);
+}
+
 /// Whether the filters before Latchkey make a header safe on all routes of the rule.
-pub(super) fn header_proof(
+fn header_proof(
     case: &Case<'_>,
     header: &str,
     rule: &Rule,

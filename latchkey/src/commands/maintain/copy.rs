@@ -9,10 +9,11 @@ use serde_json::json;
 use super::opened::Opened;
 use super::report;
 use crate::cli::token::StoreArguments;
+use crate::commands::Failure;
 use crate::commands::store::{Absent, locate};
-use crate::commands::{Failure, time};
 use crate::config::parse_store;
 use crate::loss;
+use crate::text::time;
 
 pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure> {
     let (from, to) = (url("FROM", from)?, url("TO", to)?);

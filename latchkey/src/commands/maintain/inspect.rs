@@ -11,10 +11,11 @@ use serde_json::json;
 use super::opened::Opened;
 use super::report;
 use crate::cli::token::StoreArguments;
+use crate::commands::Failure;
 use crate::commands::store::{Absent, locate};
 use crate::commands::table::{Table, fields};
-use crate::commands::{Failure, time};
 use crate::loss;
+use crate::text::time;
 
 pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;

@@ -20,8 +20,9 @@ use super::opened::Opened;
 use crate::cli::token::StoreArguments;
 use crate::commands::store::{Absent, actor, locate};
 use crate::commands::table::Table;
-use crate::commands::{Failure, time, tokens};
+use crate::commands::{Failure, tokens};
 use crate::loss;
+use crate::text::time;
 use latchkey_admin_api::{append_to_audit_log, audit_entry};
 
 /// What the operator has to know.

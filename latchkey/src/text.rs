@@ -9,7 +9,7 @@ const SECOND_US: u64 = 1_000_000;
 const LAST_US: u64 = 253_402_300_799 * SECOND_US;
 
 /// `text` without characters that move a terminal's cursor, or hide or reorder text.
-pub(super) fn shown(text: &str) -> String {
+pub(crate) fn shown(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         if is_unseen(character) {
@@ -22,7 +22,7 @@ pub(super) fn shown(text: &str) -> String {
 }
 
 /// The same JSON, with its remaining control characters escaped.
-pub(super) fn shown_json(text: &str) -> String {
+pub(crate) fn shown_json(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
         // All of these are in the first plane, and in strings: JSON has them nowhere else.
@@ -46,7 +46,7 @@ fn is_unseen(character: char) -> bool {
 }
 
 /// `text`, cut to a maximum number of characters.
-pub(super) fn cut(text: &str, most: usize) -> String {
+pub(crate) fn cut(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.to_owned();
     }
@@ -54,7 +54,7 @@ pub(super) fn cut(text: &str, most: usize) -> String {
 }
 
 /// How long something is, roughly: 3s, 4m, 2h, 5d.
-pub(super) fn span(us: u64) -> String {
+pub(crate) fn span(us: u64) -> String {
     let seconds = us / SECOND_US;
     match seconds {
         0..60 => format!("{seconds}s"),
@@ -65,7 +65,7 @@ pub(super) fn span(us: u64) -> String {
 }
 
 /// How long ago `at_us` was.
-pub(super) fn age(at_us: u64, now_us: u64) -> String {
+pub(crate) fn age(at_us: u64, now_us: u64) -> String {
     span(now_us.saturating_sub(at_us))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn time(at_us: u64) -> String {
     humantime::format_rfc3339_seconds(at).to_string()
 }
 
-pub(super) fn yes_no(yes: bool) -> String {
+pub(crate) fn yes_no(yes: bool) -> String {
     if yes { "yes" } else { "no" }.to_owned()
 }
 
