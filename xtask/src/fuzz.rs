@@ -3,6 +3,8 @@
 //! Any stable Rust will do: the compiler's own pass counts what runs, and libFuzzer, which comes
 //! with `libfuzzer-sys`, reads the counts.
 
+mod corpus;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -12,7 +14,7 @@ use crate::{Outcome, fail};
 
 const TARGETS: [&str; 4] = ["key", "fingerprint", "config", "filter"];
 
-/// What `cargo fuzz` gives the compiler, but for the sanitizers, which only a nightly one has.
+/// What `cargo fuzz` gives the compiler, without the sanitizers, which need nightly Rust.
 const FLAGS: [&str; 7] = [
     "-Cpasses=sancov-module",
     "-Cllvm-args=-sanitizer-coverage-level=4",
@@ -23,10 +25,10 @@ const FLAGS: [&str; 7] = [
     "--cfg=fuzzing",
 ];
 
-/// Longer inputs say nothing new. The test `corpus` has the same bound.
+/// Longer inputs find nothing new. The test `corpus` has the same bound.
 const LENGTH_MAX: usize = 4096;
 
-/// Slower ones hang, in seconds.
+/// An input that takes longer counts as hanging.
 const INPUT_SECONDS_MAX: u32 = 10;
 
 /// Builds, searches, and keeps what was found.
@@ -34,7 +36,10 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     let (name, seconds) = read(arguments)?;
     let folder = target()?.join("fuzz");
     let program = build(name, &folder)?;
-    let corpus = workspace()?.join("tests/fuzz/corpus").join(name);
+    let packed = workspace()?.join(format!("tests/fuzz/corpus/{name}.txt"));
+    let seeds = folder.join("seeds").join(name);
+    corpus::unpack(&packed, &seeds)
+        .map_err(|error| fail!("cannot unpack {}: {error}", packed.display()))?;
     let found = made(folder.join("corpus").join(name))?;
     let failures = made(folder.join("failures").join(name))?;
 
@@ -44,23 +49,25 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         .arg(format!("-max_len={LENGTH_MAX}"))
         .arg(format!("-timeout={INPUT_SECONDS_MAX}"))
         .arg(format!("-artifact_prefix={}/", failures.display()))
-        .args([&found, &corpus]);
+        .args([&found, &seeds]);
     if !Led::start(&mut search)?.wait()?.success() {
         eprintln!(
             "xtask: the target {name} fails; libFuzzer has named the input's file above, in {}\n\
              To run it again:  {} FILE\n\
-             To keep it as a seed, which `cargo test -p latchkey-fuzz` runs:  cp FILE {}/",
+             To keep it as a seed, which `cargo test -p latchkey-fuzz` runs:  \
+             (od -An -v -tx1 FILE | tr -d ' \\n'; echo) >> {}",
             failures.display(),
             program.display(),
-            corpus.display(),
+            packed.display(),
         );
         return Ok(ExitCode::FAILURE);
     }
-    let before = count(&corpus)?;
     let mut merge = Command::new(&program);
-    merge.args(["-merge=1", "-set_cover_merge=1", "-use_counters=0"]).args([&corpus, &found]);
+    merge.args(["-merge=1", "-set_cover_merge=1", "-use_counters=0"]).args([&seeds, &found]);
     run_to_end(&mut merge, "keep what was found")?;
-    println!("{} new seeds in {}", count(&corpus)? - before, corpus.display());
+    let new = corpus::pack(&seeds, &packed)
+        .map_err(|error| fail!("cannot add seeds to {}: {error}", packed.display()))?;
+    println!("{new} new seeds in {}", packed.display());
     Ok(ExitCode::SUCCESS)
 }
 
@@ -71,13 +78,13 @@ fn read(arguments: &[String]) -> Outcome<(&str, u32)> {
         [name, flag, seconds] if flag == "--seconds" => (name, seconds.parse().ok()),
         _ => return Err(usage()),
     };
-    // libFuzzer takes no seconds for no end.
+    // With 0 seconds, libFuzzer never stops.
     let seconds = seconds.filter(|seconds| *seconds > 0).ok_or_else(usage)?;
     if TARGETS.contains(&name.as_str()) { Ok((name, seconds)) } else { Err(usage()) }
 }
 
-/// Optimised, with every check that a debug build has. Named for the host's triple, so that what
-/// runs while building is not counted.
+/// Optimised, with every check that a debug build has. With `--target`, build scripts and
+/// macros get no coverage counters.
 fn build(name: &str, folder: &Path) -> Outcome<PathBuf> {
     let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let version = output(Command::new(rustc).arg("-vV"))
@@ -103,11 +110,6 @@ fn made(folder: PathBuf) -> Outcome<PathBuf> {
     fs::create_dir_all(&folder)
         .map_err(|error| fail!("cannot make {}: {error}", folder.display()))?;
     Ok(folder)
-}
-
-fn count(folder: &Path) -> Outcome<usize> {
-    let files = fs::read_dir(folder);
-    Ok(files.map_err(|error| fail!("cannot read {}: {error}", folder.display()))?.count())
 }
 
 #[cfg(test)]

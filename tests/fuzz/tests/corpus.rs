@@ -14,24 +14,25 @@ use std::{env, fs};
 use corpus::mutation::Mutations;
 use latchkey_fuzz::{TARGETS, Target};
 
-/// The committed inputs of a target, in the order of their names.
+/// The seeds of a target. Each line has one in hex, and can have a comment after `#`.
 fn seeds(target: &str) -> Vec<Vec<u8>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
-    let files = fs::read_dir(&folder).unwrap_or_else(|error| panic!("{folder:?}: {error}"));
-    let mut files: Vec<_> = files.map(|file| file.unwrap().path()).collect();
-    files.sort();
-    files.iter().map(|file| fs::read(file).unwrap()).collect()
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("corpus/{target}.txt"));
+    let seed = |line: &str| {
+        let hex = line.split('#').next().unwrap().trim();
+        base16ct::mixed::decode_vec(hex).unwrap_or_else(|_| panic!("{file:?}: invalid seed {line}"))
+    };
+    fs::read_to_string(&file).unwrap().lines().map(seed).collect()
 }
 
 fn try_one(name: &str, run: Target, input: &[u8]) {
     if catch_unwind(AssertUnwindSafe(|| run(input))).is_ok() {
         return;
     }
-    let hex: String = input.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = base16ct::lower::encode_string(input);
     panic!(
         "the target {name} fails on this input (the reason is above):\n{hex}\n\
          To keep it as a seed, which runs first:\n\
-         echo {hex} | xxd -r -p > tests/fuzz/corpus/{name}/regression && \
+         echo {hex} >> tests/fuzz/corpus/{name}.txt && \
          cargo test -p latchkey-fuzz --test corpus {name}"
     );
 }
