@@ -62,11 +62,11 @@ use waiting::Waits;
 /// How many times an execution asks before its client stops waiting for the state.
 pub const STATE_TRIES: u32 = 3;
 
-/// Without any other call to the state, the gateway says that it is there this often, in µs.
+/// The longest time without a call to the state. Then the gateway sends a heartbeat.
 const HEARTBEAT_US: u64 = 10_000_000;
 
-/// A redirected request comes forward in the same turn of the worker; what has not by then, in
-/// µs, was refused by a filter before this one.
+/// A redirected request comes back in the same turn of the worker. If it is still missing after
+/// this time, an earlier filter has rejected it.
 const ADOPTION_US: u64 = 1_000_000;
 
 /// After a first greeting failed, the next goes out after this, in µs.
@@ -75,7 +75,7 @@ const GREETING_AGAIN_US: u64 = 250_000;
 /// What happens to an engine.
 #[derive(Debug)]
 pub enum Input {
-    /// A request is to be guarded, for a stream that waits.
+    /// A stream submits a request and waits.
     Submit {
         /// The stream.
         stream: u32,
@@ -86,51 +86,51 @@ pub enum Input {
     },
     /// A call to the state has ended.
     StateAnswered {
-        /// Which.
+        /// The batch.
         batch: u64,
-        /// How.
+        /// The result.
         answer: CallResult,
     },
     /// A call to the upstream has ended.
     UpstreamAnswered {
-        /// Which.
+        /// The execution.
         execution: u64,
-        /// How.
+        /// The result.
         answer: CallResult,
     },
-    /// Envoy's router has an answer to a request that was sent on, or knows that none will come.
+    /// Envoy's router has the response to a forwarded request, or knows that none will come.
     Responded {
-        /// Which.
+        /// The execution.
         execution: u64,
-        /// What, with the headers that tell who answered.
+        /// The response, with the headers that say who answered.
         answer: CallResult,
-        /// Whether the body is all of it; it was too large to be held otherwise.
+        /// Whether the body is complete. If not, it was too large to hold.
         whole: bool,
         /// Whether it is held back until it is released or replaced.
         held: bool,
     },
-    /// A request was not sent on, since its stream had gone.
+    /// A request was not forwarded, because its stream was gone.
     NotForwarded {
-        /// Which.
+        /// The execution.
         execution: u64,
     },
-    /// A request that was sent on goes on as another stream (an internal redirect).
+    /// A forwarded request continues as another stream (an internal redirect).
     Redirected {
-        /// Which.
+        /// The execution.
         execution: u64,
     },
-    /// This is that stream.
+    /// A new stream continues a redirected request.
     Adopted {
-        /// Which execution.
+        /// The execution.
         execution: u64,
         /// The stream.
         stream: u32,
     },
-    /// A request was refused before it was read, since there is no room for it.
+    /// A stream rejected its request before reading it, because the worker is full.
     Overloaded,
     /// A stream is gone; it cannot be answered any more.
     StreamGone {
-        /// Which.
+        /// The stream.
         stream: u32,
     },
     /// Time has passed.
@@ -142,7 +142,7 @@ pub enum Input {
 pub enum CallResult {
     /// Envoy would not dispatch it: nothing was sent.
     NotDispatched,
-    /// It was dispatched, and this came back; `status` is `None` where nothing did.
+    /// Envoy sent it. `status` is `None` if no response came.
     Ended {
         /// `:status`.
         status: Option<u16>,
@@ -158,7 +158,7 @@ pub enum CallResult {
 pub enum Command {
     /// Call the state endpoint.
     CallState {
-        /// To name the answer by.
+        /// Identifies the reply.
         batch: u64,
         /// The request's body.
         body: Vec<u8>,
@@ -167,57 +167,57 @@ pub enum Command {
     },
     /// Call the upstream.
     CallUpstream {
-        /// To name the answer by.
+        /// Identifies the response.
         execution: u64,
         /// What to send where.
         call: Call,
     },
     /// Answer a stream.
     Answer {
-        /// Which.
+        /// The stream.
         stream: u32,
-        /// With what.
+        /// The response.
         answer: HttpResponse,
-        /// The number of the execution, where it had leave for one.
+        /// The attempt, if the request got a claim.
         attempt: Option<u32>,
     },
-    /// Answer many streams alike.
+    /// Give many streams the same response.
     AnswerAll {
-        /// Which.
+        /// The streams.
         streams: Vec<u32>,
-        /// With what.
+        /// The response.
         answer: HttpResponse,
     },
     /// Let Envoy's router send a stream's request.
     Forward {
-        /// Which.
+        /// The stream.
         stream: u32,
-        /// To name the answer by.
+        /// Identifies the response.
         execution: u64,
         /// What to change before.
         forward: Forward,
     },
-    /// Let the answer go that is held back for a stream.
+    /// Release the response that a stream holds.
     Release {
-        /// Which.
+        /// The stream.
         stream: u32,
         /// Whether it could not be stored in time.
         unstored: bool,
         /// Whether scripts of other origins may read our fields.
         expose: bool,
-        /// Whether client libraries are told not to retry.
-        in_vain: bool,
+        /// Whether to ask client libraries not to retry.
+        no_retry: bool,
     },
     /// Let a stream's request pass unguarded.
     Pass {
-        /// Which.
+        /// The stream.
         stream: u32,
         /// Whether Envoy may not retry it.
         sent_once: bool,
     },
     /// Count something.
     Count(Metric),
-    /// Tell the operator of this gateway.
+    /// Log a warning.
     Warn(String),
 }
 
@@ -300,7 +300,7 @@ impl Engine {
         &self.config
     }
 
-    /// What the state is told of requests that no claim tells of, with the next call.
+    /// Reports requests without a claim to the state, with the next call.
     pub fn report(&mut self, unguarded: Unguarded) {
         self.unreported = self.unreported.and(unguarded);
     }
@@ -339,7 +339,7 @@ impl Engine {
         self.handle_all([input], now_us)
     }
 
-    /// Takes in all of `inputs` before anything goes out, so that it goes out together.
+    /// Handles all `inputs` first, so that their operations share a call.
     pub fn handle_all(
         &mut self,
         inputs: impl IntoIterator<Item = Input>,
@@ -441,13 +441,13 @@ impl Engine {
     ) {
         let patience_us = self.patience_us();
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        // Whatever else may answer, only what was sent can have an outcome.
+        // Only a request that was sent can have an outcome.
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         let answer_by_us = now_us.saturating_add(patience_us);
         let more = Held { executions: 0, bytes: answer.bytes() };
         let room = self.held.has_room(execution.client(), more, &self.config.limits);
-        // Another execution may count by now if the claim is lost: then the record has to say.
+        // If the claim is lost, another execution may own the key. Then the record decides.
         let early = rule.store.answer == AnswerWhen::AtOnce && execution.has_claim(now_us);
         execution.settle(rule, answer, HeldResponse { whole, room, early }, answer_by_us, out);
         recount(&mut self.held, execution);
@@ -532,7 +532,7 @@ impl Engine {
         }
     }
 
-    /// Lets go of an execution that has nothing left to do.
+    /// Removes an execution that has nothing left to do.
     fn drop_if_over(&mut self, id: u64) {
         if let Some(execution) = self.executions.get(&id)
             && let Stage::Gone = execution.stage
@@ -549,7 +549,7 @@ impl Engine {
         id
     }
 
-    /// Warnings are for people: one a second says enough.
+    /// Logs at most one warning per second.
     fn warn(&mut self, now_us: u64, message: &str, out: &mut Vec<Command>) {
         let quiet = self.last_warning_us.is_some_and(|at| now_us.saturating_sub(at) < 1_000_000);
         if !quiet {
@@ -566,10 +566,10 @@ fn recount(ledger: &mut Ledger, execution: &mut Execution) {
     execution.bytes = now;
 }
 
-// === impl CallAnswer ===
+// === impl CallResult ===
 
 impl CallResult {
-    /// What it holds of memory, in bytes.
+    /// Its memory, in bytes.
     fn bytes(&self) -> u64 {
         match self {
             Self::NotDispatched => 0,

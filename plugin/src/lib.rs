@@ -1,8 +1,8 @@
 //! The proxy-wasm filter.
 //!
-//! [`request`] reads requests, [`engine`] runs executions, and [`answer`] makes responses. They
-//! know no host: times, ids and events are inputs, and commands are outputs. [`filter`] connects
-//! them to streams and workers. Only `shell` needs Envoy.
+//! [`request`] reads requests, [`engine`] runs executions, and [`responses`] makes responses.
+//! They know no host: times, ids and events are inputs, and commands are outputs. [`filter`]
+//! connects them to streams and workers. Only `shell` needs Envoy.
 //!
 //! A panic would end a worker's VM with every request in it, so this crate's lints forbid panics.
 

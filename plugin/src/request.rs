@@ -27,7 +27,7 @@ pub struct Headers(pub Vec<(Vec<u8>, Vec<u8>)>);
 
 /// What else Envoy knows of a request: its attributes, by path.
 pub trait Attributes {
-    /// The value of an attribute, `None` where there is none.
+    /// The value of an attribute, `None` if there is none.
     fn get(&self, path: &[&str]) -> Option<Vec<u8>>;
 }
 
@@ -95,11 +95,11 @@ pub struct Guarded {
     pub client_key: Vec<(String, String)>,
     /// How it is sent to the upstream once the claim is granted.
     pub send: Send,
-    /// Whether a script of another origin asks, and has to be let read our fields.
+    /// Whether a script of another origin sent it, and needs to read Latchkey's headers.
     pub cross_origin: bool,
 }
 
-/// How a guarded request is sent, but for our own headers.
+/// How a guarded request is sent, without Latchkey's headers.
 #[derive(Debug)]
 pub enum Send {
     /// By a call of the gateway's own.
@@ -365,7 +365,7 @@ pub fn too_large(rule: &Rule) -> Problem {
 // === impl Guarded ===
 
 impl Guarded {
-    /// What it holds of memory, in bytes: body and headers.
+    /// The memory of its body and headers, in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let sent = match &self.send {
@@ -377,7 +377,7 @@ impl Guarded {
     }
 }
 
-/// What headers hold of memory, in bytes.
+/// The memory of headers, in bytes.
 pub(crate) fn size_of<V: AsRef<[u8]>>(headers: &[(String, V)]) -> usize {
     let sizes = headers.iter().map(|(name, value)| name.len().saturating_add(value.as_ref().len()));
     sizes.fold(0, usize::saturating_add)
@@ -502,7 +502,7 @@ pub fn derives_key(rule: &Rule) -> bool {
     }
 }
 
-/// Whether what the rule does not guard is sent once all the same.
+/// Whether the rule also stops Envoy's retries of requests that it does not guard.
 #[must_use]
 pub fn strips_retries(rule: &Rule) -> bool {
     match rule.unkeyed_retries {

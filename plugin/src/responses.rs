@@ -15,7 +15,7 @@ use crate::engine::Metric;
 pub struct HttpResponse {
     /// 200 to 599.
     pub status: u16,
-    /// In order, with repeated names as separate entries; without what is drawn.
+    /// In order, with repeated names as separate entries. Retry-After is added later.
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole body.
     pub body: Vec<u8>,
@@ -23,13 +23,13 @@ pub struct HttpResponse {
     pub retry_after: Option<RetryAfter>,
     /// Request headers that it repeats, which [`HttpResponse::repeat`] adds.
     pub echo: Vec<String>,
-    /// What the access log calls it; also, after `latchkey_`, the response code's details.
+    /// Its name in the access log. With the prefix `latchkey_`, also the response code details.
     pub outcome: &'static str,
 }
 
 const RETRY_AFTER: &str = "retry-after";
 
-/// Where nothing says how often a request was tried, its wait is that after so many attempts.
+/// The attempt to assume for the backoff if the real one is unknown.
 const UNCOUNTED: u32 = 3;
 
 /// The largest integer of a structured field (RFC 9651 §3.3.1).
@@ -80,7 +80,7 @@ impl HttpResponse {
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
         let echo = rule.echo.clone();
         let answer = Self { status, headers, body, retry_after: None, echo, outcome: REPLAYED };
-        if retries_in_vain(status) { answer.without_retry() } else { answer }
+        if libraries_retry(status) { answer.without_retry() } else { answer }
     }
 
     /// Adds `Idempotent-Replayed: false` if this is the response of an execution.
@@ -99,7 +99,7 @@ impl HttpResponse {
         self
     }
 
-    /// Draws the Retry-After of the client whose lot is `lot`; once for each client.
+    /// Picks a Retry-After with the random number `lot`. Call it once per client.
     pub fn draw(&mut self, lot: u64) {
         if let Some(range) = self.retry_after {
             self.headers.retain(|(name, _)| name != RETRY_AFTER);
@@ -122,7 +122,7 @@ impl HttpResponse {
         }
     }
 
-    /// Marks an answer that is true but could not be stored in time.
+    /// Marks a response that could not be stored in time.
     #[must_use]
     pub fn unstored(mut self) -> Self {
         self.headers.push((ours::STATUS.to_owned(), b"unstored".to_vec()));
@@ -146,7 +146,7 @@ impl HttpResponse {
         self
     }
 
-    /// What a client is told whose request is not executed, and what to count.
+    /// The response and the metric for a request that is not executed.
     #[must_use]
     pub fn verdict(verdict: Verdict<Outcome>, rule: &Rule) -> (Self, Metric) {
         let (problem, metric) = match verdict {
@@ -174,7 +174,7 @@ impl HttpResponse {
         (Self::problem(&problem, &rule.responses), metric)
     }
 
-    /// The record is as it was; what is told says whose budget is spent, and how it is filled.
+    /// Says which budget is spent and how it refills. The record does not change.
     fn over_budget(scope: Scope, denied: Denied, window_s: u32, rule: &ResponseRule) -> Self {
         let Denied { quota, after_us } = denied;
         let seconds = seconds(after_us);
@@ -186,7 +186,7 @@ impl HttpResponse {
             "This attempt was not sent: {sender} too many retries for the number of new requests. \
              Retry later with the same key."
         );
-        // The budget comes back over the window, so that is what a crowd is spread over.
+        // The budget refills during the window, so spread the retries over it.
         let problem = Problem::new(Kind::OverBudget, status, detail)
             .retry_after(RetryAfter::spread(seconds, window_s));
         let mut answer = Self::problem(&problem, rule);
@@ -220,7 +220,7 @@ impl HttpResponse {
 
 /// Whether client libraries retry a final answer with this status if nothing tells them not to.
 #[must_use]
-pub const fn retries_in_vain(status: u16) -> bool {
+pub const fn libraries_retry(status: u16) -> bool {
     matches!(status, 408 | 409 | 429 | 500..)
 }
 
@@ -248,7 +248,7 @@ pub fn outcome(
     Outcome::Response(Response { status, headers, body: body.to_vec() })
 }
 
-/// Whether an answer is a stream of events, which belong to their moment.
+/// Whether a response is an event stream, which cannot be replayed.
 #[must_use]
 pub fn is_event_stream(headers: &[(String, Vec<u8>)]) -> bool {
     let is_it = |value: &Vec<u8>| {
@@ -284,7 +284,7 @@ pub fn retry_after_us(status: u16, headers: &[(String, Vec<u8>)], max_s: u32) ->
     requested_us.unwrap_or(0).min(u64::from(max_s).saturating_mul(1_000_000))
 }
 
-/// The outcome is unknown. A retry executes again, after so long; or, without, it does not.
+/// The outcome is unknown. If a wait is given, a retry after it executes again.
 #[must_use]
 pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     let status = if timed_out { 504 } else { 502 };
@@ -329,7 +329,7 @@ pub fn state_unavailable(backoff: Backoff) -> Problem {
     .retry_after(backoff.after(UNCOUNTED))
 }
 
-/// The worker has as much to do as it may.
+/// The worker has reached its limits.
 #[must_use]
 pub fn overloaded(backoff: Backoff) -> Problem {
     Problem::new(
@@ -357,7 +357,7 @@ fn seconds(us: u64) -> u32 {
     u32::try_from(us.div_ceil(1_000_000)).unwrap_or(u32::MAX).max(1)
 }
 
-/// The crowd that was told the same second is spread over as long again, up to the backoff's cap.
+/// Spreads clients with the same wait over up to twice that time, within the backoff's cap.
 fn retry_later(after_us: u64, rule: &Rule) -> Problem {
     let seconds = seconds(after_us);
     let range = RetryAfter::spread(seconds, seconds.min(rule.retry.backoff.cap_s));

@@ -36,12 +36,12 @@ impl Batch {
     }
 }
 
-/// Requests that no claim tells of, for the state to add up.
+/// Counts of requests without a claim, for the server's statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unguarded {
     /// Without a key.
     unkeyed: u64,
-    /// Whose key could not be claimed.
+    /// With a key that could not be claimed.
     state_failures: u64,
 }
 
@@ -71,7 +71,7 @@ enum Lost {
     NeverSent,
     /// It came too late. The network may have delivered it twice, and the first copy in time.
     Void,
-    /// It may have, and may still.
+    /// It may have reached the state, or may still reach it.
     Unknown,
 }
 
@@ -100,10 +100,10 @@ impl Engine {
         self.config.state.timeout_ms.saturating_mul(if lane == Lane::Retries { 2 } else { 1 })
     }
 
-    /// An empty call: it tells the state that we are here, and us the store's clock.
+    /// An empty call. It announces this gateway and fetches the store's time.
     fn greet(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let known = self.clock.at(now_us).is_some();
-        // Who ends greets only for those who still wait to claim.
+        // A draining engine greets only if requests still wait to claim.
         let over = self.draining && (known || self.executions.is_empty());
         if !self.batches.is_empty() || over {
             return;
@@ -204,7 +204,7 @@ impl Engine {
                 }
             }
             Err((lost, why)) => {
-                // Told again: better twice in a curve than not at all.
+                // Report them again: counting them twice is better than losing them.
                 self.unreported = self.unreported.and(batch.reported);
                 out.push(Command::Count(Metric::StateCallsFailed));
                 self.warn(now_us, &format!("a call to the state failed: {why}"), out);
@@ -223,7 +223,7 @@ impl Engine {
         }
     }
 
-    /// An operation was not answered: a copy goes out, when none before it can act any more.
+    /// An operation got no reply. A copy goes out when no earlier one can take effect.
     fn again(&mut self, id: u64, lost: Lost, group: Option<u64>, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let was_large =
@@ -247,13 +247,13 @@ impl Engine {
         execution.op = Op::Waiting { until_us, group };
     }
 
-    /// The operation came too late and did nothing: a copy goes out after a pause, since a
-    /// store whose clock never agrees would be asked for ever.
+    /// The operation came too late and did nothing. The pause avoids a busy loop if the store's
+    /// clock never agrees.
     pub(super) fn voided(&mut self, id: u64, now_us: u64) {
         self.again(id, Lost::Void, None, now_us);
     }
 
-    /// The store could not say: a copy goes out after a pause.
+    /// The store failed. A copy goes out after a pause.
     pub(super) fn failed(&mut self, id: u64, now_us: u64) {
         self.again(id, Lost::Unknown, None, now_us);
     }

@@ -15,8 +15,8 @@ pub struct ClockEstimate {
 impl ClockEstimate {
     /// Takes in an answer that arrived at `now_us` and was made at `store_us`.
     ///
-    /// The tightest bound is kept; where the store's clock turns out to be behind it by more
-    /// than `timeout_us`, more than an answer can take, it is another clock.
+    /// Keeps the tightest bound. If the store's time is more than `timeout_us` behind it, the
+    /// store's clock has changed, and the estimate starts again.
     pub fn observe(&mut self, store_us: u64, now_us: u64, timeout_us: u64) {
         let known = self.at(now_us).filter(|known| store_us.saturating_add(timeout_us) >= *known);
         self.seen = Some((known.map_or(store_us, |known| known.max(store_us)), now_us));

@@ -13,8 +13,8 @@ use super::{Command, Metric, STATE_TRIES};
 use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
 use crate::responses::{self, HttpResponse};
 
-/// The longest pause before an operation is tried again, in µs: a quarter of the shortest
-/// lease, so that an owner is heard in time when the state comes back.
+/// The longest pause before an operation is retried. It is a quarter of the shortest lease, so that
+/// an owner renews in time when the state comes back.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
 /// The same for an execution that has sent nothing, if its lease is long enough.
@@ -26,24 +26,23 @@ const PAUSE_MIN_US: u64 = 25_000;
 /// From claim to settlement.
 #[derive(Debug)]
 pub(super) struct Execution {
-    /// Who waits for the answer, if anybody still does.
+    /// The stream that waits for the response, if any.
     pub(super) stream: Option<u32>,
     pub(super) rule: usize,
     pub(super) identity: Identity,
     pub(super) stage: Stage,
     pub(super) op: Op,
-    /// Tries of the present need that were not answered.
+    /// How often the current operation got no reply.
     pub(super) tries: u32,
-    /// Whether a claim went out whose fate is unknown.
+    /// Whether a claim went out and its result is unknown.
     pub(super) claim_may_have_landed: bool,
     /// Bytes held for it, as counted.
     pub(super) bytes: u64,
-    /// Whether its answer is let read by scripts of other origins.
+    /// Whether scripts of other origins may read its response.
     pub(super) cross_origin: bool,
-    /// Where Envoy handed the request on to another stream of its own making (an internal
-    /// redirect): until when that has to come forward.
+    /// After an internal redirect, the deadline for the new stream.
     pub(super) adopt_by_us: Option<u64>,
-    /// Whether it ever did: an upstream has answered, whatever becomes of the rest.
+    /// Whether Envoy ever redirected it. If so, it has reached an upstream.
     pub(super) redirected: bool,
     /// What it asks of the state.
     pub(super) claim: Claim,
@@ -52,7 +51,7 @@ pub(super) struct Execution {
     ticket: Option<Ticket>,
     /// Until when the lease surely holds, on our clock.
     lease_until_us: u64,
-    /// When the lease is to be renewed, on our clock; never where another execution counts.
+    /// When to renew the lease, on our clock. Never, if another execution owns the key.
     pub(super) renew_at_us: u64,
     /// When its last operation is void, on our clock.
     pub(super) void_us: u64,
@@ -64,33 +63,33 @@ pub(super) struct Execution {
 /// How far an execution has come.
 #[derive(Debug)]
 pub(super) enum Stage {
-    /// Asking for leave.
+    /// It claims the key.
     Claiming {
         /// When the client stops waiting.
         give_up_us: u64,
         /// What to send once it is granted.
         request: Request,
     },
-    /// Another execution of the key is running; its outcome is waited for.
+    /// It waits for the outcome of another execution of the key.
     Waiting {
         /// When the client stops waiting.
         until_us: u64,
-        /// What to send if it comes to that.
+        /// What to send if it gets the claim.
         request: Request,
         /// Whether it asks for all who wait for this key.
         leads: bool,
     },
     /// The upstream has the request.
     Executing,
-    /// The outcome is known and has to be told to the state.
+    /// The outcome is known, and the state has to store it.
     Settling {
         settlement: Settlement,
-        /// The client's answer, until it is told.
+        /// The response, until the client gets it.
         answer: Option<Fresh>,
         /// When the client stops waiting for the state.
         answer_by_us: u64,
     },
-    /// Ended without sending anything; the state has to hear it.
+    /// It ended without sending anything, and has to report that to the state.
     Abandoning,
     /// Over.
     Gone,
@@ -106,7 +105,7 @@ pub(super) struct Request {
     pub(super) client_key: Vec<(String, String)>,
 }
 
-/// What the state has to be told of the end.
+/// How an execution ended, for the state.
 #[derive(Debug)]
 pub(super) enum Settlement {
     Complete(Outcome),
@@ -116,12 +115,12 @@ pub(super) enum Settlement {
 /// The answer to the client that caused the execution.
 #[derive(Debug)]
 pub(super) enum Fresh {
-    /// This. The body is the outcome's where that has one: it is held once.
+    /// A response from the filter. If the outcome has the body, this has no second copy.
     Tell { answer: HttpResponse, body_is_outcomes: bool },
     /// What Envoy holds back.
     Release {
-        /// Whether a retry would be in vain, though libraries would try.
-        in_vain: bool,
+        /// Whether libraries would retry although the outcome is final.
+        no_retry: bool,
     },
 }
 
@@ -144,7 +143,7 @@ pub(super) enum Op {
     Queued,
     /// Under way since `at_us`.
     Sent { need: Need, at_us: u64 },
-    /// Not answered; again after `until_us`, when no copy of it can act any more.
+    /// It got no reply. Retry after `until_us`, when no copy can take effect any more.
     Waiting { until_us: u64, group: Option<u64> },
 }
 
@@ -198,7 +197,7 @@ impl Execution {
         self.first_client.as_ref().unwrap_or(&self.claim.subject.client)
     }
 
-    /// What it holds of memory, in bytes.
+    /// Its memory, in bytes.
     pub(super) fn held(&self) -> u64 {
         match &self.stage {
             // Only ever dropped whole.
@@ -234,7 +233,7 @@ impl Execution {
             Stage::Waiting { leads: false, .. } => Need::Nothing,
             Stage::Executing if now_us >= self.renew_at_us => Need::Renew,
             Stage::Executing => Need::Nothing,
-            // An outcome that the state will not take must not cost the lease.
+            // Keep the lease even while the state does not accept the outcome.
             Stage::Settling { .. }
                 if (self.tries >= STATE_TRIES || self.is_large() || self.is_left_over())
                     && now_us >= self.renew_at_us =>
@@ -294,7 +293,7 @@ impl Execution {
         }
     }
 
-    /// Leave was given to an execution that asked at `sent_us`.
+    /// The state granted the claim that went out at `sent_us`.
     pub(super) fn granted(&mut self, claimed: Claimed, sent_us: u64) {
         self.claim_may_have_landed = true;
         self.lease(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
@@ -311,7 +310,7 @@ impl Execution {
         self.renew_at_us = sent_us.saturating_add(left_us.min(whole_us / 3));
     }
 
-    /// There is no lease of ours to renew any more.
+    /// The execution has no lease to renew any more.
     pub(super) fn stop_renewing(&mut self) {
         self.lease_until_us = 0;
         self.renew_at_us = u64::MAX;
@@ -324,9 +323,8 @@ impl Execution {
             && !self.claim_may_have_landed
     }
 
-    /// Whether the claim is still good to send anything by. One that came too late is as if it
-    /// had not been answered, and is asked for again: renewing it instead could bring back a
-    /// record that was forgotten in between, under a fence that is no longer the highest.
+    /// Whether the claim still allows sending. If the grant came too late, the execution claims
+    /// again. A renewal could restore a deleted record with an outdated fence.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
         let good = self.has_claim(now_us);
         if !good {
@@ -350,7 +348,7 @@ impl Execution {
         self.claim.candidates.first().map(|candidate| &candidate.fingerprint)
     }
 
-    /// A number that no other execution has, to spread things by.
+    /// A number that is unique to this execution, for jitter.
     pub(super) fn lot(&self) -> u64 {
         let mut lot = [0; 8];
         for (to, from) in lot.iter_mut().zip(self.claim.execution.0) {
@@ -364,7 +362,7 @@ impl Execution {
         self.ticket.as_ref()
     }
 
-    /// Tells the waiting client, if there is one.
+    /// Answers the client, if it still waits.
     pub(super) fn tell(&mut self, answer: HttpResponse, out: &mut Vec<Command>) {
         if let Some(stream) = self.stream.take() {
             let answer = if self.cross_origin { answer.exposed() } else { answer };
@@ -373,7 +371,7 @@ impl Execution {
         }
     }
 
-    /// Tells what the record says, and ends. Only what is told is counted.
+    /// Answers with the record's verdict, and ends. It counts only if a client gets it.
     pub(super) fn tell_verdict(
         &mut self,
         verdict: Verdict<Outcome>,
@@ -388,15 +386,15 @@ impl Execution {
         self.stage = Stage::Gone;
     }
 
-    /// This execution has claimed and ended, says the state; it has sent nothing. Its claim was
-    /// granted and the answer lost, so the state hears that nothing was sent.
+    /// The state says that this execution has claimed and ended. The grant was lost, so the
+    /// execution reports that it sent nothing.
     pub(super) fn tell_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         self.tell_verdict(Verdict::Spent, rule, out);
         self.stage = Stage::Abandoning;
         self.claim_may_have_landed = true;
     }
 
-    /// The client's patience with the state has an end; the execution's has not.
+    /// The client stops waiting for the state after a while. The execution keeps trying.
     pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
         match &mut self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
@@ -414,8 +412,8 @@ impl Execution {
         }
     }
 
-    /// Without leave in time nothing is sent under the key, and the state hears so. Where it may
-    /// `pass`, the request goes on unguarded.
+    /// No claim came in time, so nothing is sent under the key. With `pass`, the request continues
+    /// unguarded.
     pub(super) fn give_up(&mut self, rule: &Rule, pass: bool, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::StateFailures));
         if pass {
@@ -435,7 +433,7 @@ impl Execution {
         self.abandon();
     }
 
-    /// It ends without having sent anything, and the state hears so if it could think otherwise.
+    /// Ends without sending anything, and reports that if the state may have a claim.
     pub(super) fn abandon(&mut self) {
         self.stage = Stage::Abandoning;
         self.tries = 0;
@@ -444,7 +442,7 @@ impl Execution {
         }
     }
 
-    /// Tells the client its own outcome, unless that was told before.
+    /// Gives the client its own outcome, unless it already has it.
     pub(super) fn tell_fresh(&mut self, stored: Stored, out: &mut Vec<Command>) {
         let Stage::Settling { settlement, answer, answer_by_us } = &mut self.stage else { return };
         let unstored = stored == Stored::NotInTime;
@@ -468,16 +466,16 @@ impl Execution {
                 let answer = if unstored { answer.unstored() } else { answer };
                 self.tell(answer, out);
             }
-            Fresh::Release { in_vain } => {
+            Fresh::Release { no_retry } => {
                 if let Some(stream) = self.stream.take() {
                     let expose = self.cross_origin;
-                    out.push(Command::Release { stream, unstored, expose, in_vain });
+                    out.push(Command::Release { stream, unstored, expose, no_retry });
                 }
             }
         }
     }
 
-    /// What to tell a client to wait for the next attempt.
+    /// How long a client should wait before the next attempt.
     pub(super) fn next_attempt(&self, rule: &Rule) -> RetryAfter {
         rule.retry.backoff.after(self.ticket().map_or(1, |ticket| ticket.attempt))
     }

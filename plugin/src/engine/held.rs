@@ -1,4 +1,4 @@
-//! What requests hold of a worker, in all and by client.
+//! The executions and memory that a worker's requests use, in total and per client.
 //!
 //! Each client gets a share of what the others leave free. So a client whose requests are slow or large
 //! cannot stop those of others, however many there are.
@@ -26,13 +26,13 @@ pub struct Ledger {
 // === impl Ledger ===
 
 impl Ledger {
-    /// A ledger that knows of `total`, but not whose it is.
+    /// A ledger with a `total`, but without clients.
     #[must_use]
     pub fn of(total: Held) -> Self {
         Self { total, clients: BTreeMap::new() }
     }
 
-    /// What all hold.
+    /// The total of all clients.
     #[must_use]
     pub fn total(&self) -> Held {
         self.total
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_it_can_be_one_clients() {
+    fn one_client_can_get_the_whole_limit() {
         let mut ledger = Ledger::default();
         assert!((0..100).all(|_| ledger.add("a", 10, &limits(100))));
         assert!(!ledger.add("a", 0, &limits(100)));

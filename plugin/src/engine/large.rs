@@ -1,4 +1,5 @@
-//! A large outcome that does not get through gives way, and is stored by its status at last.
+//! A large outcome that does not get through lets others go first. In the end, only its status is
+//! stored.
 //!
 //! After each failure, the execution renews its lease before it tries again. So an outage counts as one
 //! failure, however long it lasts.

@@ -1,35 +1,35 @@
 //! The filter's metrics.
 
-/// An event that is counted. The names are contracts: dashboards and alerts hold to them.
+/// An event that is counted. Dashboards and alerts depend on the names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Metric {
     /// A first execution was started.
     FirstExecutions,
     /// A further execution of a key was started.
     Reexecutions,
-    /// A stored outcome was told.
+    /// A client got a stored outcome.
     Replays,
-    /// A duplicate of a running request was refused.
+    /// A duplicate of a running request was rejected.
     Conflicts,
     /// A key was used for another request.
     Mismatches,
     /// A key was stored under a configuration that this gateway does not know.
     RuleChanged,
-    /// A duplicate of a request whose outcome is unknown was refused.
+    /// A duplicate of a request whose outcome is unknown was rejected.
     Held,
     /// A retry came too early, or a duplicate waited for a request that failed.
     RetryLater,
-    /// A retry was refused for good.
+    /// A retry was rejected because the key is out of attempts.
     Exhausted,
-    /// A retry was refused because too many others were executed.
+    /// A retry was rejected because too many others were executed.
     OverBudget,
-    /// A request was refused because the state could not be asked.
+    /// A request was rejected because the state could not be asked.
     StateFailures,
-    /// A request was refused because the worker has too much to do.
+    /// A request was rejected because the worker has too much to do.
     Overloads,
-    /// An answer was told before it could be stored.
+    /// A client got its response before it could be stored.
     Unstored,
-    /// An execution ended, and something else was told in place of its outcome.
+    /// An execution lost its claim, and its client got the record's verdict instead.
     Fenced,
     /// A stored response was rejected, because it was changed or belongs to another request.
     Forged,
@@ -45,7 +45,7 @@ pub enum Metric {
     Unkeyed,
     /// An unsafe request that no rule matches passed unguarded.
     Unmatched,
-    /// A request was refused for what it was.
+    /// The filter rejected a request before claiming its key.
     Refused,
     /// A request passed under a rule that only observes.
     Observed,

@@ -8,7 +8,7 @@ use super::lanes::Lane;
 /// How many calls of a lane are under way on a short link. More would only make batches smaller.
 const CALLS: usize = 2;
 
-/// On a long link, so many more go out in one round trip. An operation then waits for a sixteenth of it.
+/// The extra calls per round trip on a long link. An operation then waits for a sixteenth of it.
 const CALLS_PER_ROUND_TRIP: u64 = 8;
 
 /// With this many operations waiting, a second call goes out next to the first.
@@ -17,7 +17,7 @@ const SECOND_CALL_OPERATIONS: usize = 48;
 /// A second call also goes out at the first event or tick after this, in µs.
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
-/// A call with this many operations is one of a busy time.
+/// A call with this many operations means that the worker is busy.
 const BUSY_OPERATIONS: usize = 8;
 
 /// In a busy time the next call waits for more operations for this long, in µs.

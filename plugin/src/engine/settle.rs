@@ -22,8 +22,8 @@ pub(super) struct HeldResponse {
 }
 
 impl Execution {
-    /// The upstream call has ended. Without `room` for its body the client is told at once, and
-    /// a tombstone is stored: what is known must not be lost for its size.
+    /// The upstream call has ended. Without `room` for the body, the client gets it at once, and
+    /// the state stores a tombstone.
     pub(super) fn settle(
         &mut self,
         rule: &Rule,
@@ -74,14 +74,14 @@ impl Execution {
         }
         let completes = matches!(settlement, Settlement::Complete(_));
         let is_final = completes || unknown && !reexecutes;
-        let in_vain = is_final && status.is_some_and(responses::retries_in_vain);
-        let fresh = if in_vain { fresh.without_retry() } else { fresh };
+        let no_retry = is_final && status.is_some_and(responses::libraries_retry);
+        let fresh = if no_retry { fresh.without_retry() } else { fresh };
         self.stage = Stage::Settling { settlement, answer: Some(fresh), answer_by_us };
         self.tries = 0;
         if !held.room {
             self.tell_fresh(Stored::NotInTime, out);
         } else if held.early && completes {
-            // Those who wait for a failed execution get its response, so that one has to stay.
+            // Only for final outcomes: waiting duplicates still need the response of a failure.
             self.tell_fresh(Stored::Later, out);
         }
     }
@@ -93,7 +93,7 @@ impl Fresh {
             Self::Tell { answer, body_is_outcomes } => {
                 Self::Tell { answer: answer.without_retry(), body_is_outcomes }
             }
-            Self::Release { .. } => Self::Release { in_vain: true },
+            Self::Release { .. } => Self::Release { no_retry: true },
         }
     }
 }
@@ -108,7 +108,7 @@ fn completed(
     let kept = (held.whole && held.room).then_some(body.as_slice());
     let outcome = responses::outcome(status, headers, kept, &rule.store);
     let fresh = match rule.execute {
-        Execute::Attached => Fresh::Release { in_vain: false },
+        Execute::Attached => Fresh::Release { no_retry: false },
         Execute::Detached { .. } => {
             let body_is_outcomes = matches!(outcome, latchkey_core::record::Outcome::Response(_));
             let own_body = if body_is_outcomes { Vec::new() } else { body };
@@ -130,7 +130,7 @@ fn passed_on(
     rule: &Rule,
 ) -> (Settlement, Fresh) {
     let fresh = match rule.execute {
-        Execute::Attached => Fresh::Release { in_vain: false },
+        Execute::Attached => Fresh::Release { no_retry: false },
         Execute::Detached { .. } => {
             own(HttpResponse::fresh(status, headers, body, &rule.responses))
         }

@@ -88,7 +88,7 @@ impl Engine {
                 self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
                 self.seen_running(id, now_us);
             }
-            // The client was answered; the verdict says that nothing is ours.
+            // The client has its response, and this execution has no claim.
             Reply::Refused(_) | Reply::Fenced(_)
                 if matches!(execution.stage, Stage::Abandoning) =>
             {
@@ -107,7 +107,7 @@ impl Engine {
             Reply::Unpaid if !execution.is_unpaid => execution.is_unpaid = true,
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, out),
             Reply::Void | Reply::Unpaid => self.voided(id, now_us),
-            // No answer to this claim: what became of it is as unknown as without one.
+            // This is not a reply to the claim, so its result is still unknown.
             Reply::Claimed(_)
             | Reply::Renewed { .. }
             | Reply::Settled
@@ -151,7 +151,7 @@ impl Engine {
             Reply::Renewed { lease_left_us } => {
                 execution.renewed(*lease_left_us, sent_us);
                 match execution.stage {
-                    // The settlement's tries go on counting: it is still not taken.
+                    // The outcome is still not stored, so its tries keep counting.
                     Stage::Settling { .. } => {}
                     Stage::Claiming { .. }
                     | Stage::Waiting { .. }
@@ -205,13 +205,13 @@ impl Engine {
         }
     }
 
-    /// The stored outcome does not open: somebody changed it, or took it from another key.
+    /// The stored outcome cannot be decrypted: it was changed, or belongs to another key.
     fn forged(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         out.push(Command::Count(Metric::Forged));
         self.unreadable(id, "its response was changed in the store", now_us, out);
     }
 
-    /// The key's record is of no use. Nothing is executed, since it may have been.
+    /// The key's record is unusable. The request does not run, because it may have run before.
     fn unreadable(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
         if let Some(execution) = self.executions.get_mut(&id)
             && let Some(rule) = self.config.rules.get(execution.rule)
@@ -313,14 +313,14 @@ impl Execution {
         verdict.open(|sealed| sealed.open(secrets, &self.identity, &subject.key, candidates))
     }
 
-    /// Whether its client would be there for an outcome.
+    /// Whether its client still waits for an outcome.
     fn may_wait(&self) -> bool {
         let asks = matches!(self.stage, Stage::Claiming { .. } | Stage::Waiting { .. });
         asks && self.stream.is_some()
     }
 
-    /// The record cannot be understood, and asking again will not help: nothing is executed,
-    /// and an outcome that is there already is told as what it is.
+    /// The record is unreadable, and a retry will not help. Nothing runs. If the execution already
+    /// has an outcome, its client gets it as unstored.
     fn unreadable(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.give_up(rule, false, out),

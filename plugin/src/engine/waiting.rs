@@ -30,33 +30,32 @@ use crate::responses::{self, HttpResponse};
 /// The first pause of a leader, in µs: a quick execution is over then.
 const PAUSE_MIN_US: u64 = 50_000;
 
-/// The longest pause, in µs: what a waiter may learn late of an outcome elsewhere.
+/// The longest pause. A waiter sees an outcome from another worker at most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// Everybody who waits on this worker.
+/// All waiters of this worker.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
     by_key: BTreeMap<Identity, Wait>,
     waiters: usize,
 }
 
-/// Those who wait for one key.
+/// The waiters of one key.
 #[derive(Debug)]
 struct Wait {
     rule: usize,
     fingerprint: Fingerprint,
     /// The leader first.
     members: VecDeque<u64>,
-    /// How often its leaders have asked in vain.
+    /// How often its leaders have asked without getting an outcome.
     tries: u32,
     /// When the store last said that the execution is running.
     seen_us: u64,
 }
 
 impl Engine {
-    /// Whether a new request can wait without asking first: others wait who sent the same, and have
-    /// just asked. A client that retries after a failure must not join those who have yet to hear of
-    /// it.
+    /// Whether a new request can wait without asking first, because equal requests have just asked.
+    /// A retry after a failure must not join waiters that have not seen the failure yet.
     pub(super) fn joins(&self, request: &Guarded, now_us: u64) -> bool {
         let print = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
         self.waits.by_key.get(&request.identity).is_some_and(|wait| {
@@ -75,7 +74,7 @@ impl Engine {
         }
     }
 
-    /// An execution of the key is running elsewhere or here: its outcome is waited for.
+    /// Waits for the outcome of the key's running execution, on any gateway.
     pub(super) fn wait(
         &mut self,
         id: u64,
@@ -117,7 +116,7 @@ impl Engine {
         }
     }
 
-    /// The leader asks again after a pause, which grows; its lot spreads the leaders of a fleet.
+    /// The leader asks again after a growing pause, with jitter.
     fn pause(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(wait) = self.waits.by_key.get_mut(&execution.identity) else { return };
@@ -129,7 +128,7 @@ impl Engine {
         execution.op = Op::Waiting { until_us, group: None };
     }
 
-    /// It waits no more; if it led, the next one does.
+    /// Removes a waiter. If it was the leader, the next one leads.
     pub(super) fn leave(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
         let identity = execution.identity;
@@ -155,7 +154,7 @@ impl Engine {
         self.drop_if_over(id);
     }
 
-    /// Those whose time is over are told that the request is still being executed.
+    /// Waiters that time out get the response for a request in progress.
     pub(super) fn end_waits(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let due = |execution: &Execution| match execution.stage {
             Stage::Waiting { until_us, .. } => now_us >= until_us,
@@ -184,7 +183,7 @@ impl Engine {
         }
     }
 
-    /// An execution of this worker has settled: those who wait for its key get its answer.
+    /// An execution of this worker has settled. The waiters of its key get its response.
     pub(super) fn wake(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get(&id) else { return };
         let Some(wait) = self.waits.by_key.get(&execution.identity) else { return };
@@ -205,7 +204,7 @@ impl Engine {
         }
     }
 
-    /// Tells `leader`, and all who wait behind it, what the record says.
+    /// Answers `leader` and its waiters with the record's verdict.
     pub(super) fn tell_all(
         &mut self,
         leader: u64,
@@ -258,8 +257,8 @@ impl Execution {
         self.claim.waited = true;
     }
 
-    /// Ends without having sent anything. A claim of it may be under way, or may still arrive:
-    /// what is said of the end then waits its turn behind it.
+    /// Ends without sending anything. If a claim may still arrive, the report of the end waits for
+    /// it.
     fn stop_waiting(&mut self) {
         if let Op::Sent { .. } = self.op {
             self.claim_may_have_landed = true;
@@ -267,8 +266,8 @@ impl Execution {
         self.abandon();
     }
 
-    /// What those get who sent the same request and waited for this execution. Nothing where the
-    /// answer is gone, or held by Envoy: then the record has to say.
+    /// The response for duplicates that waited for this execution. `None` if it is gone or Envoy
+    /// holds it. Then the record decides.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Settling { settlement, answer, .. } = &self.stage else { return None };
         match (settlement, answer) {

@@ -58,9 +58,9 @@ pub(super) fn response(map: Vec<(Vec<u8>, Vec<u8>)>) -> (Option<u16>, Vec<(Strin
     (status, headers.collect())
 }
 
-/// Envoy, as a filter sees it. No function panics; what fails says so.
+/// Envoy, as a filter sees it. Functions return failures and never panic.
 pub trait Host {
-    /// Tells the operator of this gateway.
+    /// Logs a warning.
     fn warn(&self, message: &str);
     /// Asks for ticks.
     fn set_tick_period_ms(&self, period: u32);
@@ -82,11 +82,11 @@ pub trait Host {
     fn declare_for_request(&self, name: &str);
     /// Registers a queue of this VM under a name that no other has.
     fn register_queue(&self, name: &str) -> Option<u32>;
-    /// Wakes whoever registered the queue, at its worker's next turn.
+    /// Wakes the queue's root context in its worker's next turn.
     fn enqueue(&self, queue: u32) -> bool;
-    /// Takes a message off; false where there is none.
+    /// Removes a message. Returns false if the queue is empty.
     fn dequeue(&self, queue: u32) -> bool;
-    /// Makes `context` the one that the next functions act on; false where it is gone.
+    /// Makes the next functions act on `context`. Returns false if it is gone.
     fn set_effective_context(&self, context: u32) -> bool;
     /// Answers the effective stream.
     fn answer(&self, answer: &HttpResponse) -> bool;
@@ -103,14 +103,14 @@ pub trait Host {
         body: &[u8],
         timeout_ms: u32,
     ) -> Option<u32>;
-    /// Tells the host that a context which was not done is now. Only once, and only after the
-    /// context's `on_done` has answered false.
+    /// Tells the host that a context has finished. Call it once, after `on_done` has returned
+    /// false.
     fn done(&self);
     /// Defines a metric; only once for each name.
     fn define_metric(&self, kind: MetricType, name: &str) -> Option<u32>;
     /// Adds to a metric. A counter takes only what is above zero.
     fn add(&self, metric: u32, offset: i64);
-    /// Fills `bytes` with randomness; false where there is none.
+    /// Fills `bytes` with random values. Returns false if that fails.
     fn random(&self, bytes: &mut [u8]) -> bool;
     /// A monotonic clock, in µs.
     fn now_us(&self) -> u64;

@@ -14,7 +14,7 @@ pub(super) struct Metrics {
     counters: Vec<(Metric, u32)>,
     executions_in_flight: Option<u32>,
     in_flight: Cell<i64>,
-    /// What the state is told with the next call.
+    /// Counts for the next call to the state.
     unguarded: Cell<Unguarded>,
 }
 
@@ -45,12 +45,12 @@ impl Metrics {
         }
     }
 
-    /// What was counted of requests that no claim tells of, since this was last asked.
+    /// Takes the counts of requests without a claim.
     pub(super) fn take_unguarded(&self) -> Unguarded {
         self.unguarded.take()
     }
 
-    /// The gauge is one for all workers: each adds what changed at its own.
+    /// All workers share the gauge, so each adds only its own change.
     pub(super) fn in_flight(&self, now: usize) {
         let now = i64::try_from(now).unwrap_or(i64::MAX);
         let change = now.saturating_sub(self.in_flight.get());

@@ -47,7 +47,7 @@ const SPACING_TICK_MS: u32 = 5;
 /// A secret shorter than this can be guessed.
 const SECRET_BYTES_MIN: usize = 16;
 
-/// A configuration is at most as large as Envoy will hand over without complaint.
+/// The most that the filter reads of a configuration.
 const CONFIGURATION_BYTES_MAX: usize = 1024 * 1024;
 
 /// What a call-out's answer is for.
@@ -96,7 +96,7 @@ impl Root {
         Self { id, host, running: None }
     }
 
-    /// Takes the configuration; false where it is refused.
+    /// Reads the configuration. Returns false if it is invalid.
     pub fn configure(&mut self) -> bool {
         let json = self.host.buffer(Buffer::Configuration, CONFIGURATION_BYTES_MAX);
         match Running::start(self.id, Rc::clone(&self.host), &json) {
@@ -120,7 +120,7 @@ impl Root {
 
     /// Streams have put something into the mailbox.
     pub fn woken(&mut self, queue: u32) {
-        // One message stands for all notes; more may have gathered.
+        // One turn empties the mailbox, however many messages wait.
         while self.host.dequeue(queue) {}
         if let Some(running) = &mut self.running {
             running.feed([]);
@@ -200,8 +200,7 @@ impl Running {
         })
     }
 
-    /// Gives the engine everything that was submitted since the last look, and then `inputs`:
-    /// what it holds afterwards is all there is.
+    /// Gives the engine the mailbox and then `inputs`, so that its count of memory is complete.
     fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
         self.engine.report(self.shared.metrics.take_unguarded());
@@ -235,7 +234,7 @@ impl Running {
         }
     }
 
-    /// Does as the engine says; what Envoy would not do goes back to it.
+    /// Runs a command. If Envoy rejects it, returns that as an input for the engine.
     fn run(&mut self, command: Command) -> Option<Input> {
         match command {
             Command::CallState { batch, body, timeout_ms } => {
@@ -260,8 +259,8 @@ impl Running {
             Command::Forward { stream, execution, forward } => {
                 self.forward(stream, execution, &forward)
             }
-            Command::Release { stream, unstored, expose, in_vain } => {
-                self.release(stream, unstored, expose, in_vain);
+            Command::Release { stream, unstored, expose, no_retry } => {
+                self.release(stream, unstored, expose, no_retry);
                 None
             }
             Command::Pass { stream, sent_once } => {
@@ -304,7 +303,7 @@ impl Running {
         });
     }
 
-    /// Lets the router send a request; what goes out bears our headers.
+    /// Lets the router send a request, with Latchkey's headers.
     fn forward(&self, stream: u32, execution: u64, forward: &Forward) -> Option<Input> {
         let response_body_max_bytes = forward.response_body_max_bytes as usize;
         let sent = Sent { execution, response_body_max_bytes };
@@ -324,12 +323,12 @@ impl Running {
         (!done).then_some(Input::NotForwarded { execution })
     }
 
-    fn release(&self, stream: u32, unstored: bool, expose: bool, in_vain: bool) {
+    fn release(&self, stream: u32, unstored: bool, expose: bool, no_retry: bool) {
         self.on_stream(stream, &[RequestState::Held], |host| {
             self.shared.forget(stream);
             log::executed(host);
             mark_fresh(host, &self.shared.config, unstored, expose);
-            for (name, value) in should_retry(false).filter(|_| in_vain) {
+            for (name, value) in should_retry(false).filter(|_| no_retry) {
                 host.set_header(Map::ResponseHeaders, &name, &value);
             }
             host.resume_response();
@@ -347,7 +346,7 @@ impl Running {
         });
     }
 
-    /// Rejects requests whose bodies Envoy withholds. They would wait for ever.
+    /// Rejects requests whose bodies Envoy withholds. They would wait forever.
     fn reject_without_body(&self) {
         let withheld = self.shared.bodies.withheld(self.host.as_ref());
         for (stream, rule) in &withheld {

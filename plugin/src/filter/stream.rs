@@ -169,8 +169,7 @@ impl Stream {
         Turn::Continue
     }
 
-    /// A request of the rule's that is not guarded is not retried by Envoy either, unless the
-    /// rule lets it.
+    /// Envoy must not retry the rule's unguarded requests either, unless the rule allows it.
     fn pass_unguarded(&mut self, rule: Option<&Rule>, state: StreamState, outcome: &str) -> Turn {
         if rule.is_some_and(request::strips_retries) {
             send_once(self.host.as_ref());
@@ -182,7 +181,7 @@ impl Stream {
 
     /// The execution whose request Envoy has redirected to this stream, if it has.
     fn redirected(&self, shared: &Shared) -> Option<Sent> {
-        // Asking costs every request; only attached executions are redirected.
+        // The lookup would slow down every request, and only attached executions are redirected.
         if !shared.attaches {
             return None;
         }
@@ -220,7 +219,7 @@ impl Stream {
         }
     }
 
-    /// The request's trailers are here: they end the body without another word.
+    /// The request's trailers are here. They end the body without another body callback.
     pub fn request_trailers(&mut self) -> Turn {
         match (&self.state, &self.shared) {
             (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
@@ -310,7 +309,7 @@ impl Stream {
             }
         }
         if let StreamState::Answered(Some(status)) = self.state {
-            // Envoy answers whatever calls itself gRPC with 200, which others take for a success.
+            // Envoy answers anything that claims to be gRPC with 200, which looks like a success.
             self.host.set_header(Map::ResponseHeaders, ":status", status.to_string().as_bytes());
         }
         if let StreamState::Bypassed = self.state {
@@ -320,7 +319,7 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Our own answer comes by: its content type is as it was given again.
+    /// Restores the content type of the filter's own response.
     fn mend_type(&self, shared: &Shared) {
         match shared.take_type(self.id) {
             Some(Some(value)) => {
@@ -331,8 +330,8 @@ impl Stream {
         }
     }
 
-    /// An answer to a request that was sent on. An answer that is too large to be held, or that
-    /// has no end, goes to the client while its outcome is being stored.
+    /// Handles the response to a forwarded request. If it is too large to hold or has no end, it
+    /// goes to the client while its outcome is stored.
     fn respond(&mut self, sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
         let streams = responses::is_event_stream(&response.headers) || {
@@ -351,8 +350,8 @@ impl Stream {
         }
     }
 
-    /// The answer's headers, with Envoy's word on who answered in place of the upstream's. The
-    /// client gets none of the upstream's that are ours to set.
+    /// The response's headers, with Envoy's details on who answered. Removes those that only
+    /// Latchkey may set.
     fn response(&self) -> Response {
         let pairs = self.host.map(Map::ResponseHeaders);
         self.remove_all(Map::ResponseHeaders, &pairs, is_ours_in_responses);
@@ -402,7 +401,7 @@ impl Stream {
         }
     }
 
-    /// The response's trailers are here: they end the body without another word.
+    /// The response's trailers are here. They end the body without another body callback.
     pub fn response_trailers(&mut self) -> Turn {
         match self.state {
             StreamState::Responding { .. } => self.hold(),
@@ -418,7 +417,7 @@ impl Stream {
         }
     }
 
-    /// Whether an answer that was held still is.
+    /// Pauses while the response is still held.
     fn held(&mut self) -> Turn {
         let request_state = self.shared.as_ref().and_then(|shared| shared.request_state(self.id));
         match request_state {
@@ -466,8 +465,8 @@ impl Stream {
         Turn::Continue
     }
 
-    /// The stream is over. If nobody has answered it, its client has hung up, or Envoy has
-    /// answered in our place.
+    /// The stream is over. If the filter has not answered it, its client has hung up, or Envoy has
+    /// answered.
     pub fn over(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
@@ -480,7 +479,7 @@ impl Stream {
         }
         let note = match (state, shared.forget(self.id)) {
             (StreamState::Responding { sent: Sent { execution, .. }, answer }, _) => {
-                // The upstream's answer was more than Envoy's buffers hold: what it was is known.
+                // If the response only overflowed Envoy's buffers, its status is still known.
                 let known = self.details() == b"response_payload_too_large";
                 let Response { status, headers, .. } = answer;
                 let status = status.filter(|_| known);

@@ -17,7 +17,7 @@ const JWT_METADATA: [&str; 3] = ["metadata", "filter_metadata", "envoy.filters.h
 /// Envoy's attribute for the certificate that the client showed.
 const URI_SAN: [&str; 2] = ["connection", "uri_san_peer_certificate"];
 
-/// The client's name, `None` where the request passes unguarded.
+/// The client's name, `None` if the request passes unguarded.
 pub(super) fn name(
     rule: &ClientRule,
     headers: &Headers,

@@ -96,7 +96,7 @@ impl Plan {
     }
 }
 
-/// A client, as the identity of no key.
+/// Identifies a client without a key.
 fn identity(config: &Config, client: &str) -> Identity {
     Identity::of(&Subject {
         namespace: config.namespace.clone(),

@@ -1,4 +1,4 @@
-//! What is guarded, what passes and what is refused.
+//! What is guarded, what passes and what is rejected.
 
 mod admission;
 mod clients;
@@ -54,7 +54,7 @@ pub(super) fn without(name: &str, lines: &[(&str, &[u8])]) -> Headers {
     headers
 }
 
-/// `Ok(true)` where it is guarded, `Ok(false)` where it passes, or why it is refused.
+/// `Ok(true)` where it is guarded, `Ok(false)` where it passes, or why it is rejected.
 fn admitted(config: &Config, headers: &Headers) -> Result<bool, (u16, Kind)> {
     admitted_with(config, headers, &())
 }

@@ -48,7 +48,7 @@ fn names(headers: &[(String, Vec<u8>)]) -> Vec<&str> {
     headers.iter().map(|(name, _)| name.as_str()).collect()
 }
 
-/// Of an answer that keeps, drops for everybody, and drops on replay.
+/// Headers that are kept, always dropped, and dropped on replay.
 const UPSTREAM: [(&str, &str); 18] = [
     (":status", "201"),
     ("content-type", "application/json"),
@@ -157,7 +157,7 @@ fn a_wait_that_has_no_end_is_still_a_number() {
 }
 
 #[test]
-fn who_is_over_budget_is_told_what_the_budget_is() {
+fn the_over_budget_response_describes_the_budget() {
     let fields = |denied| {
         let verdict = Verdict::OverBudget { scope: Scope::Client, denied, window_s: 10 };
         let (answer, _) = response_to(verdict);
@@ -353,7 +353,7 @@ fn a_stream_of_events_and_a_body_that_is_not_here_leave_a_tombstone() {
 }
 
 #[test]
-fn no_store_is_for_caches_unless_the_rule_takes_it_at_its_word() {
+fn no_store_is_ignored_unless_the_rule_honours_it() {
     let headers = lines(&[("cache-control", "private, No-Store"), ("location", "/payments/1")]);
     let kept = outcome(201, &headers, Some(b"paid"), &store(100));
     assert!(matches!(kept, Outcome::Response(_)));

@@ -100,7 +100,7 @@ unsafe extern "C" {
     fn proxy_increment_metric(id: u32, offset: i64) -> u32;
 }
 
-/// Takes over what the host has written into memory that it had the SDK's allocator allocate.
+/// Takes ownership of memory that the host allocated through the SDK and filled.
 fn taken(data: *mut u8, size: usize) -> Vec<u8> {
     if data.is_null() {
         return Vec::new();

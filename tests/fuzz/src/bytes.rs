@@ -1,4 +1,4 @@
-//! Reading choices out of an input: where it has ended, every choice is the first.
+//! Reads choices from an input. After its end, every choice is the first.
 
 /// What is left of an input.
 pub(crate) struct Bytes<'a>(&'a [u8]);

@@ -73,7 +73,7 @@ const NUMBERS: [u64; 22] = [
     u64::MAX,
 ];
 
-/// The first byte says whether the rest is a configuration by itself, or changes one.
+/// The first byte says whether the rest is a whole configuration, or changes one.
 pub fn run(data: &[u8]) {
     let mut bytes = Bytes::new(data);
     if bytes.below(4) == 3 {
@@ -160,7 +160,7 @@ fn text(bytes: &mut Bytes<'_>) -> String {
     }
 }
 
-/// What was accepted keeps within what the documentation promises, and can be worked with.
+/// An accepted configuration is within the documented limits, and works.
 fn accepted(config: &Config) {
     assert!((1..=CANDIDATES_MAX).contains(&config.secrets.len()));
     assert!((10..=3_000).contains(&config.state.timeout_ms));
@@ -204,7 +204,7 @@ fn bounded(config: &Config, rule: &Rule) {
     assert!(again.into_iter().all(|status| (300..=599).contains(status)), "a success again");
 }
 
-/// What clients are told, and what they may cost, has bounds.
+/// The waits and costs of clients have limits.
 fn retries(rule: &Rule) {
     let backoff = rule.retry.backoff;
     assert!(1 <= backoff.base_s && backoff.base_s <= backoff.cap_s && backoff.cap_s <= 3_600);

@@ -56,8 +56,7 @@ fn digest(recipe: &Recipe, request: &Request) -> RequestDigest {
     digest
 }
 
-/// Any two bodies: by their bytes they are equal only if they are, and by their value only if
-/// they are JSON.
+/// Compared as bytes, different bodies never match. Compared as values, only JSON can.
 fn bodies(bytes: &mut Bytes<'_>) {
     let mut one = Request::default();
     one.lines[CONTENT_TYPE] = bytes.of(&TYPES).to_vec();
@@ -114,8 +113,7 @@ fn request(bytes: &mut Bytes<'_>) -> Request {
     Request { lines, headers, body: bytes.piece().to_vec() }
 }
 
-/// Two requests have one fingerprint only if all that counts of them is equal: nothing can be
-/// moved from one part to the next.
+/// Two requests have the same fingerprint only if each part that counts is equal.
 fn requests(bytes: &mut Bytes<'_>) {
     let one = request(bytes);
     let mut other = one.clone();
@@ -150,7 +148,7 @@ fn shift(request: &mut Request, at: usize) {
     }
 }
 
-/// A parameter that is excluded may come, go and be spelled as it likes.
+/// An excluded parameter never changes the fingerprint.
 fn queries(bytes: &mut Bytes<'_>) {
     let recipe = Recipe {
         query_exclude: vec!["sig".to_owned(), "my time".to_owned()],

@@ -48,7 +48,7 @@ fn lost() -> CallResult {
 }
 
 #[test]
-fn an_answer_is_let_go_once_it_is_stored() {
+fn a_response_is_released_once_it_is_stored() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -61,7 +61,7 @@ fn an_answer_is_let_go_once_it_is_stored() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_stored_is_let_go_marked_and_stored_later() {
+fn an_unstored_response_is_marked_released_and_stored_later() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -87,7 +87,7 @@ fn an_answer_that_cannot_be_stored_is_let_go_marked_and_stored_later() {
 }
 
 #[test]
-fn who_is_fenced_gets_what_the_record_says_in_place_of_its_answer() {
+fn the_records_verdict_replaces_a_fenced_response() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -134,7 +134,7 @@ fn a_client_that_hangs_up_leaves_the_outcome_unknown() {
 }
 
 #[test]
-fn leave_that_comes_after_the_client_has_gone_is_given_back() {
+fn a_claim_granted_after_the_client_left_is_given_back() {
     let mut it = fixture();
     let stream = it.submit("k1");
     let claim = it.call();
@@ -148,7 +148,7 @@ fn leave_that_comes_after_the_client_has_gone_is_given_back() {
 }
 
 #[test]
-fn what_was_not_sent_on_after_all_was_never_sent() {
+fn a_request_that_was_not_forwarded_counts_as_never_sent() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     it.feed(Input::NotForwarded { execution });
@@ -188,7 +188,7 @@ fn a_redirected_request_goes_on_as_another_stream_of_the_same_execution() {
 }
 
 #[test]
-fn a_redirected_request_that_reaches_nobody_is_unknown_since_it_reached_somebody_before() {
+fn a_redirect_to_an_unreachable_upstream_leaves_the_outcome_unknown() {
     for status in [503, 404] {
         let mut it = fixture();
         let (_, execution) = sent_on(&mut it);

@@ -34,7 +34,7 @@ fn what_comes_together_goes_out_in_one_call() {
 }
 
 #[test]
-fn what_no_claim_tells_of_is_told_until_a_call_is_answered() {
+fn requests_without_a_claim_are_reported_until_a_call_succeeds() {
     let counted =
         |call: &super::fixture::StateCall| (call.gateway.unkeyed, call.gateway.state_failures);
     let mut it = Fixture::greeted();
@@ -196,7 +196,7 @@ fn each_result_of_a_call_stands_alone() {
 }
 
 #[test]
-fn a_call_that_may_have_landed_goes_out_again_in_halves_that_stay_by_themselves() {
+fn a_call_that_may_have_arrived_is_retried_in_separate_halves() {
     let mut it = Fixture::greeted();
     submit_all(&mut it, &["k1", "k2", "k3", "k4"]);
     let all = it.call();
@@ -262,7 +262,7 @@ fn a_call_that_did_not_reach_the_state_goes_out_again_as_a_whole() {
 }
 
 #[test]
-fn a_failed_call_says_why_to_people() {
+fn a_failed_call_logs_its_reason() {
     let token = "the server rejected the token. Check `state.token_env`";
     let cases = [
         (CallResult::NotDispatched, "Envoy rejected the call. Check that `state.cluster` exists"),

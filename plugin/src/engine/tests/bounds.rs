@@ -23,7 +23,7 @@ fn bounded(bytes_max: u64) -> Fixture {
 }
 
 #[test]
-fn more_executions_than_allowed_are_refused_before_they_claim() {
+fn more_executions_than_allowed_are_rejected_before_they_claim() {
     let mut it = Fixture::greeted_with(|json| json["limits"]["executions_max"] = 2.into());
     let (running, _) = (it.running("k1"), it.running("k2"));
     let third = it.submit("k3");
@@ -41,7 +41,7 @@ fn more_executions_than_allowed_are_refused_before_they_claim() {
 }
 
 #[test]
-fn bodies_and_headers_that_do_not_fit_are_refused_before_they_claim() {
+fn bodies_and_headers_that_do_not_fit_are_rejected_before_they_claim() {
     let room = 2 * whole(&Fixture::greeted(), 1000);
     for (bytes_max, fits) in [(room, true), (room - 1, false)] {
         let mut it = bounded(bytes_max);
@@ -110,7 +110,7 @@ fn every_way_out_gives_back_what_was_held() {
 }
 
 #[test]
-fn an_answer_without_room_is_told_at_once_and_leaves_a_tombstone() {
+fn an_answer_without_room_is_returned_at_once_and_leaves_a_tombstone() {
     let mut it = bounded(10_000);
     let (first, second) = (it.running("k1"), it.running("k2"));
     it.upstream(first.execution, answered(200, &[b'a'; 6_000]));
@@ -132,7 +132,7 @@ fn an_answer_without_room_is_told_at_once_and_leaves_a_tombstone() {
 }
 
 #[test]
-fn a_failure_without_room_is_told_at_once_and_still_settled() {
+fn a_failure_without_room_is_returned_at_once_and_still_settled() {
     let mut it = bounded(1_000);
     let running = it.running("k1");
     it.upstream(running.execution, answered(429, &[b'a'; 1_001]));

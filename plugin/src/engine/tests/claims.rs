@@ -1,4 +1,4 @@
-//! Until the claim is granted nothing is sent, and what may be claimed is never left behind.
+//! Nothing is sent before its claim is granted, and no claim is left behind.
 
 use latchkey_core::operation::{Event, FailKind};
 use latchkey_core::retry_after::RetryAfter;
@@ -31,7 +31,7 @@ fn a_claim_is_not_sent_before_the_stores_clock_is_known() {
 }
 
 #[test]
-fn without_the_stores_clock_greetings_go_on_and_the_client_is_told_in_the_end() {
+fn without_the_stores_clock_greetings_continue_and_the_client_gets_an_error() {
     let mut it = Fixture::new(|_| {});
     let stream = it.submit("k1");
     let mut greetings = 0;
@@ -80,7 +80,7 @@ fn a_claim_that_is_granted_after_its_lease_is_asked_for_again_and_sends_nothing(
 }
 
 #[test]
-fn an_execution_that_never_gets_leave_in_time_gives_up_and_says_so() {
+fn an_execution_whose_grants_are_all_late_gives_up_and_reports_it() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let id = loop {
@@ -101,7 +101,7 @@ fn an_execution_that_never_gets_leave_in_time_gives_up_and_says_so() {
 }
 
 #[test]
-fn leave_that_came_too_late_is_as_if_it_had_not_come() {
+fn a_late_grant_counts_as_no_reply() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let late = it.call();
@@ -156,7 +156,7 @@ fn a_claim_without_a_usable_answer_is_asked_for_again_only_when_it_is_void() {
 }
 
 #[test]
-fn a_claim_that_may_have_landed_is_withdrawn_until_that_is_heard() {
+fn a_claim_that_may_have_arrived_is_withdrawn_until_acknowledged() {
     let garbage = answered(200, b"\xff\xff\xff");
     let nothing = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     let ambiguous = [timed_out(), garbage, nothing, answered(500, b""), answered(401, b"")];
@@ -187,7 +187,7 @@ fn a_claim_that_may_have_landed_is_withdrawn_until_that_is_heard() {
 }
 
 #[test]
-fn what_was_never_dispatched_is_tried_soon_given_up_in_time_and_then_forgotten() {
+fn an_undispatched_claim_is_retried_soon_and_dropped_in_time() {
     for refused in
         [connection_refused, || local(503, "no healthy upstream"), || CallResult::NotDispatched]
     {
@@ -214,7 +214,7 @@ fn what_was_never_dispatched_is_tried_soon_given_up_in_time_and_then_forgotten()
 }
 
 #[test]
-fn a_claim_under_way_when_the_client_is_told_is_withdrawn_only_if_it_may_have_landed() {
+fn after_the_clients_timeout_a_claim_is_withdrawn_only_if_it_may_have_arrived() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let claim = it.call();

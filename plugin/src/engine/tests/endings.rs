@@ -11,7 +11,7 @@ use super::replies::*;
 use crate::engine::{CallResult, Metric};
 use crate::responses::HttpResponse;
 
-/// What is settled and told for one answer of the upstream.
+/// What the state and the client get for one response of the upstream.
 fn failure(policy: &str, answer: CallResult) -> (FailKind, Option<u16>, HttpResponse, Vec<Metric>) {
     let mut it = Fixture::greeted_with(|json| json["rules"][0]["on_ambiguous"] = policy.into());
     let running = it.running("k1");
@@ -35,7 +35,7 @@ fn upstream_says(status: u16, outcome: &str) -> CallResult {
 }
 
 #[test]
-fn a_final_answer_is_stored_before_it_is_told() {
+fn a_final_answer_is_stored_before_it_is_returned() {
     let mut it = Fixture::greeted();
     let (running, call) = it.completing("k1");
     let FilterEvent::Complete { ticket, .. } = call.event() else { panic!("a completion") };
@@ -52,7 +52,7 @@ fn a_final_answer_is_stored_before_it_is_told() {
 }
 
 #[test]
-fn a_body_over_the_rules_limit_is_told_whole_and_stored_as_a_tombstone() {
+fn a_body_over_the_rules_limit_is_returned_whole_and_stored_as_a_tombstone() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.upstream(running.execution, answered(200, &[b'a'; 1001]));
@@ -86,7 +86,7 @@ fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
 }
 
 #[test]
-fn the_upstream_has_the_last_word_which_the_client_does_not_hear() {
+fn the_upstreams_outcome_header_decides_and_is_hidden_from_the_client() {
     let (kind, status, answer, _) = failure("hold", upstream_says(200, "retryable"));
     assert_eq!((kind, status), (FailKind::Retryable, Some(200)));
     assert_eq!((answer.status, answer.body.as_slice()), (200, &b"body"[..]));
@@ -100,7 +100,7 @@ fn the_upstream_has_the_last_word_which_the_client_does_not_hear() {
 }
 
 #[test]
-fn what_was_never_sent_is_told_as_unreachable() {
+fn an_unsent_request_is_reported_as_unreachable() {
     for never in
         [CallResult::NotDispatched, connection_refused(), local(503, "no healthy upstream")]
     {
@@ -112,7 +112,7 @@ fn what_was_never_sent_is_told_as_unreachable() {
 }
 
 #[test]
-fn what_nobody_knows_is_ambiguous_and_told_as_unknown() {
+fn an_ambiguous_outcome_is_reported_as_unknown() {
     let nothing = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     let unknown = [
         (nothing, 502),

@@ -29,14 +29,14 @@ const TICK: u64 = 5 * MS;
 pub(super) struct Fixture {
     pub(super) engine: Engine,
     pub(super) now: u64,
-    /// Calls to the state that nobody has looked at.
+    /// Calls to the state that the test has not taken yet.
     calls: VecDeque<StateCall>,
-    /// Calls to the upstream that nobody has looked at.
+    /// Calls to the upstream that the test has not taken yet.
     sent: VecDeque<(u64, Call)>,
     pub(super) answers: Vec<(u32, HttpResponse)>,
-    /// Streams whose requests were sent on by Envoy's router.
+    /// Streams whose requests were forwarded by Envoy's router.
     pub(super) forwards: Vec<(u32, u64, Forward)>,
-    /// Streams whose answers were let go, and whether unstored.
+    /// Streams whose answers were released, and whether unstored.
     pub(super) releases: Vec<(u32, bool)>,
     /// Streams that passed unguarded.
     pub(super) passes: Vec<u32>,
@@ -79,7 +79,7 @@ pub(super) fn config(change: impl FnOnce(&mut Value)) -> Config {
 // === impl Fixture ===
 
 impl Fixture {
-    /// Has not heard the store's clock yet.
+    /// Does not know the store's time yet.
     pub(super) fn new(change: impl FnOnce(&mut Value)) -> Self {
         let gateway = wire::Gateway { node: "gateway-1".to_owned(), ..wire::Gateway::default() };
         Self {
@@ -185,7 +185,7 @@ impl Fixture {
         self.streams
     }
 
-    /// What `stream` was told, which must be one answer.
+    /// The only response that `stream` got.
     pub(super) fn response(&self, stream: u32) -> &HttpResponse {
         let mut answers = self.answers.iter().filter(|(it, _)| *it == stream);
         let (_, answer) = answers.next().expect("the client was answered");
@@ -292,7 +292,7 @@ impl StateCall {
         matches!(self.event(), FilterEvent::Complete { .. })
     }
 
-    /// Whose keys it is about, in order.
+    /// The keys of its operations, in order.
     pub(super) fn keys(&self) -> Vec<String> {
         let key = |operation: &Operation| match event(operation) {
             FilterEvent::Claim(claim) => claim.subject.key.clone(),

@@ -192,7 +192,7 @@ fn an_outcome_that_the_state_will_not_take_does_not_cost_the_lease() {
 }
 
 #[test]
-fn fenced_while_its_outcome_is_not_taken_it_offers_the_outcome_alone() {
+fn a_fenced_execution_retries_its_outcome_without_renewing() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.upstream(running.execution, answered(201, b"paid"));

@@ -1,4 +1,4 @@
-//! Streams that go, gateways that wait for work, and gateways that are told to end.
+//! Clients that hang up, idle gateways, and draining gateways.
 
 use super::fixture::{Fixture, LEASE, MS, PATIENCE, TIMEOUT, answered};
 use super::replies::*;
@@ -77,7 +77,7 @@ fn a_greeting_that_fails_does_not_lose_the_clock() {
 }
 
 #[test]
-fn a_gateway_that_ends_greets_no_more() {
+fn a_draining_gateway_stops_greeting() {
     let mut it = Fixture::greeted();
     it.engine.drain();
     it.pass(3 * HEARTBEAT);
@@ -85,7 +85,7 @@ fn a_gateway_that_ends_greets_no_more() {
 }
 
 #[test]
-fn a_gateway_that_ends_is_idle_once_all_is_settled() {
+fn a_draining_gateway_is_idle_once_all_is_settled() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.engine.drain();
@@ -106,7 +106,7 @@ fn a_gateway_that_ends_is_idle_once_all_is_settled() {
 }
 
 #[test]
-fn a_gateway_that_ends_before_it_heard_the_state_does_not_wait_for_it() {
+fn draining_does_not_wait_for_the_states_first_reply() {
     let mut it = Fixture::new(|_| {});
     it.feed(Input::Tick);
     let greeting = it.call();
@@ -120,7 +120,7 @@ fn a_gateway_that_ends_before_it_heard_the_state_does_not_wait_for_it() {
 }
 
 #[test]
-fn a_gateway_that_ends_before_it_heard_the_state_still_executes_for_who_waits() {
+fn draining_before_the_first_reply_still_executes_waiting_requests() {
     let mut it = Fixture::new(|_| {});
     let stream = it.submit("k1");
     it.engine.drain();
@@ -140,7 +140,7 @@ fn a_gateway_that_ends_before_it_heard_the_state_still_executes_for_who_waits() 
 }
 
 #[test]
-fn a_gateway_that_ends_before_it_heard_the_state_still_answers_who_waits() {
+fn draining_before_the_first_reply_still_answers_waiting_clients() {
     let mut it = Fixture::new(|_| {});
     let stream = it.submit("k1");
     it.engine.drain();

@@ -1,5 +1,5 @@
-//! Whatever comes in, in whatever order: nothing panics, no client is answered twice, nothing
-//! that has ended is left behind, and nothing is sent without leave.
+//! For any inputs in any order: nothing panics, no client gets two responses, nothing is left
+//! behind, and nothing is sent without a claim.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,7 +111,7 @@ fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
     }
 }
 
-/// Leave to execute, where there is a claim at `at`; a third of them under `hold`.
+/// Grants the claim at `at`, if it exists. A third of the grants are under `hold`.
 fn leave(call: &StateCall, at: usize, lease_left_us: u64) -> Option<wire::Result> {
     let FilterEvent::Claim(claim) = event(call.operations.get(at)?) else { return None };
     let hold = lease_left_us.is_multiple_of(3);

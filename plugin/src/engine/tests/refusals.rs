@@ -1,4 +1,4 @@
-//! Claims that are answered otherwise than with leave.
+//! Claims that the state does not grant.
 
 use latchkey_core::operation::{FailKind, Verdict};
 use latchkey_core::record::{Outcome, Response};
@@ -9,7 +9,7 @@ use super::replies::*;
 use crate::engine::Metric;
 
 #[test]
-fn each_verdict_is_told_and_nothing_is_executed() {
+fn each_verdict_is_returned_and_nothing_is_executed() {
     let response = Response { status: 201, headers: vec![], body: b"paid".to_vec() };
     let verdicts = [
         (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
@@ -84,7 +84,7 @@ fn an_outcome_of_another_key_reaches_no_client() {
 }
 
 #[test]
-fn an_execution_that_is_spent_is_withdrawn_until_that_is_heard() {
+fn a_spent_execution_is_withdrawn_until_acknowledged() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let claim = it.call();
@@ -106,7 +106,7 @@ fn an_execution_that_is_spent_is_withdrawn_until_that_is_heard() {
 }
 
 #[test]
-fn a_withdrawal_is_heard_by_any_answer_but_void_and_failed() {
+fn any_reply_but_void_and_failed_acknowledges_a_withdrawal() {
     let heard = [settled(), gone(), fenced(Verdict::Spent), fenced(Verdict::Mismatch)];
     for answer in heard {
         let mut it = Fixture::greeted();
@@ -128,7 +128,7 @@ fn a_withdrawal_is_heard_by_any_answer_but_void_and_failed() {
 }
 
 #[test]
-fn a_verdict_that_comes_after_the_client_was_told_ends_the_execution() {
+fn a_verdict_after_the_clients_timeout_ends_the_execution() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let claim = it.call();
@@ -168,7 +168,7 @@ fn a_result_that_has_to_come_alone_is_asked_for_in_a_batch_of_its_own() {
 }
 
 #[test]
-fn a_record_that_cannot_be_understood_is_not_executed_over() {
+fn an_unreadable_record_prevents_execution() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let claim = it.call();
@@ -181,7 +181,7 @@ fn a_record_that_cannot_be_understood_is_not_executed_over() {
 }
 
 #[test]
-fn people_are_warned_once_a_second() {
+fn warnings_are_logged_once_a_second() {
     let mut it = Fixture::greeted();
     for _ in 0..200 {
         it.submit("k1");

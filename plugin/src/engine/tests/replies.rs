@@ -1,4 +1,4 @@
-//! What the state and the upstream say, and executions that have come as far as that.
+//! Replies of the state and the upstream, and executions at each stage.
 
 use latchkey_core::operation::{Claimed, Reply, Verdict};
 use latchkey_core::record::{Fence, Outcome};
@@ -40,13 +40,13 @@ impl Fixture {
     }
 }
 
-/// Leave to execute the only claim of `call`, as its first attempt.
+/// Grants the only claim of `call`, as its first attempt.
 pub(super) fn claimed(call: &StateCall, lease_left_us: u64) -> wire::Result {
     assert_eq!(call.operations.len(), 1);
     claimed_at(call, 0, lease_left_us)
 }
 
-/// Leave to execute the claim at `at`.
+/// Grants the claim at `at`.
 pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wire::Result {
     let FilterEvent::Claim(claim) = event(&call.operations[at]) else { panic!("a claim") };
     encode_reply(Reply::Claimed(Claimed {
@@ -113,7 +113,7 @@ pub(super) fn undecodable() -> wire::Result {
     wire::Result { kind: None }
 }
 
-/// The call timed out: nobody knows.
+/// The call timed out, so its result is unknown.
 pub(super) fn timed_out() -> CallResult {
     local(504, "upstream request timeout")
 }

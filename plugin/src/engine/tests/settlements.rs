@@ -1,5 +1,4 @@
-//! An outcome that is known is brought to the state, however long that takes, and the client
-//! is told the truth in time.
+//! The engine stores a known outcome however long that takes, and the client gets it in time.
 
 use latchkey_core::operation::{FailKind, Verdict};
 use latchkey_core::record::{Outcome, Response};
@@ -24,7 +23,7 @@ fn stored_body(call: &StateCall) -> Vec<u8> {
 }
 
 #[test]
-fn a_completion_that_is_not_heard_in_time_is_told_as_unstored_and_stored_later() {
+fn an_unacknowledged_outcome_is_returned_as_unstored_and_stored_later() {
     let mut it = long_lease();
     let (running, mut completion) = it.completing("k1");
     let start = it.now;
@@ -131,7 +130,7 @@ fn a_client_waits_for_exactly_as_long_as_for_three_calls() {
 }
 
 #[test]
-fn a_completion_that_is_heard_late_but_in_time_is_told_without_a_mark() {
+fn an_outcome_stored_just_in_time_is_returned_without_a_mark() {
     let mut it = Fixture::greeted();
     let (running, completion) = it.completing("k1");
     it.end(&completion, connection_refused());
@@ -175,7 +174,7 @@ fn a_void_completion_is_offered_again_after_a_pause() {
 }
 
 #[test]
-fn who_was_fenced_tells_what_the_record_says_and_not_its_own_outcome() {
+fn a_fenced_execution_returns_the_records_verdict() {
     let response = Response { status: 200, headers: vec![], body: b"the other's".to_vec() };
     let verdicts = [
         (completed(Outcome::Response(response)), 200, Metric::Replays),
@@ -212,7 +211,7 @@ fn a_record_that_is_gone_leaves_the_clients_own_outcome() {
 }
 
 #[test]
-fn a_record_that_cannot_be_understood_leaves_the_truth_marked_as_unstored() {
+fn with_an_unreadable_record_the_outcome_is_returned_as_unstored() {
     let mut it = Fixture::greeted();
     let (running, completion) = it.completing("k1");
     it.reply(&completion, vec![unreadable()]);

@@ -48,7 +48,7 @@ fn state_call(it: &mut Fixture) -> super::fixture::StateCall {
 }
 
 #[test]
-fn two_hundred_duplicates_ask_no_more_often_than_one_and_are_all_told_the_outcome() {
+fn two_hundred_duplicates_ask_as_often_as_one_and_all_get_the_outcome() {
     let mut it = Fixture::greeted_with(|config| {
         config["rules"][0]["on_conflict"] = json!({"wait": {"timeout_ms": WAIT / MS}});
     });
@@ -88,7 +88,7 @@ fn a_leader_asks_again_with_growing_pauses_until_its_time_is_over() {
 }
 
 #[test]
-fn an_outcome_on_the_same_worker_is_told_at_once() {
+fn an_outcome_on_the_same_worker_is_returned_at_once() {
     let mut it = fixture();
     let running = it.running("k1");
     let first = waiting(&mut it);
@@ -139,7 +139,7 @@ fn another_request_with_the_key_does_not_join_but_asks() {
 }
 
 #[test]
-fn more_than_may_wait_are_refused_at_once() {
+fn waiters_over_the_limit_are_rejected_at_once() {
     let mut it = fixture();
     waiting(&mut it);
     let (second, third) = (it.submit("k1"), it.submit("k1"));
@@ -190,7 +190,7 @@ fn a_claim_that_was_lost_keeps_its_leader_until_it_is_answered() {
 }
 
 #[test]
-fn who_waits_gets_a_failure_without_the_first_clients_cookies() {
+fn a_waiter_gets_a_failure_without_the_first_clients_cookies() {
     let mut it = fixture();
     let running = it.running("k1");
     let leader = waiting(&mut it);

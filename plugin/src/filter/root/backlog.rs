@@ -35,8 +35,7 @@ impl Backlog {
 }
 
 impl Running {
-    /// Takes acts from the backlog while the turn has any left. Returns those that came to
-    /// nothing, for the engine.
+    /// Runs up to `left` actions from the backlog. Returns the failures, for the engine.
     pub(super) fn work_off(&mut self, left: &mut usize, now_us: u64) -> Vec<Input> {
         let mut refused = Vec::new();
         while *left > 0

@@ -32,14 +32,14 @@ struct Watched {
     rule: usize,
     /// What Envoy had received of it at the last look.
     bytes: u64,
-    /// When that became more.
+    /// When that last grew.
     more_since_us: Option<u64>,
 }
 
 // === impl Bodies ===
 
 impl Bodies {
-    /// The body of the effective stream is to come. Returns whether it will not.
+    /// Expects a body for the effective stream. Returns true if Envoy will withhold it.
     pub(in crate::filter) fn expect(&self, host: &dyn Host, stream: u32, rule: usize) -> bool {
         if self.come.get() {
             return false;

@@ -37,7 +37,7 @@ pub(in crate::filter) enum RequestState {
     Unguarded,
 }
 
-/// A request that was sent on.
+/// A forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::filter) struct Sent {
     /// For which execution.
@@ -59,14 +59,14 @@ pub(in crate::filter) struct Shared {
     pub(in crate::filter) guards: bool,
     /// Whether any rule has Envoy's router execute.
     pub(in crate::filter) attaches: bool,
-    /// Random, so that nobody else can write what a redirected request bears.
+    /// Random, so that the pass of a redirected request cannot be forged.
     worker: [u8; 16],
     requests: RefCell<BTreeMap<u32, RequestState>>,
     /// The content types of answers that Envoy gets wrong, by stream.
     types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
     /// What the engine held when it last looked, and what was submitted since.
     held: RefCell<Ledger>,
-    /// By which the next client that is told to wait draws its second.
+    /// The jitter for the next Retry-After.
     lot: Cell<u64>,
     /// The id of the next execution.
     execution: Cell<u128>,
@@ -122,7 +122,7 @@ impl Shared {
         }
     }
 
-    /// The stream needs nothing more; where it stood.
+    /// Removes a stream, and returns its last state.
     pub(in crate::filter) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
         self.requests.try_borrow_mut().ok()?.remove(&stream)
@@ -148,9 +148,9 @@ impl Shared {
         matches!(self.request_state(stream), Some(RequestState::Sent(_) | RequestState::Unguarded))
     }
 
-    /// Whether there is room for one more execution of `client` with a body of `size` bytes; takes it if so.
-    /// Asked before the body is copied: a crowd of large ones must not outgrow the VM between
-    /// two looks of the engine, which then counts exactly.
+    /// Reserves room for an execution of `client` with a body of `size` bytes, if possible. This
+    /// comes before copying the body, so that many large ones cannot fill the VM before the engine
+    /// counts them.
     pub(in crate::filter) fn make_room(&self, client: &str, size: usize) -> bool {
         let held = self.held.try_borrow_mut();
         held.is_ok_and(|mut held| held.add(client, size as u64, &self.config.limits))
@@ -162,8 +162,8 @@ impl Shared {
         }
     }
 
-    /// The lot of the next client: multiples of the golden ratio (a Weyl sequence), of which any
-    /// run, however short, is spread more evenly than chance would.
+    /// The next client's jitter. Multiples of the golden ratio (a Weyl sequence) spread more evenly
+    /// than random numbers.
     pub(in crate::filter) fn lot(&self) -> u64 {
         let lot = self.lot.get();
         self.lot.set(lot.wrapping_add(GOLDEN_RATIO));
@@ -177,7 +177,7 @@ impl Shared {
         ExecutionId(id.to_be_bytes())
     }
 
-    /// What a request bears that was sent on, wherever Envoy redirects it to.
+    /// The pass that a forwarded request keeps through redirects.
     pub(super) fn pass(&self, sent: Sent) -> Vec<u8> {
         let max = sent.response_body_max_bytes as u64;
         [&self.worker[..], &sent.execution.to_be_bytes(), &max.to_be_bytes()].concat()
@@ -225,7 +225,7 @@ pub(in crate::filter) mod log {
 
     /// The rule's name.
     pub(in crate::filter) const RULE: &str = "latchkey_rule";
-    /// What became of the request.
+    /// The request's outcome.
     const OUTCOME: &str = "latchkey_outcome";
     /// `true` or `false`.
     const IS_REPLAY: &str = "latchkey_replayed";

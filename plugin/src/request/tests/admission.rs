@@ -35,7 +35,7 @@ fn a_method_is_guarded_in_any_case_and_as_an_override() {
 }
 
 #[test]
-fn an_unsafe_request_without_a_rule_passes_visibly_or_is_refused() {
+fn an_unsafe_request_without_a_rule_passes_visibly_or_is_rejected() {
     let mut config = config(&json!({}));
     let refund = request(&[(":path", b"/refunds")]);
     let read = request(&[(":path", b"/refunds"), (":method", b"GET")]);
@@ -64,7 +64,7 @@ fn the_first_rule_that_matches_holds() {
 }
 
 #[test]
-fn without_a_key_a_request_is_refused_where_the_rule_requires_one_and_passes_elsewhere() {
+fn without_a_key_a_request_is_rejected_where_the_rule_requires_one_and_passes_elsewhere() {
     let keyless = without("idempotency-key", &[]);
     assert_eq!(of_a_plain_rule(&keyless), Err((400, Kind::KeyMissing)));
     let optional = config(&json!({"key": {"required": false}}));
@@ -80,7 +80,7 @@ fn a_rule_reads_the_key_from_its_own_header() {
 }
 
 #[test]
-fn a_key_that_is_there_but_not_valid_is_refused_even_where_none_is_required() {
+fn a_key_that_is_there_but_not_valid_is_rejected_even_where_none_is_required() {
     let long = [b'k'; 300];
     let quoted = [&b"\""[..], &long, b"\""].concat();
     let values: [&[u8]; 9] =
@@ -104,7 +104,7 @@ fn a_strict_rule_takes_quoted_keys_only() {
 }
 
 #[test]
-fn a_refused_key_is_not_repeated_in_the_answer() {
+fn a_rejected_key_is_not_repeated_in_the_answer() {
     let headers = request(&[("idempotency-key", b"<secret key>")]);
     let Decision::Refuse(problem) = admit(&config(&json!({})), headers, &()).decision else {
         panic!("it is refused")
@@ -113,7 +113,7 @@ fn a_refused_key_is_not_repeated_in_the_answer() {
 }
 
 #[test]
-fn a_client_without_a_name_is_refused_or_bypassed_as_the_rule_says() {
+fn a_client_without_a_name_is_rejected_or_bypassed_as_the_rule_says() {
     let reject = config(&json!({"client": {"header": "X-Client"}}));
     let bypass = config(&json!({"client": {"header": "x-client", "missing": "bypass"}}));
     for nameless in [request(&[]), request(&[("x-client", b"")])] {
@@ -126,7 +126,7 @@ fn a_client_without_a_name_is_refused_or_bypassed_as_the_rule_says() {
 }
 
 #[test]
-fn a_client_whose_name_is_unclear_is_refused_and_never_bypassed() {
+fn a_client_whose_name_is_unclear_is_rejected_and_never_bypassed() {
     let long = [b'a'; 513];
     let unclear = [
         request(&[("x-client", b"acme"), ("x-client", b"acme")]),
@@ -144,7 +144,7 @@ fn a_client_whose_name_is_unclear_is_refused_and_never_bypassed() {
 }
 
 #[test]
-fn a_header_that_is_not_text_anywhere_is_refused_since_it_could_not_be_passed_on() {
+fn a_header_that_is_not_text_anywhere_is_rejected_since_it_could_not_be_passed_on() {
     let refused = Err((400, Kind::HeaderInvalid));
     for value in [&b"\xff"[..], b"caf\xe9", b"\xed\xa0\x80"] {
         assert_eq!(of_a_plain_rule(&request(&[("x-note", value)])), refused);
@@ -157,7 +157,7 @@ fn a_header_that_is_not_text_anywhere_is_refused_since_it_could_not_be_passed_on
 }
 
 #[test]
-fn grpc_is_refused_by_exactly_the_media_types_that_envoy_takes_for_it() {
+fn grpc_is_rejected_by_exactly_the_media_types_that_envoy_takes_for_it() {
     let of = |value: &str| of_a_plain_rule(&request(&[("content-type", value.as_bytes())]));
     for value in ["application/grpc", "application/grpc+proto", "application/grpc;v=1"] {
         assert_eq!(of(value), Err((400, Kind::NotGuardable)), "{value}");
@@ -170,7 +170,7 @@ fn grpc_is_refused_by_exactly_the_media_types_that_envoy_takes_for_it() {
 }
 
 #[test]
-fn an_upgrade_is_refused_only_where_connection_asks_for_it_too() {
+fn an_upgrade_is_rejected_only_where_connection_asks_for_it_too() {
     let upgrade = |connection: &[&'static [u8]]| {
         let mut lines: Vec<(&str, &[u8])> = vec![("upgrade", b"websocket")];
         lines.extend(connection.iter().map(|value| ("connection", *value)));

@@ -24,7 +24,7 @@ fn a_certificate_names_the_client() {
 }
 
 #[test]
-fn a_claim_that_is_no_text_is_refused_however_missing_names_are_treated() {
+fn a_token_claim_that_is_not_text_is_always_rejected() {
     for missing in ["reject", "anonymous", "bypass"] {
         let config = config(&json!({"client": {"jwt_claim": "sub", "missing": missing}}));
         for claim in [&Known(&[(CLAIM, b"\0\0\0\0\0\0Y@")]), &Known(&[(CLAIM, b"a\nb")])] {
@@ -35,7 +35,7 @@ fn a_claim_that_is_no_text_is_refused_however_missing_names_are_treated() {
 }
 
 #[test]
-fn clients_without_a_name_are_one_where_the_rule_says_so_and_no_named_one_is_it() {
+fn unnamed_clients_can_share_a_name_that_no_other_client_has() {
     let rule = json!({"header": "x-client", "missing": "anonymous"});
     let config = config(&json!({"client": rule}));
     let of = |lines: &[(&str, &[u8])]| complete(&config, &request(lines), b"").identity;
@@ -46,7 +46,7 @@ fn clients_without_a_name_are_one_where_the_rule_says_so_and_no_named_one_is_it(
 }
 
 #[test]
-fn a_bypass_is_told_from_a_pass() {
+fn a_bypass_differs_from_a_pass() {
     let rule = json!({"header": "x-client", "missing": "bypass"});
     let config = config(&json!({"client": rule}));
     let decision = admit(&config, request(&[]), &()).decision;

@@ -128,7 +128,7 @@ fn the_claim_says_who_asks_for_what_on_which_terms() {
 }
 
 #[test]
-fn what_a_client_must_not_tell_the_upstream_is_taken_out_and_the_rest_goes_on() {
+fn only_forbidden_headers_are_removed_for_the_upstream() {
     let config = config(&json!({"key": {"header": "x-key"}}));
     let kept: [(&str, &[u8]); 5] = [
         ("authorization", b"Bearer 1"),
@@ -180,7 +180,7 @@ fn what_a_request_holds_is_its_body_and_its_headers() {
 }
 
 #[test]
-fn a_body_that_is_too_large_is_told_its_limit() {
+fn the_response_to_a_large_body_names_the_limit() {
     let config = config(&json!({"request_body_max_bytes": 77}));
     let problem = crate::request::too_large(&config.rules[0]);
     assert_eq!((problem.status, problem.kind), (413, Kind::PayloadTooLarge));
@@ -189,7 +189,7 @@ fn a_body_that_is_too_large_is_told_its_limit() {
 }
 
 #[test]
-fn an_attached_request_is_rid_of_what_is_not_the_clients_to_say_and_keeps_no_body() {
+fn an_attached_request_loses_forbidden_headers_and_keeps_no_body() {
     let config = config(&json!({"execute": {"mode": "attached"}}));
     let lines: [(&str, &[u8]); 6] = [
         ("content-length", b"5"),

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Names that mean something, others, and what is no name.
+/// Known, unknown and invalid header names.
 fn lines() -> impl Strategy<Value = Vec<(Vec<u8>, Vec<u8>)>> {
     let known = [
         ":method",
@@ -34,8 +34,7 @@ fn lines() -> impl Strategy<Value = Vec<(Vec<u8>, Vec<u8>)>> {
 }
 
 proptest! {
-    /// What is guarded has one key and one client, goes on as text, and takes nothing of ours
-    /// along.
+    /// A guarded request has one key and one client, is valid text, and has no forged headers.
     #[test]
     fn no_headers_break_the_filter_and_what_is_guarded_is_fit_to_be_sent(
         lines in lines(),

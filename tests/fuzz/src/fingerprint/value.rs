@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::bytes::Bytes;
 
-/// A JSON value; a number is how it is written.
+/// A JSON value. Numbers keep their spelling.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
     Word(&'static str),
@@ -116,7 +116,7 @@ impl Value {
     }
 }
 
-/// The same number, written otherwise: that counts.
+/// Another spelling of a number counts as a change.
 fn other_spelling(number: &str) -> String {
     match number.find(['e', 'E']) {
         Some(_) => format!("{number}0"),
