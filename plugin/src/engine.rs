@@ -32,7 +32,6 @@ mod execution;
 mod held;
 mod lanes;
 mod large;
-mod metric;
 mod pacing;
 mod settle;
 mod verdicts;
@@ -47,15 +46,14 @@ use latchkey_core::link::RoundTrip;
 use latchkey_core::operation::Verdict;
 use latchkey_core::wire::state_v1 as wire;
 
+use crate::metric::{Metric, Unguarded};
 use crate::request::{Guarded, size_of};
 use crate::responses::{self, HttpResponse};
-pub use batch::Unguarded;
 pub use held::{Held, Ledger};
-pub use metric::{EXECUTIONS_IN_FLIGHT, Metric};
 
-use batch::Batch;
 use clock::ClockEstimate;
 use execution::{Execution, Need, Op, Stage};
+use lanes::Batch;
 use settle::HeldResponse;
 use waiting::Waits;
 

@@ -3,11 +3,13 @@
 //! A stream reads its request and puts it into the worker's mailbox. The root context owns the
 //! engine and all calls. It answers streams, or lets their requests and responses continue.
 
+mod bodies;
 pub mod host;
 mod mailbox;
 mod metrics;
-mod observe;
+mod observations;
 mod root;
+mod shared;
 mod stream;
 
 pub use root::Root;

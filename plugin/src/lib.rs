@@ -21,6 +21,7 @@
 
 pub mod engine;
 pub mod filter;
+pub mod metric;
 pub mod request;
 pub mod responses;
 

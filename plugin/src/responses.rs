@@ -8,7 +8,7 @@ use latchkey_core::problem::{ErrorFormat, Kind, Problem, SHOULD_RETRY, should_re
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::retry_after::{Backoff, RetryAfter, upstream_us};
 
-use crate::engine::Metric;
+use crate::metric::Metric;
 
 /// A response to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,9 +8,10 @@ use latchkey_core::wire::{
 };
 
 use super::execution::{Need, Op, Stage};
-use super::lanes::{Lane, Ready};
+use super::lanes::{Batch, Lane, Ready};
 use super::pacing::Gathering;
-use super::{CallResult, Command, Engine, GREETING_AGAIN_US, HEARTBEAT_US, Metric};
+use super::{CallResult, Command, Engine, GREETING_AGAIN_US, HEARTBEAT_US};
+use crate::metric::Metric;
 
 /// The most operations in one call: a reply to as many claims, each with a small response, stays
 /// far below its cap.
@@ -19,50 +20,6 @@ const OPERATIONS_MAX: usize = 256;
 /// A call is closed once its body is this large, in bytes: with one more operation of the
 /// largest kind it stays below the server's cap of 4 MiB.
 const BATCH_BYTES_MAX: usize = 900_000;
-
-/// A call that is under way.
-#[derive(Debug)]
-pub(super) struct Batch {
-    pub(super) executions: Vec<u64>,
-    pub(super) sent_us: u64,
-    pub(super) lane: Lane,
-    group: Option<u64>,
-    reported: Unguarded,
-}
-
-impl Batch {
-    fn new(lane: Lane, sent_us: u64) -> Self {
-        Self { executions: Vec::new(), sent_us, lane, group: None, reported: Unguarded::default() }
-    }
-}
-
-/// Counts of requests without a claim, for the server's statistics.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Unguarded {
-    /// Without a key.
-    unkeyed: u64,
-    /// With a key that could not be claimed.
-    state_failures: u64,
-}
-
-impl Unguarded {
-    /// With `metric` counted once more, if it is one of these.
-    #[must_use]
-    pub fn with(mut self, metric: Metric) -> Self {
-        self.unkeyed = self.unkeyed.saturating_add((metric == Metric::Unkeyed).into());
-        let failed = metric == Metric::StateFailures;
-        self.state_failures = self.state_failures.saturating_add(failed.into());
-        self
-    }
-
-    /// Both together.
-    pub(super) fn and(self, other: Self) -> Self {
-        Self {
-            unkeyed: self.unkeyed.saturating_add(other.unkeyed),
-            state_failures: self.state_failures.saturating_add(other.state_failures),
-        }
-    }
-}
 
 /// What is known of a call whose operations were not answered.
 #[derive(Clone, Copy, PartialEq, Eq)]

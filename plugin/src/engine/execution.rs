@@ -8,8 +8,8 @@ use latchkey_core::record::Outcome;
 use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::seal::Lock;
 
-use super::large::Failures;
-use super::{Command, Metric, STATE_TRIES};
+use super::{Command, STATE_TRIES};
+use crate::metric::Metric;
 use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
 use crate::responses::{self, HttpResponse};
 
@@ -58,6 +58,13 @@ pub(super) struct Execution {
     /// Whether its claim belongs in a call for retries.
     pub(super) is_unpaid: bool,
     pub(super) failures: Failures,
+}
+
+/// The failures of a large outcome.
+#[derive(Debug, Default)]
+pub(super) struct Failures {
+    pub(super) count: usize,
+    pub(super) pause_until_us: u64,
 }
 
 /// How far an execution has come.

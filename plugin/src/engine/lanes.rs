@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use super::Engine;
 use super::execution::{Execution, Need, Op};
+use crate::metric::Unguarded;
 
 /// Which operations share calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +25,22 @@ pub(super) struct Ready {
     /// Operations of one group go out together and with no others. A call that failed comes again in
     /// halves, so that one bad operation does not keep the others from getting through.
     pub(super) group: Option<u64>,
+}
+
+/// A call that is under way.
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) executions: Vec<u64>,
+    pub(super) sent_us: u64,
+    pub(super) lane: Lane,
+    pub(super) group: Option<u64>,
+    pub(super) reported: Unguarded,
+}
+
+impl Batch {
+    pub(super) fn new(lane: Lane, sent_us: u64) -> Self {
+        Self { executions: Vec::new(), sent_us, lane, group: None, reported: Unguarded::default() }
+    }
 }
 
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@
 use latchkey_core::link::LARGE_BYTES;
 use latchkey_core::record::Outcome;
 
-use super::execution::{Execution, Op, Settlement, Stage, Stored};
+use super::execution::{Execution, Failures, Op, Settlement, Stage, Stored};
 use super::{Command, Engine};
 use crate::responses;
 
@@ -17,13 +17,6 @@ const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
 
 /// For how long after a failure large outcomes go out one at a time, in µs.
 const NARROW_US: u64 = 10_000_000;
-
-/// The failures of a large outcome.
-#[derive(Debug, Default)]
-pub(super) struct Failures {
-    count: usize,
-    pub(super) pause_until_us: u64,
-}
 
 impl Failures {
     pub(super) const fn are_too_many(&self) -> bool {

@@ -2,8 +2,7 @@
 //! calls wait for each other, and in busy times for more operations.
 
 use super::Engine;
-use super::batch::Batch;
-use super::lanes::Lane;
+use super::lanes::{Batch, Lane};
 
 /// How many calls of a lane are under way on a short link. More would only make batches smaller.
 const CALLS: usize = 2;

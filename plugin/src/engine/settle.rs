@@ -7,7 +7,8 @@ use latchkey_core::record::OnAmbiguous;
 use latchkey_core::retry_after::RetryAfter;
 
 use super::execution::{Execution, Fresh, Settlement, Stage, Stored};
-use super::{CallResult, Command, Metric, route};
+use super::{CallResult, Command, route};
+use crate::metric::Metric;
 use crate::responses::{self, HttpResponse};
 
 /// How the gateway holds an upstream's response.

@@ -8,7 +8,8 @@ use latchkey_core::record::Outcome;
 use latchkey_core::wire::OperationResult;
 
 use super::execution::{Execution, Need, Op, Request, Stage, Stored};
-use super::{Call, Command, Engine, Forward, Metric, recount};
+use super::{Call, Command, Engine, Forward, recount};
+use crate::metric::Metric;
 use crate::request::{Send, derives_key};
 
 impl Engine {

@@ -23,7 +23,8 @@ use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 
 use super::execution::{Execution, Fresh, Op, Settlement, Stage};
-use super::{Command, Engine, Metric};
+use super::{Command, Engine};
+use crate::metric::Metric;
 use crate::request::Guarded;
 use crate::responses::{self, HttpResponse};
 

@@ -1,6 +1,6 @@
 //! Messages from streams to the root context of their worker.
 //!
-//! A stream adds a note and wakes the root context through a shared queue. The queue's name is
+//! A stream adds an input and wakes the root context through a shared queue. The queue's name is
 //! unique to this VM, because the host gives all messages to the VM that registered a name last.
 //! One wake-up empties the mailbox.
 
@@ -8,29 +8,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
 use super::host::Host;
-use crate::engine::CallResult;
-use crate::request::Guarded;
-
-/// What a stream has to say.
-pub(super) enum Note {
-    /// It waits for this request to be guarded.
-    Submit { stream: u32, request: Box<Guarded>, cluster: Option<String> },
-    /// It was rejected for want of room.
-    Overloaded,
-    /// It is gone, after it had submitted.
-    Gone { stream: u32 },
-    /// Its request was sent on, and this came of it.
-    Responded { execution: u64, answer: CallResult, whole: bool, held: bool },
-    /// Its request goes on as another stream.
-    Redirected { execution: u64 },
-    /// It is that stream.
-    Adopted { execution: u64, stream: u32 },
-}
+use crate::engine::Input;
 
 /// What a worker's streams and root share.
 #[derive(Default)]
 pub(super) struct Mailbox {
-    notes: RefCell<VecDeque<Note>>,
+    inputs: RefCell<VecDeque<Input>>,
     queue: Cell<Option<u32>>,
     woken: Cell<bool>,
 }
@@ -40,9 +23,9 @@ impl Mailbox {
         self.queue.set(queue);
     }
 
-    pub(super) fn put(&self, host: &dyn Host, note: Note) {
-        if let Ok(mut notes) = self.notes.try_borrow_mut() {
-            notes.push_back(note);
+    pub(super) fn put(&self, host: &dyn Host, input: Input) {
+        if let Ok(mut inputs) = self.inputs.try_borrow_mut() {
+            inputs.push_back(input);
         }
         self.wake(host);
     }
@@ -56,10 +39,10 @@ impl Mailbox {
         }
     }
 
-    /// All notes, oldest first.
-    pub(super) fn take(&self) -> VecDeque<Note> {
+    /// All inputs, oldest first.
+    pub(super) fn take(&self) -> VecDeque<Input> {
         self.woken.set(false);
-        let taken = self.notes.try_borrow_mut().map(|mut notes| std::mem::take(&mut *notes));
+        let taken = self.inputs.try_borrow_mut().map(|mut inputs| std::mem::take(&mut *inputs));
         taken.unwrap_or_default()
     }
 }

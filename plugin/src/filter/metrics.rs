@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::host::{Host, MetricType};
-use crate::engine::{EXECUTIONS_IN_FLIGHT, Metric, Unguarded};
+use crate::metric::{EXECUTIONS_IN_FLIGHT, Metric, Unguarded};
 
 pub(super) struct Metrics {
     host: Rc<dyn Host>,

@@ -5,8 +5,6 @@
 //! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
 
 mod backlog;
-mod bodies;
-mod shared;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -18,14 +16,12 @@ use latchkey_core::problem::should_retry;
 use latchkey_core::wire::{TEXT_BYTES_MAX, state_v1 as wire};
 use sha2::{Digest, Sha256};
 
-pub(super) use bodies::Bodies;
-pub(super) use shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
-
 use self::backlog::{ACTS_PER_TURN, Backlog};
 use super::host::{Buffer, Host, Map, response};
-use super::mailbox::Note;
+use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
 use super::stream::Stream;
-use crate::engine::{Call, CallResult, Command, Engine, Forward, Input, Metric};
+use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
+use crate::metric::Metric;
 use crate::request;
 use crate::responses::HttpResponse;
 
@@ -204,8 +200,8 @@ impl Running {
     fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
         self.engine.report(self.shared.metrics.take_unguarded());
-        let notes = self.shared.mailbox.take().into_iter().map(Input::from);
-        let mut commands = self.engine.handle_all(notes.chain(inputs), now_us);
+        let mail = self.shared.mailbox.take().into_iter();
+        let mut commands = self.engine.handle_all(mail.chain(inputs), now_us);
         let mut acts_left = ACTS_PER_TURN;
         loop {
             let others = self.backlog.take_from(commands);
@@ -477,21 +473,4 @@ fn environment(host: &dyn Host, name: &str) -> Result<String, String> {
              vm_config.environment_variables"
         )
     })
-}
-
-// === impl Input ===
-
-impl From<Note> for Input {
-    fn from(note: Note) -> Self {
-        match note {
-            Note::Submit { stream, request, cluster } => Self::Submit { stream, request, cluster },
-            Note::Overloaded => Self::Overloaded,
-            Note::Gone { stream } => Self::StreamGone { stream },
-            Note::Responded { execution, answer, whole, held } => {
-                Self::Responded { execution, answer, whole, held }
-            }
-            Note::Redirected { execution } => Self::Redirected { execution },
-            Note::Adopted { execution, stream } => Self::Adopted { execution, stream },
-        }
-    }
 }

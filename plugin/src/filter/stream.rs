@@ -5,6 +5,8 @@
 //! callback until the root context has decided, since one Continue would send the request upstream.
 //! The stream finds the decision in [`Shared`] at its next callback.
 
+mod observe;
+
 use std::rc::Rc;
 
 use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
@@ -14,16 +16,17 @@ use latchkey_core::problem::Problem;
 use latchkey_core::retry_after::Backoff;
 use latchkey_core::wire::state_v1::Observation;
 
+use super::bodies::Bodies;
 use super::host::{Buffer, Host, Map, Turn, response};
-use super::mailbox::Note;
-use super::observe::Copied;
-use super::root::{Bodies, PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
-use crate::engine::{CallResult, Metric};
+use super::observations::Copied;
+use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
+use crate::engine::{CallResult, Input};
+use crate::metric::Metric;
 use crate::request::{self, Admission, Attributes, Decision, Headers, Plan};
 use crate::responses::{self, HttpResponse};
 
 /// The state of a stream.
-pub(super) enum StreamState {
+enum StreamState {
     /// The request headers have not arrived.
     New,
     /// Envoy handles it without the filter.
@@ -47,7 +50,7 @@ pub(super) enum StreamState {
 }
 
 /// A response with its headers.
-pub(super) struct Response {
+struct Response {
     status: Option<u16>,
     headers: Vec<(String, Vec<u8>)>,
     size: usize,
@@ -56,12 +59,12 @@ pub(super) struct Response {
 /// A request's context.
 pub struct Stream {
     id: u32,
-    pub(super) host: Rc<dyn Host>,
-    pub(super) shared: Option<Rc<Shared>>,
-    pub(super) state: StreamState,
+    host: Rc<dyn Host>,
+    shared: Option<Rc<Shared>>,
+    state: StreamState,
 }
 
-pub(super) struct HostAttributes<'a>(pub(super) &'a dyn Host);
+struct HostAttributes<'a>(&'a dyn Host);
 
 impl Attributes for HostAttributes<'_> {
     fn get(&self, path: &[&str]) -> Option<Vec<u8>> {
@@ -83,8 +86,8 @@ impl Stream {
         };
         if let Some(sent) = self.redirected(&shared) {
             shared.set_request_state(self.id, RequestState::Sent(sent));
-            let note = Note::Adopted { execution: sent.execution, stream: self.id };
-            shared.mailbox.put(self.host.as_ref(), note);
+            let input = Input::Adopted { execution: sent.execution, stream: self.id };
+            shared.mailbox.put(self.host.as_ref(), input);
             self.state = StreamState::Submitted;
             // The router takes its own fields off each request that it sends.
             send_once(self.host.as_ref());
@@ -272,7 +275,7 @@ impl Stream {
         };
         let overloaded = responses::overloaded(rule.retry.backoff);
         if !shared.make_room(plan.client(), size) {
-            shared.mailbox.put(self.host.as_ref(), Note::Overloaded);
+            shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
             return self.refuse(&overloaded, Some(rule));
         }
         let body = if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
@@ -287,8 +290,8 @@ impl Stream {
             Ok(Some(request)) => {
                 shared.set_request_state(self.id, RequestState::Waiting);
                 let request = Box::new(request);
-                let note = Note::Submit { stream: self.id, request, cluster };
-                shared.mailbox.put(self.host.as_ref(), note);
+                let input = Input::Submit { stream: self.id, request, cluster };
+                shared.mailbox.put(self.host.as_ref(), input);
                 Turn::Pause
             }
             Ok(None) => {
@@ -361,7 +364,7 @@ impl Stream {
         Response { status, headers, size: 0 }
     }
 
-    pub(super) fn who_answered(&self) -> Vec<(String, Vec<u8>)> {
+    fn who_answered(&self) -> Vec<(String, Vec<u8>)> {
         let details = self.host.property(&["response", "code_details"]).unwrap_or_default();
         // A number of the host's: eight bytes, little-endian.
         let attempts = self
@@ -443,8 +446,8 @@ impl Stream {
         let whole = body.len() == size;
         shared.set_request_state(self.id, RequestState::Held);
         let answer = CallResult::Ended { status, headers, body };
-        let note = Note::Responded { execution, answer, whole, held: true };
-        shared.mailbox.put(self.host.as_ref(), note);
+        let input = Input::Responded { execution, answer, whole, held: true };
+        shared.mailbox.put(self.host.as_ref(), input);
         Turn::Pause
     }
 
@@ -460,8 +463,8 @@ impl Stream {
         mark_fresh(self.host.as_ref(), &shared.config, true, true);
         let Response { status, headers, .. } = answer;
         let answer = CallResult::Ended { status, headers, body: Vec::new() };
-        let note = Note::Responded { execution, answer, whole: false, held: false };
-        shared.mailbox.put(self.host.as_ref(), note);
+        let input = Input::Responded { execution, answer, whole: false, held: false };
+        shared.mailbox.put(self.host.as_ref(), input);
         Turn::Continue
     }
 
@@ -477,26 +480,28 @@ impl Stream {
             }
             return;
         }
-        let note = match (state, shared.forget(self.id)) {
+        let input = match (state, shared.forget(self.id)) {
             (StreamState::Responding { sent: Sent { execution, .. }, answer }, _) => {
                 // If the response only overflowed Envoy's buffers, its status is still known.
                 let known = self.details() == b"response_payload_too_large";
                 let Response { status, headers, .. } = answer;
                 let status = status.filter(|_| known);
                 let answer = CallResult::Ended { status, headers, body: Vec::new() };
-                Note::Responded { execution, answer, whole: false, held: false }
+                Input::Responded { execution, answer, whole: false, held: false }
             }
             (StreamState::Submitted, Some(RequestState::Sent(Sent { execution, .. }))) => {
                 if self.details() == b"internal_redirect" {
-                    Note::Redirected { execution }
+                    Input::Redirected { execution }
                 } else {
                     let answer =
                         CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-                    Note::Responded { execution, answer, whole: true, held: false }
+                    Input::Responded { execution, answer, whole: true, held: false }
                 }
             }
             (StreamState::Submitted, Some(RequestState::Waiting))
-            | (StreamState::Held, Some(RequestState::Held)) => Note::Gone { stream: self.id },
+            | (StreamState::Held, Some(RequestState::Held)) => {
+                Input::StreamGone { stream: self.id }
+            }
             (
                 StreamState::New
                 | StreamState::Passed
@@ -510,7 +515,7 @@ impl Stream {
                 _,
             ) => return,
         };
-        shared.mailbox.put(self.host.as_ref(), note);
+        shared.mailbox.put(self.host.as_ref(), input);
     }
 
     fn details(&self) -> Vec<u8> {

@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::fixture::{Fixture, LEASE, PATIENCE, TIMEOUT};
 use super::replies::*;
-use crate::engine::{CallResult, Input, Metric};
+use crate::engine::{CallResult, Input};
+use crate::metric::Metric;
 
 fn fixture() -> Fixture {
     Fixture::greeted_with(|config| config["rules"][0]["execute"] = json!({"mode": "attached"}))

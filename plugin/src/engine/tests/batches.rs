@@ -5,7 +5,8 @@ use latchkey_core::wire::{Message, encode_operation};
 
 use super::fixture::{Fixture, LEASE, MS, SECOND_CALL, TIMEOUT, answered};
 use super::replies::*;
-use crate::engine::{CallResult, Input, Metric, Unguarded};
+use crate::engine::{CallResult, Input};
+use crate::metric::{Metric, Unguarded};
 
 /// Hands over a request for each key at one moment.
 fn submit_all(it: &mut Fixture, keys: &[&str]) {
@@ -46,7 +47,7 @@ fn requests_without_a_claim_are_reported_until_a_call_succeeds() {
     it.submit("k2");
     it.pass(SECOND_CALL);
     let second = it.call();
-    assert_eq!(counted(&second), (0, 0), "it is told already");
+    assert_eq!(counted(&second), (0, 0), "already reported");
     it.end(&first, connection_refused());
     it.reply(&second, vec![refused(Verdict::Mismatch)]);
     it.engine.report(Unguarded::default().with(Metric::Unkeyed));
@@ -192,7 +193,7 @@ fn each_result_of_a_call_stands_alone() {
     it.reply(&again, results);
     it.sent();
     it.sent();
-    assert!(it.is_quiet(), "one result too many is nobody's");
+    assert!(it.is_quiet(), "one result too many is ignored");
 }
 
 #[test]
@@ -245,7 +246,7 @@ fn an_operation_that_kills_its_calls_ends_alone_and_stays_alone() {
         it.pass(5 * MS);
     }
     assert_eq!(it.engine.executions_in_flight(), 1, "the others are settled");
-    assert!(alone >= 5, "it goes on being tried: {alone}");
+    assert!(alone >= 5, "it is retried: {alone}");
 }
 
 #[test]

@@ -6,7 +6,8 @@ use latchkey_core::retry_after::RetryAfter;
 
 use super::fixture::{Fixture, LEASE, PATIENCE, SECOND_CALL, answered};
 use super::replies::*;
-use crate::engine::{Input, Metric};
+use crate::engine::Input;
+use crate::metric::Metric;
 
 const OVERLOADED: &str = "gateway_overloaded";
 

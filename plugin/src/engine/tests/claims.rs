@@ -6,7 +6,8 @@ use latchkey_core::time::StoreTime;
 
 use super::fixture::{AHEAD, Fixture, LEASE, MS, PATIENCE, TIMEOUT, answered};
 use super::replies::*;
-use crate::engine::{CallResult, Metric};
+use crate::engine::CallResult;
+use crate::metric::Metric;
 
 const STATE_UNAVAILABLE: &str = "state_unavailable";
 
@@ -93,7 +94,7 @@ fn an_execution_whose_grants_are_all_late_gives_up_and_reports_it() {
     };
     assert_eq!(it.response(stream).outcome, STATE_UNAVAILABLE);
     it.reply(&id, vec![claimed(&id, LEASE)]);
-    assert!(it.nothing_sent(), "also with leave, since the client was told otherwise");
+    assert!(it.nothing_sent(), "even with a claim: the client got an error");
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
     it.reply(&fail, vec![settled()]);
@@ -123,7 +124,7 @@ fn a_void_claim_is_asked_for_again_after_a_pause() {
     it.submit("k1");
     let claim = it.call();
     it.reply(&claim, vec![void()]);
-    assert!(it.is_quiet(), "a store whose clock never agrees is not asked for ever");
+    assert!(it.is_quiet(), "a store whose clock never agrees is not asked forever");
     it.pass(100 * MS);
     assert_eq!(it.call().claim(), claim.claim());
 }

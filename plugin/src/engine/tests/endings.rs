@@ -8,7 +8,8 @@ use latchkey_core::wire::encode_reply;
 
 use super::fixture::{Fixture, LEASE, answered};
 use super::replies::*;
-use crate::engine::{CallResult, Metric};
+use crate::engine::CallResult;
+use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
 /// What the state and the client get for one response of the upstream.

@@ -10,7 +10,8 @@ use latchkey_core::record::{ExecutionId, Outcome};
 use latchkey_core::wire::{Message, decode_operation, state_v1 as wire};
 use serde_json::{Value, json};
 
-use crate::engine::{Call, CallResult, Command, Engine, Forward, Input, Metric};
+use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
+use crate::metric::Metric;
 use crate::request::{Decision, Guarded, Headers, admit};
 use crate::responses::HttpResponse;
 

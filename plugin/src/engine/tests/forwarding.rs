@@ -6,7 +6,8 @@ use latchkey_core::wire::encode_reply;
 
 use super::fixture::{Fixture, LEASE, PATIENCE};
 use super::replies::*;
-use crate::engine::{Call, Metric};
+use crate::engine::Call;
+use crate::metric::Metric;
 
 fn values<'a>(call: &'a Call, name: &str) -> Vec<&'a str> {
     call.headers.iter().filter(|(it, _)| it == name).map(|(_, value)| value.as_str()).collect()

@@ -6,7 +6,7 @@ use latchkey_core::seal::Sealed;
 
 use super::fixture::{Fixture, LEASE, MS, SECOND_CALL, TIMEOUT};
 use super::replies::*;
-use crate::engine::Metric;
+use crate::metric::Metric;
 
 #[test]
 fn each_verdict_is_returned_and_nothing_is_executed() {
@@ -135,7 +135,7 @@ fn a_verdict_after_the_clients_timeout_ends_the_execution() {
     it.pass(3 * TIMEOUT);
     assert_eq!(it.response(stream).outcome, "state_unavailable");
     it.reply(&claim, vec![refused(Verdict::Mismatch)]);
-    assert_eq!(it.counted(Metric::Mismatches), 0, "nobody was told that");
+    assert_eq!(it.counted(Metric::Mismatches), 0, "no client got that");
     it.assert_idle();
 }
 

@@ -5,7 +5,7 @@ use latchkey_core::record::{Outcome, Response};
 
 use super::fixture::{Fixture, LEASE, MS, PATIENCE, StateCall, TIMEOUT, answered};
 use super::replies::*;
-use crate::engine::Metric;
+use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
 fn is_unstored(answer: &HttpResponse) -> bool {

@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::fixture::{Fixture, LEASE, MS, TIMEOUT, answered};
 use super::replies::*;
-use crate::engine::{CallResult, Input, Metric};
+use crate::engine::{CallResult, Input};
+use crate::metric::Metric;
 
 /// How long a duplicate waits.
 const WAIT: u64 = 5_000 * MS;
@@ -170,7 +171,7 @@ fn a_leader_that_leaves_while_its_claim_is_under_way_gives_back_what_it_gets() {
     it.reply(&claim, vec![claimed(&claim, LEASE)]);
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
-    assert!(it.nothing_sent(), "nobody waits for it");
+    assert!(it.nothing_sent(), "no client waits for it");
     it.reply(&fail, vec![settled()]);
     it.assert_idle();
 }
@@ -183,7 +184,7 @@ fn a_claim_that_was_lost_keeps_its_leader_until_it_is_answered() {
     it.end(&claim, timed_out());
     it.pass(WAIT);
     assert_eq!(it.response(leader).outcome, "request_in_progress");
-    let fail = it.calls().into_iter().next_back().expect("the end is told");
+    let fail = it.calls().into_iter().next_back().expect("the end is reported");
     it.reply(&fail, vec![settled()]);
     it.pass(2 * TIMEOUT);
     assert!(it.nothing_sent());

@@ -107,7 +107,7 @@ fn a_strict_rule_takes_quoted_keys_only() {
 fn a_rejected_key_is_not_repeated_in_the_answer() {
     let headers = request(&[("idempotency-key", b"<secret key>")]);
     let Decision::Refuse(problem) = admit(&config(&json!({})), headers, &()).decision else {
-        panic!("it is refused")
+        panic!("it is rejected")
     };
     assert!(!problem.detail.contains("secret"), "{}", problem.detail);
 }
@@ -219,7 +219,7 @@ fn the_texts_of_all_refusals() {
     ];
     let bodies = refused.iter().map(|headers| {
         let Decision::Refuse(problem) = admit(&config, headers.clone(), &()).decision else {
-            panic!("it is refused")
+            panic!("it is rejected")
         };
         assert!(problem.status == 400 && !problem.retryable && problem.retry_after.is_none());
         format!("{}: {}", problem.kind.slug(), problem.detail)

@@ -10,15 +10,15 @@ use latchkey_core::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 use latchkey_core::record::ExecutionId;
 
 use super::bodies::Bodies;
+use super::host::{Host, Map};
+use super::mailbox::Mailbox;
+use super::metrics::Metrics;
+use super::observations::Observations;
 use crate::engine::{Held, Ledger};
-use crate::filter::host::{Host, Map};
-use crate::filter::mailbox::Mailbox;
-use crate::filter::metrics::Metrics;
-use crate::filter::observe::Observations;
 use crate::responses::HttpResponse;
 
 /// The filter state that tells a redirected request from a new one.
-pub(in crate::filter) const PASS_STATE: &str = "latchkey_pass";
+pub(super) const PASS_STATE: &str = "latchkey_pass";
 
 /// 2^64 and 2^128 divided by the golden ratio.
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -26,7 +26,7 @@ const GOLDEN_RATIO_LONG: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
 /// The state of a request that its stream has submitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::filter) enum RequestState {
+pub(super) enum RequestState {
     /// It waits for the decision of the root.
     Waiting,
     /// Envoy's router has sent it.
@@ -39,26 +39,26 @@ pub(in crate::filter) enum RequestState {
 
 /// A forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::filter) struct Sent {
+pub(super) struct Sent {
     /// For which execution.
-    pub(in crate::filter) execution: u64,
+    pub(super) execution: u64,
     /// The largest answer that is held.
-    pub(in crate::filter) response_body_max_bytes: usize,
+    pub(super) response_body_max_bytes: usize,
 }
 
 /// What the streams of a root share with it.
-pub(in crate::filter) struct Shared {
-    pub(in crate::filter) config: Config,
-    pub(in crate::filter) secrets: Vec<Secret>,
-    pub(in crate::filter) gateway: String,
-    pub(in crate::filter) mailbox: Mailbox,
-    pub(in crate::filter) metrics: Metrics,
-    pub(in crate::filter) observations: Observations,
-    pub(in crate::filter) bodies: Bodies,
+pub(super) struct Shared {
+    pub(super) config: Config,
+    pub(super) secrets: Vec<Secret>,
+    pub(super) gateway: String,
+    pub(super) mailbox: Mailbox,
+    pub(super) metrics: Metrics,
+    pub(super) observations: Observations,
+    pub(super) bodies: Bodies,
     /// Whether any rule guards requests.
-    pub(in crate::filter) guards: bool,
+    pub(super) guards: bool,
     /// Whether any rule has Envoy's router execute.
-    pub(in crate::filter) attaches: bool,
+    pub(super) attaches: bool,
     /// Random, so that the pass of a redirected request cannot be forged.
     worker: [u8; 16],
     requests: RefCell<BTreeMap<u32, RequestState>>,
@@ -112,18 +112,18 @@ impl Shared {
         }
     }
 
-    pub(in crate::filter) fn request_state(&self, stream: u32) -> Option<RequestState> {
+    pub(super) fn request_state(&self, stream: u32) -> Option<RequestState> {
         self.requests.try_borrow().ok()?.get(&stream).copied()
     }
 
-    pub(in crate::filter) fn set_request_state(&self, stream: u32, request_state: RequestState) {
+    pub(super) fn set_request_state(&self, stream: u32, request_state: RequestState) {
         if let Ok(mut requests) = self.requests.try_borrow_mut() {
             requests.insert(stream, request_state);
         }
     }
 
     /// Removes a stream, and returns its last state.
-    pub(in crate::filter) fn forget(&self, stream: u32) -> Option<RequestState> {
+    pub(super) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
         self.requests.try_borrow_mut().ok()?.remove(&stream)
     }
@@ -140,18 +140,18 @@ impl Shared {
     }
 
     /// The content type that a stream's answer has to have instead: none in `Some(None)`.
-    pub(in crate::filter) fn take_type(&self, stream: u32) -> Option<Option<Vec<u8>>> {
+    pub(super) fn take_type(&self, stream: u32) -> Option<Option<Vec<u8>>> {
         self.types.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    pub(in crate::filter) fn is_sent_on(&self, stream: u32) -> bool {
+    pub(super) fn is_sent_on(&self, stream: u32) -> bool {
         matches!(self.request_state(stream), Some(RequestState::Sent(_) | RequestState::Unguarded))
     }
 
     /// Reserves room for an execution of `client` with a body of `size` bytes, if possible. This
     /// comes before copying the body, so that many large ones cannot fill the VM before the engine
     /// counts them.
-    pub(in crate::filter) fn make_room(&self, client: &str, size: usize) -> bool {
+    pub(super) fn make_room(&self, client: &str, size: usize) -> bool {
         let held = self.held.try_borrow_mut();
         held.is_ok_and(|mut held| held.add(client, size as u64, &self.config.limits))
     }
@@ -164,14 +164,14 @@ impl Shared {
 
     /// The next client's jitter. Multiples of the golden ratio (a Weyl sequence) spread more evenly
     /// than random numbers.
-    pub(in crate::filter) fn lot(&self) -> u64 {
+    pub(super) fn lot(&self) -> u64 {
         let lot = self.lot.get();
         self.lot.set(lot.wrapping_add(GOLDEN_RATIO));
         lot
     }
 
     /// The id of a new execution. Workers start at random numbers, so their ids never meet.
-    pub(in crate::filter) fn new_execution(&self) -> ExecutionId {
+    pub(super) fn new_execution(&self) -> ExecutionId {
         let id = self.execution.get();
         self.execution.set(id.wrapping_add(GOLDEN_RATIO_LONG));
         ExecutionId(id.to_be_bytes())
@@ -183,7 +183,7 @@ impl Shared {
         [&self.worker[..], &sent.execution.to_be_bytes(), &max.to_be_bytes()].concat()
     }
 
-    pub(in crate::filter) fn read_pass(&self, pass: &[u8]) -> Option<Sent> {
+    pub(super) fn read_pass(&self, pass: &[u8]) -> Option<Sent> {
         let rest = pass.strip_prefix(&self.worker[..])?;
         let (execution, max) = rest.split_at_checked(8)?;
         let execution = u64::from_be_bytes(execution.try_into().ok()?);
@@ -193,7 +193,7 @@ impl Shared {
 }
 
 /// Has Envoy's router send the request of the effective stream at most once.
-pub(in crate::filter) fn send_once(host: &dyn Host) {
+pub(super) fn send_once(host: &dyn Host) {
     for name in RETRY_CONTROLS {
         host.remove_header(Map::RequestHeaders, name);
     }
@@ -201,12 +201,7 @@ pub(in crate::filter) fn send_once(host: &dyn Host) {
 }
 
 /// Marks the upstream's answer, which Envoy holds, as the outcome of this very request.
-pub(in crate::filter) fn mark_fresh(
-    host: &dyn Host,
-    config: &Config,
-    unstored: bool,
-    expose: bool,
-) {
+pub(super) fn mark_fresh(host: &dyn Host, config: &Config, unstored: bool, expose: bool) {
     if config.mark_first_responses {
         host.set_header(Map::ResponseHeaders, ours::REPLAYED, b"false");
     }
@@ -219,7 +214,7 @@ pub(in crate::filter) fn mark_fresh(
 }
 
 /// Filter state for the access log: `%FILTER_STATE(wasm.latchkey_outcome:PLAIN)%`.
-pub(in crate::filter) mod log {
+pub(super) mod log {
     use super::Host;
     use crate::responses::{EXECUTED, REPLAYED};
 

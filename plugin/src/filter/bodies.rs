@@ -6,7 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use crate::filter::host::Host;
+use super::host::Host;
 
 /// How many requests are watched at once.
 const WATCHED_MAX: usize = 1024;
@@ -19,7 +19,7 @@ const REJECTED_US: u64 = 10_000_000;
 
 /// Whether bodies come.
 #[derive(Default)]
-pub(in crate::filter) struct Bodies {
+pub(super) struct Bodies {
     /// One has come, so all do.
     come: Cell<bool>,
     watched: RefCell<Vec<Watched>>,
@@ -40,7 +40,7 @@ struct Watched {
 
 impl Bodies {
     /// Expects a body for the effective stream. Returns true if Envoy will withhold it.
-    pub(in crate::filter) fn expect(&self, host: &dyn Host, stream: u32, rule: usize) -> bool {
+    pub(super) fn expect(&self, host: &dyn Host, stream: u32, rule: usize) -> bool {
         if self.come.get() {
             return false;
         }
@@ -56,7 +56,7 @@ impl Bodies {
     }
 
     /// A part of a body is here.
-    pub(in crate::filter) fn came(&self) {
+    pub(super) fn came(&self) {
         if !self.come.replace(true) {
             self.watched.take();
         }

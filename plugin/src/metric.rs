@@ -117,13 +117,41 @@ impl Metric {
     }
 }
 
+/// Counts of requests without a claim, for the server's statistics.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unguarded {
+    /// Without a key.
+    pub(crate) unkeyed: u64,
+    /// With a key that could not be claimed.
+    pub(crate) state_failures: u64,
+}
+
+impl Unguarded {
+    /// With `metric` counted once more, if it is one of these.
+    #[must_use]
+    pub fn with(mut self, metric: Metric) -> Self {
+        self.unkeyed = self.unkeyed.saturating_add((metric == Metric::Unkeyed).into());
+        let failed = metric == Metric::StateFailures;
+        self.state_failures = self.state_failures.saturating_add(failed.into());
+        self
+    }
+
+    /// Both together.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            unkeyed: self.unkeyed.saturating_add(other.unkeyed),
+            state_failures: self.state_failures.saturating_add(other.state_failures),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn the_documentation_names_every_metric_of_the_filter_and_no_other() {
-        let docs = include_str!("../../../docs/metrics.md");
+        let docs = include_str!("../../docs/metrics.md");
         let filter = docs.split_once("## What the filter counts").unwrap().1;
         let filter = filter.split("\n## ").next().unwrap();
         let documented: Vec<_> = filter
