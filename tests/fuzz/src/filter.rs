@@ -1,29 +1,19 @@
-//! The filter in a model of Envoy: whatever comes in whatever order, it breaks none of the host's
-//! rules, decides every request once, and has nothing left to do in the end.
+//! The filter in a simulated world of gateways, a server, an upstream and clients.
+//!
+//! In [`run`], the fuzzer's bytes choose each step. In [`simulate`], a seed plans traffic and
+//! faults. Both check Envoy's rules at each step, and the same invariants at the end.
 
+mod gateway;
 mod host;
-mod quiet;
+mod invariants;
+mod server;
 mod settings;
+mod simulation;
+mod steps;
 mod stream;
 mod upstream;
 mod world;
 
-use crate::bytes::Bytes;
-use settings::Settings;
-use world::World;
-
-/// More steps say nothing new.
-const STEPS_MAX: usize = 400;
-
-/// Runs.
-pub fn run(data: &[u8]) {
-    let mut bytes = Bytes::new(data);
-    let mut world = World::new(Settings::read(&mut bytes));
-    for _ in 0..STEPS_MAX {
-        if bytes.is_empty() {
-            break;
-        }
-        world.step(&mut bytes);
-    }
-    world.come_to_rest();
-}
+pub use invariants::Summary;
+pub use simulation::{Scenario, simulate};
+pub use steps::run;

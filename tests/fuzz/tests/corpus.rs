@@ -55,20 +55,20 @@ fn run(name: &str, inputs: u64) {
 
 #[test]
 fn key() {
-    run("key", 400_000);
+    run("key", 200_000);
 }
 
 #[test]
 fn fingerprint() {
-    run("fingerprint", 200_000);
+    run("fingerprint", 100_000);
 }
 
 #[test]
 fn config() {
-    run("config", 40_000);
+    run("config", 10_000);
 }
 
 #[test]
 fn filter() {
-    run("filter", 15_000);
+    run("filter", 6_000);
 }

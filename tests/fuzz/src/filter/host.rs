@@ -1,22 +1,23 @@
-//! A host that keeps Envoy's rules and says when the filter breaks one: what it resumes or
-//! answers twice, or at a moment when Envoy would execute a request twice or crash.
+//! A host that panics if the filter breaks one of Envoy's rules, for example if it resumes a
+//! request twice.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
 
 use latchkey_plugin::filter::host::{Buffer, Host, Map, MetricType};
 use latchkey_plugin::responses::HttpResponse;
 
-use super::stream::{Fate, Model, Pairs, Reply};
+use super::stream::{Fate, Model, Pairs, Reply, header};
 
-/// Whose callback runs.
+/// The callback that runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Running {
     #[default]
-    Nobody,
+    Nothing,
     Root(u32),
     Stream(u32),
-    /// A stream's last words: it can neither be answered nor resumed any more.
+    /// A stream's last callback. The filter cannot answer or resume it any more.
     Log(u32),
 }
 
@@ -27,6 +28,21 @@ pub(super) struct Call {
     pub(super) headers: Pairs,
     pub(super) body: Vec<u8>,
     pub(super) until_us: u64,
+}
+
+impl Call {
+    pub(super) fn is_to_server(&self) -> bool {
+        self.cluster == "state"
+    }
+}
+
+/// A request that went upstream under a claim.
+pub(super) struct Execution {
+    /// The derived key.
+    pub(super) key: Vec<u8>,
+    pub(super) fence: u64,
+    /// True unless the upstream's response rules it out.
+    pub(super) executed: bool,
 }
 
 /// A root's context.
@@ -55,12 +71,20 @@ pub(super) struct Envoy {
     pub(super) configuration: RefCell<Vec<u8>>,
     pub(super) streams: RefCell<BTreeMap<u32, Model>>,
     pub(super) roots: RefCell<BTreeMap<u32, RootModel>>,
-    pub(super) calls: RefCell<BTreeMap<u32, Call>>,
+    pub(super) calls: RefCell<BTreeMap<u32, Rc<Call>>>,
     /// Streams that were answered or resumed: Envoy acts once the callback has returned.
     pub(super) acts: RefCell<VecDeque<u32>>,
     pub(super) faults: Cell<Faults>,
     /// The call-out whose answer is being delivered.
     pub(super) ended: RefCell<(Pairs, Vec<u8>)>,
+    /// The fences of the granted claims that have reached this gateway.
+    pub(super) granted: RefCell<BTreeSet<u64>>,
+    /// All executions so far, by their call or stream.
+    pub(super) executions: RefCell<BTreeMap<u32, Execution>>,
+    /// The calls and streams that have just sent something into the network.
+    pub(super) outgoing: RefCell<Vec<u32>>,
+    /// Whether the rule lets requests pass while the server is away.
+    may_pass: bool,
     running: Cell<Running>,
     effective: Cell<u32>,
     last_id: Cell<u32>,
@@ -70,6 +94,33 @@ pub(super) struct Envoy {
 // === impl Envoy ===
 
 impl Envoy {
+    /// Each `number` gives other random bytes.
+    pub(super) fn new(number: u64, may_pass: bool) -> Self {
+        Self {
+            now_us: Cell::new(1_000_000),
+            seed: Cell::new(number << 8),
+            may_pass,
+            ..Self::default()
+        }
+    }
+
+    /// Ids keep counting, so late responses find no call or stream of the new process.
+    pub(super) fn crash(&self) {
+        self.streams.take();
+        self.roots.take();
+        self.calls.take();
+        self.granted.take();
+        self.faults.take();
+    }
+
+    fn execute(&self, id: u32, headers: &Pairs) {
+        let value = |name| header(headers, name).expect("an execution has a key and a fence");
+        let fence = String::from_utf8_lossy(value("idempotency-fence")).parse().expect("a number");
+        assert!(self.granted.borrow().contains(&fence), "sent before its claim was granted");
+        let execution = Execution { key: value("idempotency-key").to_vec(), fence, executed: true };
+        self.executions.borrow_mut().insert(id, execution);
+    }
+
     pub(super) fn fresh_id(&self) -> u32 {
         self.last_id.set(self.last_id.get() + 1);
         self.last_id.get()
@@ -79,16 +130,16 @@ impl Envoy {
     pub(super) fn enter<T>(&self, running: Running, callback: impl FnOnce() -> T) -> T {
         let (Running::Root(context) | Running::Stream(context) | Running::Log(context)) = running
         else {
-            panic!("somebody's callback runs")
+            panic!("a callback needs a context")
         };
         self.effective.set(context);
         self.running.set(running);
         let out = callback();
-        self.running.set(Running::Nobody);
+        self.running.set(Running::Nothing);
         out
     }
 
-    /// The context that functions act on is a stream's, and that stream is there.
+    /// Acts on the effective context, which must be a stream that exists.
     fn stream<T>(&self, act: impl FnOnce(&mut Model) -> T) -> T {
         let mut streams = self.streams.borrow_mut();
         act(streams.get_mut(&self.effective.get()).expect("this needs a stream that is there"))
@@ -236,7 +287,7 @@ impl Host for Envoy {
         assert!((200..=599).contains(&answer.status), "Envoy makes nonsense of {}", answer.status);
         let id = self.effective.get();
         let own = self.running.get() == Running::Stream(id);
-        assert!(own || self.of_root(), "a stream answers itself, and nobody when it is over");
+        assert!(own || self.of_root(), "a stream answers itself, and only before it ends");
         if self.stream(|stream| stream.answered(answer)) {
             self.acts.borrow_mut().push_back(id);
         }
@@ -245,8 +296,18 @@ impl Host for Envoy {
 
     fn resume_request(&self) {
         assert!(self.of_root(), "resumed within its own callback, it goes upstream twice");
-        self.stream(Model::resumed);
-        self.acts.borrow_mut().push_back(self.effective.get());
+        let id = self.effective.get();
+        self.stream(|stream| {
+            stream.resumed();
+            if stream.is_claimed() {
+                stream.first_hop = Some(id);
+                self.execute(id, &stream.request);
+            } else {
+                assert!(self.may_pass, "a request with a key passes unguarded");
+            }
+        });
+        self.outgoing.borrow_mut().push(id);
+        self.acts.borrow_mut().push_back(id);
     }
 
     fn resume_response(&self) {
@@ -274,7 +335,11 @@ impl Host for Envoy {
         let (cluster, headers, body) = (cluster.to_owned(), headers.collect(), body.to_vec());
         let token = self.fresh_id();
         let call = Call { root, cluster, headers, body, until_us };
-        self.calls.borrow_mut().insert(token, call);
+        if !call.is_to_server() {
+            self.execute(token, &call.headers);
+        }
+        self.outgoing.borrow_mut().push(token);
+        self.calls.borrow_mut().insert(token, Rc::new(call));
         Some(token)
     }
 
@@ -305,10 +370,10 @@ impl Host for Envoy {
         let root = match self.running.get() {
             Running::Root(root) => root,
             Running::Stream(id) | Running::Log(id) => self.streams.borrow()[&id].root,
-            Running::Nobody => panic!("nobody counts"),
+            Running::Nothing => panic!("counted outside a callback"),
         };
         let mut roots = self.roots.borrow_mut();
-        let root = roots.get_mut(&root).expect("whoever counts is there");
+        let root = roots.get_mut(&root).expect("the root exists");
         let (_, kind, sum) = &mut root.metrics[metric as usize];
         assert!(*kind == MetricType::Gauge || offset > 0, "a counter only rises");
         *sum += offset;

@@ -15,7 +15,7 @@ pub(super) enum Manner {
     Attached,
 }
 
-/// What is chosen of a configuration.
+/// The choices of a run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
     pub(super) manner: Manner,
@@ -26,6 +26,9 @@ pub(super) struct Settings {
     pub(super) holds: bool,
     /// Whether requests come in crowds.
     pub(super) crowds: bool,
+    /// Whether a second gateway, crashes and late calls are possible.
+    pub(super) fleet: bool,
+    /// Each bit makes one limit tight.
     narrow: u8,
     pub(super) response_body_max_bytes: usize,
 }
@@ -35,6 +38,11 @@ pub(super) const STATE_TIMEOUT_MS: u64 = 500;
 // === impl Settings ===
 
 impl Settings {
+    /// Two gateways with wide limits.
+    pub(super) fn fleet(manner: Manner, waits: bool, holds: bool) -> Self {
+        Self { manner, waits, holds, fleet: true, ..Self::read(&mut Bytes::new(&[])) }
+    }
+
     pub(super) fn read(bytes: &mut Bytes<'_>) -> Self {
         let flags = bytes.byte();
         let manner = match flags & 3 {
@@ -51,6 +59,7 @@ impl Settings {
             passes: flag(3),
             holds: flag(4),
             crowds: narrow >> 5 & 7 == 7,
+            fleet: flag(6),
             narrow,
             response_body_max_bytes,
         }

@@ -7,7 +7,7 @@ use latchkey_plugin::responses::HttpResponse;
 
 pub(super) type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// What became of a request.
+/// The state of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Fate {
     /// A callback is running, or the filter holds it.
@@ -19,7 +19,7 @@ pub(super) enum Fate {
     Answered,
 }
 
-/// What became of an answer of the router.
+/// The state of the router's response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Reply {
     /// There is none yet.
@@ -28,7 +28,7 @@ pub(super) enum Reply {
     /// A callback of it is running, or the filter holds it.
     Open,
     /// The client has it, or is getting it.
-    Told,
+    Delivered,
 }
 
 /// A stream's context.
@@ -36,6 +36,10 @@ pub(super) enum Reply {
 pub(super) struct Model {
     /// The root that it belongs to.
     pub(super) root: u32,
+    /// The key as the client sent it.
+    pub(super) key: Option<String>,
+    /// The stream that began its execution. After a redirect, this is an earlier one.
+    pub(super) first_hop: Option<u32>,
     pub(super) fate: Fate,
     pub(super) reply: Reply,
     /// Whether the request, or else the response, waits for the filter.
@@ -59,15 +63,22 @@ pub(super) struct Model {
     pub(super) cluster: Option<&'static str>,
     /// The rule that the route names.
     pub(super) rule: Option<&'static str>,
-    /// Filter state, and the names of what outlives redirects of it.
+    /// Filter state, and the names in it that survive redirects.
     pub(super) state: BTreeMap<String, Vec<u8>>,
     pub(super) declared: BTreeSet<String>,
     /// Whether the filter may not let it pass on its own.
     pub(super) is_guarded: bool,
 }
 
+/// A response that told a client that its guarded payment went through.
+pub(super) struct Success {
+    pub(super) key: String,
+    pub(super) body: Vec<u8>,
+    pub(super) is_unstored: bool,
+}
+
 /// A fence that a client has made up.
-pub(super) const FORGED: &[u8] = b"9999";
+const FORGED: &[u8] = b"9999";
 
 /// The filter state by which the filter knows a redirected request.
 pub(super) const PASS: &str = "latchkey_pass";
@@ -75,6 +86,31 @@ pub(super) const PASS: &str = "latchkey_pass";
 // === impl Model ===
 
 impl Model {
+    /// A guarded request.
+    pub(super) fn post(path: &str, key: Option<&str>) -> Self {
+        let mut request = vec![
+            pair(":method", b"POST"),
+            pair(":scheme", b"http"),
+            pair(":authority", b"127.0.0.1"),
+            pair(":path", path.as_bytes()),
+        ];
+        request.extend(key.map(|key| pair("idempotency-key", key.as_bytes())));
+        request.push(pair("idempotency-fence", FORGED));
+        let key = key.map(str::to_owned);
+        Self { key, request, cluster: Some("upstream"), is_guarded: true, ..Self::default() }
+    }
+
+    pub(super) fn success(self) -> Option<Success> {
+        let is_released = self.is_claimed() && self.reply == Reply::Delivered;
+        let body = self.answer.map(|it| it.body).or(is_released.then_some(self.response_body))?;
+        let is_unstored = header(&self.response, "idempotency-status").is_some();
+        body.starts_with(b"paid").then_some(Success { key: self.key?, body, is_unstored })
+    }
+
+    pub(super) fn waits_for_upstream(&self) -> bool {
+        self.fate == Fate::Forwarded && self.reply == Reply::None
+    }
+
     pub(super) fn request_header(&self, name: &str) -> Option<&[u8]> {
         header(&self.request, name)
     }
@@ -89,12 +125,12 @@ impl Model {
         match self.fate {
             Fate::Open => false,
             Fate::Answered => true,
-            Fate::Forwarded => self.reply == Reply::Told && self.response_is_whole,
+            Fate::Forwarded => self.reply == Reply::Delivered && self.response_is_whole,
         }
     }
 
-    /// A request callback has returned; true where the request goes on by that.
-    pub(super) fn request_turn(&mut self, turn: Turn) -> bool {
+    /// A request callback has returned.
+    pub(super) fn request_turn(&mut self, turn: Turn) {
         match (turn, self.fate) {
             (Turn::Continue, Fate::Open) => {
                 assert!(!self.paused, "one Continue sends upstream what was held");
@@ -102,23 +138,21 @@ impl Model {
                 assert!(passes, "a request with a key passes unguarded");
                 self.forwarded();
                 self.body.clear();
-                return true;
             }
             (Turn::Continue, Fate::Forwarded) => self.body.clear(),
             (Turn::Continue, Fate::Answered) => panic!("answered, and sent upstream too"),
             (Turn::Pause, Fate::Open) => self.paused = true,
-            (Turn::Pause, Fate::Forwarded) => panic!("held back, though nobody will resume it"),
+            (Turn::Pause, Fate::Forwarded) => panic!("the request would stay paused"),
             (Turn::Pause, Fate::Answered) => {}
         }
-        false
     }
 
-    /// A response callback has returned. A guarded answer of up to `held_max` bytes goes to
-    /// nobody before it is stored.
+    /// A response callback has returned. A guarded response of up to `held_max` bytes must be
+    /// stored before its client gets it.
     pub(super) fn response_turn(&mut self, turn: Turn, held_max: usize) {
         if self.fate == Fate::Answered || !self.is_claimed() {
-            assert_eq!(turn, Turn::Continue, "nobody will let this answer go");
-            self.reply = Reply::Told;
+            assert_eq!(turn, Turn::Continue, "the response would stay paused");
+            self.reply = Reply::Delivered;
             return;
         }
         match (turn, self.reply) {
@@ -130,19 +164,19 @@ impl Model {
                 let streams = is_stream
                     || self.response_body.len() > held_max
                     || length.is_some_and(|length: usize| length > held_max);
-                assert!(streams, "told before it was stored");
-                self.reply = Reply::Told;
+                assert!(streams, "delivered before it was stored");
+                self.reply = Reply::Delivered;
                 self.paused = false;
                 self.response_body.clear();
             }
-            (Turn::Continue, Reply::Told) => self.response_body.clear(),
+            (Turn::Continue, Reply::Delivered) => self.response_body.clear(),
             (Turn::Pause, Reply::Open) => self.paused = true,
-            (Turn::Pause, Reply::Told) => panic!("the rest of an answer is held back"),
+            (Turn::Pause, Reply::Delivered) => panic!("the rest of an answer is held back"),
             (_, Reply::None) => panic!("there is no answer"),
         }
     }
 
-    /// The filter answers; true where its answer comes by the filter.
+    /// The filter answers. Returns whether the response passes through the filter.
     pub(super) fn answered(&mut self, answer: &HttpResponse) -> bool {
         let comes_by = match (self.fate, self.reply) {
             (Fate::Open, Reply::None) => {
@@ -151,7 +185,7 @@ impl Model {
             }
             (Fate::Forwarded, Reply::Open) => {
                 assert!(self.paused, "answered while an answer is being looked at");
-                (self.reply, self.response_is_whole) = (Reply::Told, true);
+                (self.reply, self.response_is_whole) = (Reply::Delivered, true);
                 false
             }
             other => panic!("answered in {other:?}: Envoy would answer and execute"),
@@ -199,8 +233,12 @@ impl Model {
     pub(super) fn released(&mut self) {
         assert_eq!(self.reply, Reply::Open, "Envoy would crash");
         assert!(self.paused && self.response_is_whole, "only what is held whole can be resumed");
-        (self.reply, self.paused) = (Reply::Told, false);
+        (self.reply, self.paused) = (Reply::Delivered, false);
     }
+}
+
+pub(super) fn pair(name: &str, value: &[u8]) -> (Vec<u8>, Vec<u8>) {
+    (name.as_bytes().to_vec(), value.to_vec())
 }
 
 pub(super) fn header<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a [u8]> {

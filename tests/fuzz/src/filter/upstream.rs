@@ -1,13 +1,13 @@
 //! What an upstream, or Envoy in its place, can answer.
 
 use super::settings::Manner;
-use super::stream::Pairs;
+use super::stream::{Pairs, pair};
 use crate::bytes::Bytes;
 
-/// An answer, or the end of a try for one.
+/// A response, or the failure to get one.
 #[derive(Debug, Default)]
 pub(super) struct Upstream {
-    /// `None` where nothing came back.
+    /// `None` if nothing came back.
     pub(super) status: Option<u16>,
     pub(super) headers: Pairs,
     pub(super) body: Vec<u8>,
@@ -34,7 +34,25 @@ impl Upstream {
         Self { status, headers, body, details, attempts: 1, executed: true }
     }
 
-    /// Envoy's own words.
+    pub(super) fn unreachable() -> Self {
+        let details = "upstream_reset_before_response_started{remote_connection_failure}";
+        Self::local(503, "remote connection failure", details, false)
+    }
+
+    pub(super) fn terminated() -> Self {
+        let details = "upstream_reset_before_response_started{connection_termination}";
+        Self::local(503, "connection termination", details, true)
+    }
+
+    pub(super) fn reset() -> Self {
+        Self { executed: true, attempts: 1, ..Self::default() }
+    }
+
+    pub(super) fn timeout() -> Self {
+        Self::local(504, "", "response_timeout", true)
+    }
+
+    /// A response that Envoy makes itself.
     pub(super) fn local(status: u16, reason: &str, details: &'static str, executed: bool) -> Self {
         let body = format!("{RESET}{reason}").into_bytes();
         Self { status: Some(status), body, details, attempts: 1, executed, ..Self::default() }
@@ -53,21 +71,11 @@ impl Upstream {
             4 => Self::answer(500, b"oops"),
             5 => Self::answer(503, b"busy"),
             6 => Self { executed: false, ..Self::answer(429, b"") },
-            7 => Self::local(
-                503,
-                "remote connection failure",
-                "upstream_reset_before_response_started{remote_connection_failure}",
-                false,
-            ),
-            8 => Self::local(
-                503,
-                "connection termination",
-                "upstream_reset_before_response_started{connection_termination}",
-                true,
-            ),
-            9 => Self { executed: true, attempts: 1, ..Self::default() },
+            7 => Self::unreachable(),
+            8 => Self::terminated(),
+            9 => Self::reset(),
             10 => Self::answer(200, &[b'x'; 40]),
-            11 => Self::local(504, "", "response_timeout", true),
+            11 => Self::timeout(),
             12 => Self { executed: false, ..Self::answer(400, b"no") }
                 .with("idempotency-outcome", b"retryable"),
             13 => Self::answer(299, b"\xff").with("x-\u{e9}", b"\xff\xfe"),
@@ -92,8 +100,4 @@ impl Upstream {
         }
         pairs
     }
-}
-
-pub(super) fn pair(name: &str, value: &[u8]) -> (Vec<u8>, Vec<u8>) {
-    (name.as_bytes().to_vec(), value.to_vec())
 }

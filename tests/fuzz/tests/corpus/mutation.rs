@@ -1,16 +1,16 @@
-//! Inputs made from others, by a generator (`SplitMix64`) that begins the same every time.
+//! Makes inputs from seeds, the same ones in every run.
 
-/// Longer inputs say nothing new.
+/// Longer inputs find nothing new.
 const LENGTH_MAX: usize = 4096;
 
 pub(crate) struct Mutations<'a> {
     seeds: &'a [Vec<u8>],
-    state: u64,
+    random: fastrand::Rng,
 }
 
 impl<'a> Mutations<'a> {
     pub(crate) fn of(seeds: &'a [Vec<u8>]) -> Self {
-        Self { seeds, state: 0 }
+        Self { seeds, random: fastrand::Rng::with_seed(0) }
     }
 
     /// One input more.
@@ -36,12 +36,12 @@ impl<'a> Mutations<'a> {
             // Replaces a byte.
             1 => {
                 if let Some(byte) = input.get_mut(at) {
-                    *byte = self.random() as u8;
+                    *byte = self.random.u8(..);
                 }
             }
             // Inserts some.
             2 => {
-                let new: Vec<_> = (0..=self.below(4)).map(|_| self.random() as u8).collect();
+                let new: Vec<_> = (0..=self.below(4)).map(|_| self.random.u8(..)).collect();
                 input.splice(at..at, new);
             }
             // Takes some away.
@@ -52,7 +52,7 @@ impl<'a> Mutations<'a> {
                 let to = self.below(input.len() + 1);
                 input.splice(to..to, copied);
             }
-            // Goes on as another seed does.
+            // Continues with the end of another seed.
             _ => {
                 let other = self.seed();
                 let from = self.below(other.len() + 1);
@@ -68,14 +68,6 @@ impl<'a> Mutations<'a> {
     }
 
     fn below(&mut self, bound: usize) -> usize {
-        (self.random() % bound as u64) as usize
-    }
-
-    fn random(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.random.usize(..bound)
     }
 }
