@@ -93,10 +93,13 @@ fn rows(root: &Value, object: &Value, prefix: &str, out: &mut Vec<[String; 3]>) 
     for (name, field) in object["properties"].as_object().into_iter().flatten() {
         let (path, target) = (format!("{prefix}{name}"), resolved(root, field));
         let mut required = object["required"].as_array().into_iter().flatten();
-        let default = match &field["default"] {
-            _ if required.any(|it| it == name) => "required".to_owned(),
-            it if it.is_null() || it.is_object() => String::new(),
-            it => format!("`{it}`"),
+        let default = &field["default"];
+        let default = if required.any(|it| it == name) {
+            "required".to_owned()
+        } else if default.is_null() || default.is_object() {
+            String::new()
+        } else {
+            format!("`{default}`")
         };
         let mut meaning = text(&field["description"]);
         for choice in target["oneOf"].as_array().into_iter().flatten() {

@@ -35,7 +35,7 @@ pub(crate) fn write(module: &Path, sources: &Path, out: &Path) -> Result<()> {
     Ok(fs::write(out.join("assets.rs"), format!("[{assets}]"))?)
 }
 
-/// With this in a file's name, browsers can keep the file for ever.
+/// With this in a file's name, browsers can keep the file forever.
 fn hash(bytes: &[u8]) -> String {
     let mut hasher = DefaultHasher::new();
     hasher.write(bytes);

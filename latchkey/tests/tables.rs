@@ -2,6 +2,7 @@
 
 #[path = "../../tests/src/manual/generated.rs"]
 mod generated;
+#[expect(dead_code, reason = "the manual leaves out deprecated settings")]
 #[path = "../src/config/table.rs"]
 mod settings;
 

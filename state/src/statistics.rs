@@ -19,8 +19,8 @@ mod tests;
 
 use std::time::Duration;
 
-pub use latchkey_api::statistics::Statistic;
 use latchkey_core::time::StoreTime;
+pub use latchkey_statistics::Statistic;
 
 pub use clashes::{CLASH_KEPT_S, CLASHES_MAX, Clash};
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};

@@ -13,14 +13,14 @@ pub mod budgets;
 pub mod events;
 pub mod gateways;
 pub mod keys;
-pub mod latency;
 pub mod list;
 pub mod observations;
 pub mod operations;
 pub mod problem;
 pub mod statistics;
 pub mod store;
-mod sums;
+
+pub use latchkey_statistics::latency;
 
 /// The path of the API, below the base path.
 pub const PREFIX: &str = "/api/v1";

@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use latchkey_api::latency::{BUCKETS, bucket};
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
+use latchkey_statistics::latency::{BUCKETS, bucket};
 
 /// Defines an enum whose values are counted: its values and their names in one place.
 macro_rules! counted {

@@ -3,7 +3,6 @@ use std::task::Poll;
 
 use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::http::{HeaderMap, Method, StatusCode};
-use latchkey_api::latency::BUCKETS;
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
@@ -15,6 +14,7 @@ use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest, Gateway};
 use latchkey_core::wire::{Message, OperationResult, decode_result, encode_operation};
+use latchkey_statistics::latency::BUCKETS;
 use tower::ServiceExt as _;
 
 use super::*;

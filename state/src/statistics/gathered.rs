@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use latchkey_api::latency::bucket;
 use latchkey_core::time::StoreTime;
+use latchkey_statistics::latency::bucket;
 
 use super::clashes::{Clash, Clashes};
 use super::incidents::{IncidentCounts, Incidents};

@@ -98,7 +98,7 @@ impl Yaml {
     /// Puts `block` before the first line that begins with `line`, indented as that is.
     ///
     /// # Errors
-    /// When there is no such line.
+    /// If that line is missing.
     pub fn insert_before(&mut self, line: &str, block: &str) -> anyhow::Result<()> {
         let mut lines: Vec<&str> = self.0.lines().collect();
         let is_it = |it: &&str| it.trim_start().starts_with(line);

@@ -1,5 +1,8 @@
 //! The table of all statistics. To add one, add a row with the next free position.
 
+pub mod latency;
+mod observed;
+
 use serde::{Deserialize, Serialize};
 use strum::EnumString;
 

@@ -1,0 +1,69 @@
+//! What observe mode found, in words.
+
+use crate::Observed;
+
+impl Observed {
+    /// Requests that ran, although they had run before.
+    #[must_use]
+    pub const fn ran_twice(&self) -> u64 {
+        self.prevented + self.allowed
+    }
+
+    /// What a day's numbers say, or `None` if no rule observes.
+    #[must_use]
+    pub fn summary(&self) -> Option<String> {
+        if self.requests == 0 {
+            return None;
+        }
+        let twice = self.ran_twice();
+        let mut text = match twice {
+            0 => format!("None of {} ran twice in the last 24 hours.", requests(self.requests)),
+            _ => format!("{} ran twice in the last 24 hours.", requests(twice)),
+        };
+        if twice > 0 {
+            text += &format!(" Latchkey would have prevented {}.", self.prevented);
+        }
+        if self.alike > 0 {
+            let look = if self.alike == 1 { "looks like a retry" } else { "look like retries" };
+            text += &format!(" {} without a key {look}.", requests(self.alike));
+        }
+        if self.blocked > 0 {
+            let them = if self.blocked == 1 { "it" } else { "them" };
+            let blocked = requests(self.blocked);
+            text += &format!(" {blocked} ran after an error. Latchkey would have blocked {them}.");
+        }
+        let rejected = self.key_reused + self.rejected;
+        if rejected > 0 {
+            text += &format!(" Latchkey would have rejected {}.", requests(rejected));
+        }
+        Some(text)
+    }
+}
+
+fn requests(number: u64) -> String {
+    format!("{number} request{}", if number == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_is_summed_up_in_words() {
+        let none = Observed::default();
+        assert_eq!(none.summary(), None);
+        let quiet = Observed { requests: 9, ..none };
+        assert_eq!(quiet.summary().unwrap(), "None of 9 requests ran twice in the last 24 hours.");
+        let day = Observed { requests: 9000, prevented: 139, allowed: 3, ..none };
+        assert_eq!(
+            day.summary().unwrap(),
+            "142 requests ran twice in the last 24 hours. Latchkey would have prevented 139."
+        );
+        let more =
+            Observed { requests: 9, alike: 1, blocked: 1, key_reused: 1, rejected: 2, ..none };
+        assert!(more.summary().unwrap().ends_with(
+            " 1 request without a key looks like a retry. 1 request ran after an error. Latchkey \
+             would have blocked it. Latchkey would have rejected 3 requests."
+        ));
+    }
+}
