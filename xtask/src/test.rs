@@ -15,6 +15,14 @@ use crate::{Outcome, fail};
 /// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
 const PARALLEL_TESTS_MAX: usize = 8;
 
+const THREADS: &str = "RUST_TEST_THREADS";
+
+/// A whole run has two parts at once. These tests mostly wait.
+const WAITING: &str = "--test * -- --skip git::";
+
+/// These mostly compute or compile, one at a time.
+const COMPUTING: [&str; 3] = ["--lib --bins", "--doc", "--test release git::"];
+
 /// Runs them.
 pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
     // Before it is built again: the path of a replaced program leads nowhere.
@@ -25,50 +33,89 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     let (grafana_sdk, kubernetes, compose) = (grafana_sdk()?, kubernetes()?, compose()?);
     let built = everything(Profile::Test)?.set_aside("tested")?;
 
-    let mut command = cargo()?;
-    command.args(["test", "--workspace", "--no-fail-fast"]).args(arguments).stdout(Stdio::piped());
-    built.tell(&mut command, &envoy).env(REDIS_PROGRAM, &redis).env(POSTGRES_PROGRAM, &postgres);
-    command.env("LATCHKEY_CHROMIUM", &chromium).env("LATCHKEY_AXE", &axe);
-    command.env("LATCHKEY_GRAFANA_SDK", &grafana_sdk);
-    if let Ok(xtask) = xtask {
-        command.env("LATCHKEY_XTASK", xtask);
+    let command = |arguments: Vec<&str>| {
+        let mut command = cargo()?;
+        command.args(["test", "--workspace", "--no-fail-fast"]).args(arguments);
+        built
+            .tell(&mut command, &envoy)
+            .env(REDIS_PROGRAM, &redis)
+            .env(POSTGRES_PROGRAM, &postgres);
+        command.env("LATCHKEY_CHROMIUM", &chromium).env("LATCHKEY_AXE", &axe);
+        command.env("LATCHKEY_GRAFANA_SDK", &grafana_sdk);
+        command.envs(xtask.iter().map(|it| ("LATCHKEY_XTASK", it)));
+        command.env("LATCHKEY_KUBERNETES", &kubernetes).env("LATCHKEY_COMPOSE", &compose);
+        limit_parallelism(command.envs(variables.iter().cloned()));
+        Ok(command)
+    };
+    let sums = if arguments.is_empty() {
+        run_all(|arguments| command(arguments.split(' ').collect()))?
+    } else {
+        count(&mut command(arguments.iter().map(String::as_str).collect())?, print)?
+    };
+    if sums.passed + sums.failed == 0 {
+        if arguments.iter().any(|it| it == "--no-run") {
+            return Ok(ExitCode::SUCCESS);
+        }
+        eprintln!("xtask: no test ran");
     }
-    command.env("LATCHKEY_KUBERNETES", &kubernetes).env("LATCHKEY_COMPOSE", &compose);
-    limit_parallelism(command.envs(variables.iter().cloned()));
-    let mut tests = Led::start(&mut command)?;
-    let output =
-        tests.child().stdout.take().ok_or_else(|| fail!("the tests have no output to read"))?;
+    println!("{} passed, {} failed", sums.passed, sums.failed);
+    Ok(if sums.failed == 0 && sums.passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn run_all(command: impl Fn(&str) -> Outcome<Command> + Sync) -> Outcome<Sums> {
+    let compiled = count(&mut command("--no-run")?, print)?;
+    if compiled.failed > 0 {
+        return Ok(compiled);
+    }
+    let compute = |arguments| {
+        // Printed as a whole, so that the two parts do not mix.
+        let mut lines = Vec::new();
+        let sums = count(command(arguments)?.env(THREADS, "1"), |line| lines.push(line.to_owned()));
+        print(&lines.join("\n"));
+        sums
+    };
+    std::thread::scope(|scope| {
+        let computing =
+            scope.spawn(|| COMPUTING.into_iter().map(compute).collect::<Outcome<Vec<_>>>());
+        let mut sums = count(&mut command(WAITING)?, print)?;
+        for more in computing.join().map_err(|_| fail!("a thread has panicked"))?? {
+            sums.passed += more.passed;
+            sums.failed += more.failed;
+        }
+        Ok(sums)
+    })
+}
+
+fn print(line: &str) {
+    println!("{line}");
+}
+
+/// Runs `cargo test`, and passes on each line of its output.
+fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
+    let unreadable = |error| fail!("cannot read what the tests print: {error}");
+    let (output, writer) = std::io::pipe().map_err(unreadable)?;
+    let tests = Led::start(command.stdout(writer.try_clone().map_err(unreadable)?).stderr(writer))?;
+    // The pipe only ends when our copies are closed.
+    command.stdout(Stdio::null()).stderr(Stdio::null());
     let mut sums = Sums::default();
     for line in BufReader::new(output).split(b'\n') {
-        let line = line.map_err(|error| fail!("cannot read what the tests print: {error}"))?;
+        let line = line.map_err(unreadable)?;
         let line = String::from_utf8_lossy(&line);
-        println!("{line}");
+        show(&line);
         sums.add(&line);
     }
     let status = tests.wait()?;
-    if status.success() && arguments.iter().any(|it| it == "--no-run") {
-        return Ok(ExitCode::SUCCESS);
-    }
     if !status.success() && sums.failed == 0 {
         eprintln!("xtask: a test program did not compile, or ended before its result: {status}");
         sums.failed = 1;
     }
-    if sums.passed + sums.failed == 0 {
-        eprintln!("xtask: no test ran");
-    }
-    println!("{} passed, {} failed", sums.passed, sums.failed);
-    Ok(if status.success() && sums.failed == 0 && sums.passed > 0 {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(sums)
 }
 
 fn limit_parallelism(command: &mut Command) {
-    const VARIABLE: &str = "RUST_TEST_THREADS";
-    if std::env::var_os(VARIABLE).is_none() {
+    if std::env::var_os(THREADS).is_none() {
         let processors = available_parallelism().map_or(1, usize::from);
-        command.env(VARIABLE, (2 * processors).min(PARALLEL_TESTS_MAX).to_string());
+        command.env(THREADS, (2 * processors).min(PARALLEL_TESTS_MAX).to_string());
     }
 }
 

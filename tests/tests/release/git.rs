@@ -32,7 +32,8 @@ static REPOSITORY: LazyLock<String> = LazyLock::new(|| {
 });
 
 fn shell(script: &str, folder: &Path) -> Command {
-    let mut shell = Command::new("sh");
+    // Other tests run meanwhile.
+    let mut shell = Command::new("nice");
     // What Cargo tells this test about its package would look like a change to the next build.
     for (name, _) in std::env::vars()
         .filter(|(it, _)| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
@@ -41,7 +42,7 @@ fn shell(script: &str, folder: &Path) -> Command {
     }
     shell.env("CARGO_TARGET_DIR", Path::new(TEMPORARY).parent().unwrap());
     shell.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-    shell.args(["-ec", script]).current_dir(folder);
+    shell.args(["sh", "-ec", script]).current_dir(folder);
     shell
 }
 

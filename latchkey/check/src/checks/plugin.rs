@@ -83,8 +83,7 @@ fn environment(case: &Case<'_>, found: &mut Findings) {
     let set = plugin.entries(&format!("{variables}.key_values"));
     passed.extend(set.iter().map(|(name, _)| *name));
     let secrets = case.config.secrets.iter().map(|it| it.env.as_str());
-    let state = &case.config.state;
-    let wanted = secrets.chain(state.token_env.as_deref().filter(|_| !state.token_optional));
+    let wanted = secrets.chain(case.config.state.token_env.as_deref());
     let missing: Vec<&str> = wanted.filter(|it| !passed.contains(it)).collect();
     if missing.is_empty() {
         return;
