@@ -10,7 +10,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
 use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
-use latchkey_api::operations::{self, REASON_MAX};
+use latchkey_api::operations::{self, BULK_MAX, REASON_MAX};
 use latchkey_api::problem::Code;
 use latchkey_state::{Driver, StoreError};
 
@@ -21,11 +21,16 @@ use super::find::DIGITS_MIN;
 use super::problem::{ApiResult, Refusal};
 use super::slots::Slot;
 
+mod page;
+
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 500;
 
 /// How many entries are looked at for one page at most.
 const SCAN_MAX: usize = 5_000;
+
+/// The same for a page with groups. A settlement of 3,000 keys has 6,000 entries.
+const GROUPED_SCAN_MAX: usize = 10_000;
 
 /// How many are read from the store at once.
 const CHUNK: usize = 500;
@@ -43,10 +48,13 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         request: actor.request.clone(),
         reason: String::new(),
         subject: None,
+        label: None,
         seen: None,
         force: false,
         status: None,
         outcome: None,
+        bulk: false,
+        outcomes: Vec::new(),
     }
 }
 
@@ -111,7 +119,11 @@ fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
     // Lists show only the first digits of an identity.
     let is_about = |asked: &String| {
         let fits = |it: &String| it == asked || asked.len() >= DIGITS_MIN && it.starts_with(asked);
-        entry.subject.as_ref().is_some_and(fits)
+        let is_label = |label: &String| {
+            let words = label.split(|it: char| !it.is_alphanumeric());
+            words.chain([label.as_str()]).any(|it| !it.is_empty() && it.eq_ignore_ascii_case(asked))
+        };
+        entry.subject.as_ref().is_some_and(fits) || entry.label.as_ref().is_some_and(is_label)
     };
     query.actor.as_ref().is_none_or(|actor| entry.actor == *actor)
         && query.action.is_none_or(|action| entry.action == action)
@@ -129,25 +141,31 @@ pub(super) async fn list(
     QueryParams(query): QueryParams<AuditQuery>,
 ) -> ApiResult<Json<AuditPage>> {
     let limit = limit(&query, LIMIT)?;
-    let (mut entries, mut scanned, mut before) = (Vec::new(), 0, query.before);
-    while entries.len() < limit && scanned < SCAN_MAX {
+    let is_grouped = query.grouped == Some(true);
+    let scan_max = if is_grouped { GROUPED_SCAN_MAX } else { SCAN_MAX };
+    let (mut page, mut scanned, mut before) = (page::Page::default(), 0, query.before);
+    let mut last_phase = Phase::Intent;
+    loop {
         let part = read(&admin, before, CHUNK).await?;
         let ended = part.len() < CHUNK;
         for entry in part {
-            scanned += 1;
-            before = Some(entry.number);
-            if wanted(&entry, &query) {
-                entries.push(entry);
+            // If a page ended between a bulk's outcomes and its intents, these would seem to have none.
+            let is_inside = is_grouped
+                && entry.bulk
+                && (entry.phase, last_phase) != (Phase::Outcome, Phase::Intent);
+            let is_full = page.entries.len() == limit && page.group_of(&entry).is_none();
+            if is_full || scanned >= scan_max + if is_inside { 2 * BULK_MAX } else { 0 } {
+                return Ok(Json(AuditPage { entries: page.entries, next: before }));
             }
-            if entries.len() == limit {
-                break;
+            (scanned, before, last_phase) = (scanned + 1, Some(entry.number), entry.phase);
+            if wanted(&entry, &query) {
+                page.add(entry, is_grouped);
             }
         }
-        if ended && entries.len() < limit {
-            return Ok(Json(AuditPage { entries, next: None }));
+        if ended {
+            return Ok(Json(AuditPage { entries: page.entries, next: None }));
         }
     }
-    Ok(Json(AuditPage { entries, next: before }))
 }
 
 /// Export the audit log as JSON lines, newest first

@@ -13,6 +13,7 @@ use super::problem::Refusal;
 
 pub(super) mod cursor;
 pub(super) mod find;
+pub(super) mod unindexed;
 
 /// The longest `key_prefix`, in characters.
 const PREFIX_MAX: usize = 8;

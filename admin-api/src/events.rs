@@ -24,11 +24,15 @@ use super::access::sessions::Use;
 use super::extract::Viewer;
 use super::guard::who;
 use super::problem::{ApiResult, Refusal};
+use super::rate::{Limit, Limited};
 use super::slots::Slots;
 use super::visitor::Visitor;
 
 /// How often the task checks for changes.
 const LOOK: Duration = Duration::from_secs(1);
+
+/// Under steady traffic, the numbers of running keys change all the time, and each event makes pages load.
+const BUSY: Limit = Limit { every: Duration::from_secs(60), at_once: 20 };
 
 /// Proxies close idle connections after a minute.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -48,12 +52,14 @@ pub(super) struct Events {
     last: Sender<Option<(u64, Event)>>,
     looking: OnceLock<()>,
     slots: Slots,
+    busy: Limited,
 }
 
 /// Get changes as server-sent events
 ///
 /// The server sends at most one event a second. It is named `state`, and its data is an `Event`. If
-/// you reconnect with `Last-Event-ID`, you get the current state only if it has changed.
+/// you reconnect with `Last-Event-ID`, you get the current state only if it has changed. If only keys
+/// that are not stuck keep changing, events slow down to one a minute.
 #[utoipa::path(
     get, path = "/events", tag = "statistics",
     responses(
@@ -76,7 +82,7 @@ pub(super) async fn listen(
     };
     let had = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
     let receiver = events.last.subscribe();
-    look(&admin).await;
+    look(&admin, true).await;
     events.looking.get_or_init(|| {
         tokio::spawn(look_on(Arc::clone(&admin)));
     });
@@ -106,15 +112,24 @@ async fn look_on(admin: Arc<Admin>) {
     loop {
         tokio::time::sleep(LOOK).await;
         if admin.events.last.receiver_count() > 0 {
-            look(&admin).await;
+            look(&admin, false).await;
         }
     }
 }
 
 /// Sends the current state, if it has changed.
-async fn look(admin: &Arc<Admin>) {
+async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
     let last = admin.events.last.borrow().clone().map(|(_, event)| event);
     let event = present(admin, last.as_ref()).await;
+    let is_only_busy = last.is_some_and(|last| {
+        let (open, now_us) = (last.open.clone(), last.now_us);
+        open != event.open
+            && open.stuck == event.open.stuck
+            && Event { open, now_us, ..event.clone() } == last
+    });
+    if is_only_busy && !has_new_listener && !admin.events.busy.count(&BUSY) {
+        return;
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
     admin.events.last.send_if_modified(|last| {
@@ -131,16 +146,19 @@ async fn look(admin: &Arc<Admin>) {
 
 async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
+    let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
     let seen = async {
         let audit = admin.driver.log(None, 1).await?.first().map_or(0, |(number, _)| *number);
         ApiResult::Ok((admin.open().await?, audit, admin.driver.moment().now.0))
     };
     match seen.await {
-        Ok((open, audit, now_us)) => Event { open, audit, workers, store: true, now_us },
+        Ok((open, audit, now_us)) => {
+            Event { open, audit, workers, store: true, loss_until_us, now_us }
+        }
         Err(_) => {
             let (open, audit, now_us) =
                 last.map(|it| (it.open.clone(), it.audit, it.now_us)).unwrap_or_default();
-            Event { open, audit, workers, store: false, now_us }
+            Event { open, audit, workers, store: false, loss_until_us, now_us }
         }
     }
 }

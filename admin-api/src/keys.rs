@@ -38,7 +38,11 @@ impl Admin {
     pub(super) async fn detail(&self, identity: Identity) -> ApiResult<KeyDetail> {
         let record = self.record(identity).await?;
         let acts = acts(self, &identity, record.created_at.0).await?;
-        Ok(self.view().detail(&identity, &record, acts))
+        let blocked =
+            self.endpoint.statistics().rejections().of_key(&self.driver, identity).await?;
+        // A deleted key may have had this identity.
+        let blocked = Some(blocked).filter(|it| it.last_at_us >= record.created_at.0);
+        Ok(self.view().detail(&identity, &record, acts, blocked.unwrap_or_default()))
     }
 }
 
@@ -92,7 +96,9 @@ pub(super) async fn open_response(
         return Err(Refusal::new(Code::Unprocessable, why));
     };
     let entry = audit::entry(&admin.driver, &actor, Action::SeeBody);
-    let entry = AuditEntry { phase: Phase::Outcome, subject: Some(identity.to_hex()), ..entry };
+    let (subject, label) = (Some(identity.to_hex()), Some(record.subject.label));
+    let label = label.filter(|it| !it.is_empty());
+    let entry = AuditEntry { phase: Phase::Outcome, subject, label, ..entry };
     audit::append(&admin.driver, &[entry]).await?;
     Ok(Json(body::opened(outcome, &admin.settings.redact)))
 }

@@ -29,8 +29,10 @@ use latchkey_state::endpoint::{BodyReader, Endpoint};
 mod access;
 mod access_log;
 mod audit;
+mod audited;
 mod body;
 mod budgets;
+mod clients;
 mod cookie;
 mod dashboard;
 mod deprecated;
@@ -47,6 +49,8 @@ mod observations;
 mod open;
 mod openapi;
 mod operate;
+mod outages;
+mod overview;
 mod problem;
 mod rate;
 mod redact;
@@ -55,6 +59,7 @@ mod seal;
 mod secrets;
 mod session;
 mod settings;
+mod settle;
 mod slots;
 #[cfg(feature = "sso")]
 mod sso;
@@ -76,6 +81,7 @@ pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
 pub use openapi::document;
 pub use secrets::{GatewaySecrets, Signer};
 pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
+pub use settle::encode_file;
 pub use store::{acknowledge as acknowledge_loss, loss_view, status as store_status};
 
 use access::Access;
@@ -117,9 +123,11 @@ pub(crate) struct Admin {
     rates: Rates,
     bodies: BodyReader,
     open: LastOpen,
-    last_day: observations::LastDay,
+    sums: statistics::Blocks<statistics::Question, latchkey_api::statistics::Span>,
+    points: outages::Points,
     events: Events,
     exports: Slots,
+    settlements: settle::Settlements,
     #[cfg(feature = "sso")]
     sso: Option<Provider>,
 }
@@ -146,9 +154,11 @@ impl AdminPlane {
             rates: Rates::default(),
             bodies: BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT),
             open: LastOpen::default(),
-            last_day: observations::LastDay::default(),
+            sums: statistics::Blocks::default(),
+            points: outages::Points::default(),
             events: Events::default(),
             exports: Slots::default(),
+            settlements: settle::Settlements::default(),
             #[cfg(feature = "sso")]
             sso,
         }))
@@ -161,10 +171,16 @@ impl AdminPlane {
         format!("{}/login?once={}", self.0.settings.base_path, self.0.access.once())
     }
 
+    /// Carries out the settlements that are due. Never returns.
+    pub async fn settle(self) {
+        settle::work(self.0).await;
+    }
+
     /// The routes.
     pub fn router(&self) -> Router {
         let (api, _) = openapi::routes().split_for_parts();
         let login = Router::new().route("/login", get(session::login));
+        let login = login.route(clients::PATH, get(clients::page));
         #[cfg(feature = "sso")]
         let login = login.route("/sso", get(sso::start)).route(sso::CALLBACK, get(sso::finish));
         let routes = api.merge(login).merge(deprecated::routes()).with_state(Arc::clone(&self.0));

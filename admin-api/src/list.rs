@@ -42,7 +42,7 @@ pub(super) async fn list(
     let open = admin.open_keys().await?;
     let mut keys: Vec<_> =
         open.keys.iter().filter(|key| matches(key, &query, open.now_us)).collect();
-    keys.sort_by(|a, b| {
+    keys.sort_unstable_by(|a, b| {
         let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
         if query.reverse == Some(true) { order.reverse() } else { order }
     });
@@ -58,7 +58,7 @@ pub(super) async fn list(
     }))
 }
 
-fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {
+pub(super) fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {
     if (1..=most).contains(&value) {
         return Ok(value);
     }
@@ -81,7 +81,7 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
 }
 
 /// Stuck keys first, the oldest at the top. No two keys are equal, so pages never overlap.
-fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
+pub(super) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
     (Reverse(key.stuck), key.created_at_us, &key.identity)
 }
 
@@ -89,7 +89,7 @@ fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
     let state = |key: &KeySummary| (key.state.label(), key.cause.map(Cause::label));
     match sort {
         None => Ordering::Equal,
-        Some(SortBy::Key) => a.key.cmp(&b.key),
+        Some(SortBy::Key) => a.name().cmp(b.name()),
         Some(SortBy::State) => state(a).cmp(&state(b)),
         Some(SortBy::Age) => a.created_at_us.cmp(&b.created_at_us),
         Some(SortBy::Attempts) => b.attempt.cmp(&a.attempt),

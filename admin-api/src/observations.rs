@@ -1,25 +1,22 @@
 //! What rules that only observe would have done.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::observations::{ObservationList, Observed, ObservedAs, ObservedRequest};
+use latchkey_api::observations::{
+    ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest,
+};
+use latchkey_api::statistics::{By, Whole};
 use latchkey_state::observations::{Listed, What};
-use latchkey_state::statistics::{Width, read};
 
+use super::Admin;
 use super::extract::Viewer;
 use super::problem::{ApiResult, Refusal};
-use super::{Admin, statistics};
+use super::statistics::MINUTES_MAX;
 
-/// A day of statistics is read again after this. Every open dashboard asks.
-const FRESH: Duration = Duration::from_secs(5);
-
-const DAY_S: u64 = 24 * 60 * 60;
-
-/// The numbers of the last day, and when they were read.
-pub(super) type LastDay = tokio::sync::Mutex<Option<(Instant, Observed)>>;
+const CLIENTS_MAX: usize = 20;
 
 /// List requests that rules only observed
 ///
@@ -32,21 +29,21 @@ pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
     _viewer: Viewer,
 ) -> ApiResult<Json<ObservationList>> {
-    let requests = admin.endpoint.observations().list().into_iter().map(request).collect();
-    Ok(Json(ObservationList { day: day(&admin).await?, requests }))
-}
-
-async fn day(admin: &Admin) -> ApiResult<Observed> {
-    let mut last = admin.last_day.lock().await;
-    if let Some((_, day)) = last.filter(|(at, _)| at.elapsed() < FRESH) {
-        return Ok(day);
+    let listed = admin.endpoint.observations().list(&admin.driver).await?;
+    let day = admin.wholes(By::Total, MINUTES_MAX).await?.pop().map(|it| it.sums.observed);
+    let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
+    let mut list = ObservationList { day, requests, ..ObservationList::default() };
+    let found = |it: &Observed| it.ran_twice() + it.would_reject() + it.blocked;
+    if found(&day) > 0 {
+        let mut clients = admin.wholes(By::Client, MINUTES_MAX).await?;
+        clients.retain(|it| found(&it.sums.observed) > 0);
+        clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
+        let client =
+            |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
+        list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
+        list.hours = admin.hours(|span| span.sums.observed.ran_twice()).await?;
     }
-    let began = Instant::now();
-    let now_s = admin.driver.moment().now.0 / 1_000_000;
-    let rows = read(&admin.driver, Width::Minute, now_s.saturating_sub(DAY_S), now_s + 1).await?;
-    let day = statistics::sum(rows).observed;
-    *last = Some((began, day));
-    Ok(day)
+    Ok(Json(list))
 }
 
 fn request(listed: Listed) -> ObservedRequest {
@@ -67,6 +64,6 @@ fn request(listed: Listed) -> ObservedRequest {
         other_request_id: listed.other_request_id,
         rejected: listed.rejected,
         count: listed.count,
-        last_at_us: listed.last.0,
+        last_at_us: listed.last_at_us,
     }
 }

@@ -4,26 +4,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use latchkey_api::keys::{KeyState, KeySummary};
-use latchkey_api::list::PAGE_MAX;
 use latchkey_api::statistics::Open;
 use latchkey_state::StoreError;
 use tokio::time::timeout;
 
 use super::Admin;
+use super::list::urgency;
 use super::problem::ApiResult;
 
-/// How old the keys may be that are counted.
+/// How old the keys may be that are counted. Reading them takes at most a tenth of the time.
 const FRESH: Duration = Duration::from_secs(1);
 
 /// How old they may be if reading takes longer than [`PATIENCE`], because very many keys are open.
-const STALE: Duration = Duration::from_secs(10);
+const STALE: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_millis(10);
 
-/// The most keys in a list.
-const KEYS_MAX: usize = PAGE_MAX;
+/// The most keys that lists and searches look at: about 40 MB.
+const KEYS_MAX: usize = 50_000;
 
-/// The most keys that are read for it. Reading more would slow down the store.
-pub const OPEN_READ_MAX: usize = 30_000;
+/// The most keys that are read for that. Reading more would slow down the store.
+pub const OPEN_READ_MAX: usize = 250_000;
 
 /// How many are read from the store at once.
 pub const OPEN_CHUNK: usize = 1_000;
@@ -35,8 +35,11 @@ pub(super) struct OpenKeys {
     pub(super) more: bool,
     /// The store's time.
     pub(super) now_us: u64,
-    /// When reading began.
+    /// The numbers of all keys that were read.
+    counted: Open,
+    /// When reading began, and how long it took.
     began: Instant,
+    took: Duration,
 }
 
 /// The keys that were read last, and whose turn it is to read.
@@ -47,43 +50,43 @@ pub(super) struct LastOpen {
 }
 
 impl LastOpen {
-    /// The last keys, if they were read since then.
-    fn since(&self, since: Option<Instant>) -> Option<Arc<OpenKeys>> {
+    fn get(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> Option<Arc<OpenKeys>> {
         // The value is replaced as a whole, so a poisoned lock is safe to use.
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        last.filter(|last| since.is_none_or(|since| last.began >= since))
+        last.filter(|last| is_fit(last))
     }
 }
 
 impl Admin {
     /// The keys without a final result, as they are now.
     pub(super) async fn open_keys(&self) -> ApiResult<Arc<OpenKeys>> {
-        self.open_since(Some(Instant::now())).await
+        let now = Instant::now();
+        self.open_unless(|last| last.began >= now).await
+    }
+
+    /// The same as they were a moment ago.
+    pub(super) async fn recent_keys(self: &Arc<Self>) -> ApiResult<Arc<OpenKeys>> {
+        let admin = Arc::clone(self);
+        let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
+        let mut reading = tokio::spawn(async move { admin.open_unless(is_fresh).await });
+        let read = timeout(PATIENCE, &mut reading).await;
+        let read = match (read, self.open.get(|last| last.began.elapsed() < STALE)) {
+            (Ok(read), _) => read,
+            (Err(_), Some(open)) => return Ok(open),
+            (Err(_), None) => reading.await,
+        };
+        read.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string()).into()))
     }
 
     /// How many keys are open now, or were a moment ago.
     pub(super) async fn open(self: &Arc<Self>) -> ApiResult<Open> {
-        let admin = Arc::clone(self);
-        let now = Instant::now();
-        let mut reading =
-            tokio::spawn(async move { admin.open_since(now.checked_sub(FRESH)).await });
-        let read = match (
-            timeout(PATIENCE, &mut reading).await,
-            self.open.since(now.checked_sub(STALE)),
-        ) {
-            (Ok(read), _) => read,
-            (Err(_), Some(open)) => return Ok(open.count()),
-            (Err(_), None) => reading.await,
-        };
-        let read =
-            read.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string()).into()));
-        Ok(read?.count())
+        Ok(self.recent_keys().await?.counted.clone())
     }
 
-    /// Reads the keys, unless another request has since then.
-    async fn open_since(&self, since: Option<Instant>) -> ApiResult<Arc<OpenKeys>> {
+    /// Reads the keys, unless the last ones are fit.
+    async fn open_unless(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> ApiResult<Arc<OpenKeys>> {
         let _turn = self.open.turn.lock().await;
-        if let Some(open) = self.open.since(since) {
+        if let Some(open) = self.open.get(is_fit) {
             return Ok(open);
         }
         let open = Arc::new(self.read_open().await?);
@@ -93,53 +96,47 @@ impl Admin {
     }
 
     async fn read_open(&self) -> ApiResult<OpenKeys> {
-        let began = Instant::now();
-        let (mut stuck, mut others) = (Vec::new(), Vec::new());
-        let (mut read, mut after) = (0, None);
+        let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), Open::default());
+        let (mut read, mut after, mut more) = (0, None, false);
         loop {
             let (records, next) = self.driver.open(after, OPEN_CHUNK).await?;
-            let view = self.view();
-            read += records.len();
+            let (view, is_last) =
+                (self.view(), next.is_none() || read + OPEN_CHUNK >= OPEN_READ_MAX);
+            let now_us = view.moment.now.0;
             for (identity, record) in &records {
                 let key = view.summary(identity, record);
-                if key.stuck {
-                    stuck.push(key);
-                } else if others.len() < KEYS_MAX {
-                    others.push(key);
-                }
+                count(&mut counted, &key, now_us);
+                keys.push(key);
             }
-            after = next;
-            if after.is_none() || read >= OPEN_READ_MAX || stuck.len() >= KEYS_MAX {
-                // Stuck keys need you, so the others make room.
-                let mut keys = stuck;
-                keys.extend(others);
+            if keys.len() > KEYS_MAX && (is_last || keys.len() > KEYS_MAX + 10 * OPEN_CHUNK) {
+                // The oldest stuck keys need you most, so the others make room.
+                keys.select_nth_unstable_by(KEYS_MAX, |a, b| urgency(a).cmp(&urgency(b)));
                 keys.truncate(KEYS_MAX);
-                let (more, now_us) = (after.is_some() || read > keys.len(), view.moment.now.0);
-                return Ok(OpenKeys { keys, more, now_us, began });
+                more = true;
             }
+            if is_last {
+                counted.more = next.is_some();
+                let (more, took) = (more || counted.more, began.elapsed());
+                return Ok(OpenKeys { keys, more, now_us, counted, began, took });
+            }
+            (read, after) = (read + OPEN_CHUNK, next);
         }
     }
 }
 
-impl OpenKeys {
-    fn count(&self) -> Open {
-        let mut open = Open { more: self.more, ..Open::default() };
-        for key in &self.keys {
-            open.stuck += u64::from(key.stuck);
-            *match key.state {
-                KeyState::InProgress => {
-                    let age_s = self.now_us.saturating_sub(key.created_at_us) / 1_000_000;
-                    open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
-                    &mut open.in_progress
-                }
-                KeyState::Lost => &mut open.lost,
-                KeyState::Retryable => &mut open.retryable,
-                KeyState::Exhausted => &mut open.exhausted,
-                KeyState::Held => &mut open.held,
-                // Completed between listing and reading: it is not open.
-                KeyState::Completed => continue,
-            } += 1;
+fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
+    open.stuck += u64::from(key.stuck);
+    *match key.state {
+        KeyState::InProgress => {
+            let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
+            open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
+            &mut open.in_progress
         }
-        open
-    }
+        KeyState::Lost => &mut open.lost,
+        KeyState::Retryable => &mut open.retryable,
+        KeyState::Exhausted => &mut open.exhausted,
+        KeyState::Held => &mut open.held,
+        // Completed between listing and reading: it is not open.
+        KeyState::Completed => return,
+    } += 1;
 }

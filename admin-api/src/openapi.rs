@@ -12,8 +12,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::{
-    Admin, audit, budgets, events, find, gateways, keys, list, observations, operate, refusals,
-    session, statistics, store,
+    Admin, audit, budgets, clients, events, find, gateways, keys, list, observations, operate,
+    outages, overview, refusals, session, settle, statistics, store,
 };
 
 #[derive(OpenApi)]
@@ -27,8 +27,8 @@ use super::{
     ),
     tags(
         (name = "keys", description = "Find and read keys."),
-        (name = "operations", description = "Change keys."),
-        (name = "statistics", description = "Request outcomes and retry budgets."),
+        (name = "operations", description = "Change keys, raise budgets and share reports."),
+        (name = "statistics", description = "Request outcomes, outages and retry budgets."),
         (name = "gateways", description = "Connected gateways."),
         (name = "store", description = "Data loss in the store."),
         (name = "audit", description = "The audit log."),
@@ -66,11 +66,18 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(operate::release))
         .routes(routes!(operate::resolve))
         .routes(routes!(operate::forget))
+        .merge(settle::routes())
         .routes(routes!(statistics::show))
         .routes(routes!(statistics::conflicts))
         .routes(routes!(observations::list))
         .routes(routes!(refusals::list))
         .routes(routes!(budgets::list))
+        .routes(routes!(budgets::raise))
+        .routes(routes!(statistics::savings))
+        .routes(routes!(outages::list))
+        .routes(routes!(overview::show))
+        .routes(routes!(clients::show))
+        .routes(routes!(clients::share))
         .routes(routes!(events::listen))
         .routes(routes!(gateways::list))
         .routes(routes!(store::show_store))

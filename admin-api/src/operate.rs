@@ -21,9 +21,12 @@ use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 
 mod outcome;
+mod prepare;
 mod run;
-mod supplied;
+pub(super) mod supplied;
 
+pub(super) use prepare::{Change, READ_AT_ONCE, READ_TIMEOUT, check_secret, prepare};
+pub(super) use run::commit;
 use run::run;
 
 /// The longest request to resolve a key, in bytes: the longest response, escaped.
@@ -36,7 +39,7 @@ struct Command {
 }
 
 /// A change to a key.
-enum What {
+pub(super) enum What {
     Release { force: bool },
     Resolve { outcome: Outcome, force: bool },
     Forget,

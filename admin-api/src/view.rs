@@ -6,6 +6,7 @@ use latchkey_core::identity::Identity;
 use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
+use latchkey_state::statistics::Blocked;
 
 /// Digits of a fingerprint.
 const FINGERPRINT_DIGITS: usize = 16;
@@ -77,6 +78,7 @@ impl View {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             key: subject.key.clone(),
+            label: subject.label.clone(),
             upstream_key: record.candidate.derived_key.clone(),
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
@@ -104,6 +106,7 @@ impl View {
         identity: &Identity,
         record: &Record,
         acts: Vec<Happening>,
+        blocked: Blocked,
     ) -> KeyDetail {
         let mut timeline = happenings(record);
         timeline.extend(acts);
@@ -118,6 +121,9 @@ impl View {
             },
             expires_at_us: record.expires_at().0,
             timeline,
+            rejected_retries: blocked.retries,
+            last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
+            mismatches: blocked.mismatches,
             response: response(record),
             now_us: self.moment.now.0,
             derived_key: record.candidate.derived_key.clone(),

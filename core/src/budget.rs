@@ -136,6 +136,12 @@ impl Limits {
         self.window_s as u64 * (1_000_000 / SLOTS) + (self.window_s == 0) as u64
     }
 
+    /// These limits with `per_s` more re-executions a second.
+    #[must_use]
+    pub fn raised(self, per_s: u32) -> Self {
+        Self { min_per_s: self.min_per_s.saturating_add(per_s).min(MIN_PER_S_MAX), ..self }
+    }
+
     /// How many re-executions a window allows for this number of first executions.
     #[must_use]
     pub const fn quota(&self, firsts: u64) -> u64 {

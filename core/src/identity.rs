@@ -35,7 +35,7 @@ impl Identity {
 }
 
 /// SHA-256 over `parts`, framed, so that no two different lists are one byte string.
-pub(crate) fn framed_digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> [u8; 32] {
+pub fn framed_digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in parts {
         hash.update((part.len() as u64).to_be_bytes());

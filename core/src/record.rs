@@ -84,6 +84,8 @@ pub struct Subject {
     pub request: String,
     /// The latest execution's id in logs and traces. Empty if it has none.
     pub request_id: String,
+    /// The user's own name for the operation, such as an order number. Empty if it has none.
+    pub label: String,
 }
 
 impl Identity {

@@ -8,6 +8,7 @@ mod act;
 mod audit;
 mod budgets;
 mod chart;
+mod clients;
 mod conflicts;
 mod dialog;
 mod dom;
@@ -25,6 +26,7 @@ mod overview;
 mod page;
 mod parts;
 mod poll;
+mod settle;
 mod shell;
 mod sign_in;
 mod status;
@@ -69,6 +71,8 @@ pub(crate) struct App {
     pub(crate) stuck: RwSignal<Option<(u64, bool)>>,
     /// What the store has lost, until an operator acknowledges it.
     pub(crate) loss: RwSignal<Option<StoreLoss>>,
+    /// The label of the key whose page is open, for the tab.
+    pub(crate) label: RwSignal<String>,
     /// What the server's events say.
     pub(crate) stream: stream::Stream,
     /// What is about to be done to keys.
@@ -105,6 +109,7 @@ impl App {
             ahead_us: RwSignal::new(0),
             stuck: RwSignal::new(None),
             loss: RwSignal::new(None),
+            label: RwSignal::new(String::new()),
             stream: stream::Stream { connected: RwSignal::new(false), news: RwSignal::new(0) },
             acting: act::Acting::new(),
             finding: RwSignal::new(false),

@@ -12,6 +12,7 @@ pub mod refusals;
 pub mod route;
 pub mod selection;
 pub mod series;
+pub mod settle;
 pub mod tally;
 pub mod time;
 pub mod verdict;

@@ -13,6 +13,7 @@ use crate::config::Flags;
 pub mod deprecated;
 pub mod keys;
 pub mod operator;
+pub mod settle;
 pub mod shared;
 pub mod store;
 pub mod token;
@@ -63,6 +64,14 @@ pub enum Command {
     /// If you redirect the output to a file, the command writes the filter and the secret next to it.
     #[command(after_long_help = AFTER_ENVOY_CONFIG)]
     EnvoyConfig(EnvoyConfigArguments),
+
+    /// Print completions for your shell
+    ///
+    /// For bash, add this line to ~/.bashrc: source <(latchkey completion bash)
+    Completion {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
 
     /// Commands for operators.
     #[command(flatten)]

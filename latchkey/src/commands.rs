@@ -9,8 +9,10 @@
 use std::process::ExitCode;
 
 mod address;
+mod budgets;
 mod certificates;
 mod change;
+mod conflicts;
 mod deprecated;
 mod failure;
 mod find;
@@ -19,18 +21,22 @@ mod key_table;
 mod keys;
 mod look;
 mod maintain;
+mod outages;
+mod settle;
 mod show;
 mod stats;
 mod store;
 mod table;
 mod terminal;
 mod tokens;
+mod watch;
 
 pub use failure::{EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure};
 
 use crate::cli::keys::KeysCommand;
 use crate::cli::operator::OperatorCommand;
 use crate::text;
+use watch::watch;
 
 /// Runs the subcommand.
 #[must_use]
@@ -46,14 +52,18 @@ pub fn main(command: &OperatorCommand) -> ExitCode {
 
 fn run(command: &OperatorCommand) -> Result<(), Failure> {
     match command {
-        OperatorCommand::Keys(KeysCommand::List(arguments)) => keys::list(arguments),
+        OperatorCommand::Keys(KeysCommand::List(it)) => watch(&it.watched, || keys::list(it)),
         OperatorCommand::Keys(KeysCommand::Show(arguments)) => keys::show(arguments),
         OperatorCommand::Keys(KeysCommand::Release(arguments)) => change::release(arguments),
         OperatorCommand::Keys(KeysCommand::Resolve(arguments)) => change::resolve(arguments),
         OperatorCommand::Keys(KeysCommand::Delete(arguments)) => change::delete(arguments),
-        OperatorCommand::Stats(arguments) => stats::stats(arguments),
-        OperatorCommand::Budgets(server) => stats::budgets(server),
-        OperatorCommand::Gateways(server) => look::gateways(server),
+        OperatorCommand::Keys(KeysCommand::Settle(arguments)) => settle::run(arguments),
+        OperatorCommand::Stats(arguments) => watch(&arguments.watched, || stats::stats(arguments)),
+        OperatorCommand::Conflicts(it) => watch(&it.watched, || conflicts::list(it)),
+        OperatorCommand::Outages(it) => watch(&it.watched, || outages::list(it)),
+        OperatorCommand::Report(arguments) => conflicts::report(arguments),
+        OperatorCommand::Budgets(it) => watch(&it.watched, || budgets::run(it)),
+        OperatorCommand::Gateways(it) => watch(it, || look::gateways(&it.server)),
         OperatorCommand::Audit(arguments) => look::audit(arguments),
         OperatorCommand::Me(server) => look::me(server),
         OperatorCommand::Token(command) => store::block_on(tokens::run(command)),

@@ -10,8 +10,9 @@
 
 use std::io::Write as _;
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use latchkey_admin_api::VERSION;
 use latchkey_check::{Link, Output, check_files_against};
 
@@ -44,6 +45,13 @@ pub fn main() -> ExitCode {
         }
         Command::EnvoyConfig(arguments) => print(&envoy_config::run(arguments)),
         Command::Up(arguments) => up::main(&arguments),
+        Command::Completion { shell } => {
+            // It panics if it cannot write.
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "latchkey", &mut script);
+            say(&String::from_utf8_lossy(&script));
+            ExitCode::SUCCESS
+        }
         Command::Operator(command) => commands::main(&command),
     }
 }
@@ -54,10 +62,14 @@ fn print(output: &Output) -> ExitCode {
     ExitCode::from(output.code)
 }
 
+static OUTPUT_IS_CLOSED: AtomicBool = AtomicBool::new(false);
+
 /// Prints to standard output, which may be closed.
 fn say(text: &str) {
     let mut stdout = std::io::stdout().lock();
-    let _closed = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
+    if stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()).is_err() {
+        OUTPUT_IS_CLOSED.store(true, Ordering::Relaxed);
+    }
 }
 
 /// Prints to standard error, which may be closed.

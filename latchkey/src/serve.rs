@@ -38,6 +38,7 @@ mod expiries;
 mod files;
 mod health;
 mod held;
+mod http2;
 mod keeper;
 mod losses;
 mod metrics;
@@ -277,13 +278,15 @@ impl Server {
         }
         tasks.spawn_on(keeper::sweep(driver.clone(), config.audit_retention), others);
         tasks.spawn_on(keeper::deposit(endpoint.clone()), others);
-        tasks.spawn_on(keeper::statistics(endpoint.clone(), driver.clone()), others);
+        tasks.spawn_on(keeper::flush(endpoint.clone()), others);
         tasks.spawn_on(keeper::namespaces(endpoint.clone(), driver.clone()), others);
-        tasks.spawn_on(keeper::aliases(driver.clone()), others);
         let plane = |admin: &AdminConfig| {
             AdminPlane::new(driver.clone(), endpoint.clone(), admin.settings.clone())
         };
         let admin = config.admin.as_ref().map(plane);
+        if let Some(plane) = admin.clone() {
+            tasks.spawn_on(plane.settle(), others);
+        }
         Self { endpoint, health, driver, certificate, admin, tasks }
     }
 
@@ -336,8 +339,8 @@ impl Server {
             drained = tokio::time::timeout(DRAIN, &mut serving) => drained.is_ok(),
             () = signals.next() => false,
         };
-        // The keys of the last second. Without the store, their next replays write these.
-        let _ = tokio::time::timeout(FLUSH_INTERVAL, self.driver.flush_aliases()).await;
+        // Without the store, the evidence of the last seconds is lost.
+        let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(true)).await;
         if drained {
             info!("stopped");
         } else {

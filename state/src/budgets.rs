@@ -6,33 +6,34 @@
 //! they are counted here and added to the store from time to time.
 //!
 //! * **A rejected retry changes no record.**
-//! * **Never more than the budget**, however many servers there are: a withdrawal is a conditional
+//! * **Never more than the budget** and its raise, however many servers there are: a withdrawal is a conditional
 //!   write. If a server dies or the store is away, deposits and refunds can get lost. That makes
 //!   budgets smaller, never larger.
 //! * If a batch has several claims for one key, only one pays, since only one can be granted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Operation, Reply, Verdict};
 
 use crate::{Applied, Driver, Incident, StoreError};
+use known::Known;
 use priced::Priced;
+use raises::LastRaises;
 
+mod known;
 mod priced;
+mod raises;
+
+pub use known::{KNOWN_MAX, sweep};
+pub use raises::{Raise, Raises};
 
 /// How often first executions are written to the store. With windows of a few seconds, one may
 /// count in the next slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The most accounts that are known by name: more than a page can show.
-pub const KNOWN_MAX: usize = 1024;
-
-/// How long an unused account is remembered.
-const KNOWN_FOR: Duration = Duration::from_secs(3600);
 
 /// From this round trip on, in µs, other operations would notice that they wait for a retry.
 const FAR_US: u64 = 10_000;
@@ -43,8 +44,8 @@ pub struct Budgets {
     driver: Arc<Driver>,
     /// First executions that the store does not know of yet.
     pending: Mutex<BTreeMap<AccountId, (Limits, u64)>>,
-    /// The accounts that claims used recently, for operators.
-    known: Mutex<BTreeMap<AccountId, (Limits, Instant)>>,
+    known: Known,
+    raises: LastRaises,
 }
 
 /// The reply to an operation.
@@ -59,7 +60,12 @@ impl Budgets {
     /// Budgets in front of `driver`.
     #[must_use]
     pub fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, pending: Mutex::default(), known: Mutex::default() }
+        Self {
+            driver,
+            pending: Mutex::default(),
+            known: Known::default(),
+            raises: LastRaises::default(),
+        }
     }
 
     /// Applies `operations` as [`Driver::apply`] does. If the store is far away, retries stay `Unpaid`
@@ -97,7 +103,8 @@ impl Budgets {
         if pending.is_empty() {
             return Ok(());
         }
-        self.know(pending.iter().map(|(id, (limits, _))| (id, *limits)), Instant::now());
+        let now = self.driver.moment().now;
+        self.known.note(pending.iter().map(|(id, (limits, _))| (id, *limits)), now);
         let deposit = |(id, (limits, firsts))| {
             let posting = Posting { limits, firsts, entry: Entry::Deposit };
             (id, posting)
@@ -106,29 +113,34 @@ impl Budgets {
         posted.into_iter().try_for_each(|posted| posted.map(drop))
     }
 
-    /// The accounts that claims used in the last hour, up to [`KNOWN_MAX`]. Operators see what is
-    /// left in each.
-    #[must_use]
-    pub fn known(&self) -> Vec<(AccountId, Limits)> {
-        // Entries are independent, so a poisoned lock is safe to use.
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.iter().map(|(id, (limits, _))| (id.clone(), *limits)).collect()
+    /// Tells the store which budgets are in use, and learns which are raised.
+    pub(crate) async fn exchange(&self) -> Result<(), StoreError> {
+        self.raises.refresh(&self.driver).await?;
+        self.known.flush(&self.driver).await
     }
 
-    fn know<'a>(&self, accounts: impl Iterator<Item = (&'a AccountId, Limits)>, now: Instant) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        for (id, limits) in accounts {
-            if let Some(entry) = known.get_mut(id) {
-                *entry = (limits, now);
-                continue;
-            }
-            if known.len() >= KNOWN_MAX {
-                known.retain(|_, (_, seen)| now.saturating_duration_since(*seen) < KNOWN_FOR);
-            }
-            if known.len() < KNOWN_MAX {
-                known.insert(id.clone(), (limits, now));
-            }
-        }
+    /// The budgets that claims used in the last day, up to [`KNOWN_MAX`].
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn known(&self) -> Result<BTreeMap<AccountId, Limits>, StoreError> {
+        self.known.list(&self.driver).await
+    }
+
+    /// What operators have added to budgets.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn raises(&self) -> Result<Raises, StoreError> {
+        self.raises.read(&self.driver).await
+    }
+
+    /// Replaces the raise of `rule`. Other servers follow two seconds after their next retry.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn raise(&self, rule: &str, raise: Raise) -> Result<(), StoreError> {
+        self.raises.set(&self.driver, rule, raise).await
     }
 
     fn pending(&self) -> MutexGuard<'_, BTreeMap<AccountId, (Limits, u64)>> {
@@ -193,7 +205,11 @@ impl Budgets {
             let firsts = self.pending().remove(&id).map_or(0, |(_, firsts)| firsts);
             postings.push((id, Posting { limits, firsts, entry: Entry::Withdraw }));
         }
-        self.know(postings.iter().map(|(id, posting)| (id, posting.limits)), Instant::now());
+        let now = self.driver.moment().now;
+        self.known.note(postings.iter().map(|(id, posting)| (id, posting.limits)), now);
+        for (id, posting) in &mut postings {
+            posting.limits = self.raises.applied(&id.rule, posting.limits, now);
+        }
         let mut posted = self.driver.post(postings).await.into_iter();
         let (mut granted, mut denied, mut refunds) = (Vec::new(), BTreeMap::new(), Vec::new());
         for (at, priced) in payers {

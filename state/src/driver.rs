@@ -15,6 +15,7 @@ mod accounts;
 mod aliases;
 mod clocks;
 mod entries;
+mod index;
 mod log;
 mod marks;
 mod owned;
@@ -38,6 +39,7 @@ use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
 
 pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
+pub use index::Indexed;
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use sweep::Swept;
 pub(crate) use {entries::value as text_value, log::name as log_name, stored::kept};
@@ -65,7 +67,7 @@ pub struct Driver {
     stamps: Stamps,
     last_entry: LastEntry,
     accounts: accounts::Accounts,
-    aliases: aliases::Unwritten,
+    index: index::Index,
     proven: space::Proven,
 }
 
@@ -91,6 +93,8 @@ pub struct Incident {
     pub client: String,
     /// The id of its latest execution in the gateway's log.
     pub request_id: String,
+    /// Its label.
+    pub label: String,
     /// What went wrong.
     pub kind: IncidentKind,
 }
@@ -118,7 +122,7 @@ impl Driver {
             stamps: Stamps::default(),
             last_entry: LastEntry::default(),
             accounts: accounts::Accounts::default(),
-            aliases: aliases::Unwritten::default(),
+            index: index::Index::default(),
             proven: space::Proven::default(),
         }
     }

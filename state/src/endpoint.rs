@@ -24,11 +24,11 @@ use latchkey_core::wire::state_v1::{Gateway, Sighting};
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::Driver;
 use crate::budgets::Budgets;
 use crate::observations::Observations;
 use crate::refusals::Refusals;
 use crate::statistics::Statistics;
+use crate::{Driver, StoreError};
 
 mod batch;
 mod body;
@@ -169,8 +169,7 @@ impl Endpoint {
         &self.0.meters
     }
 
-    /// Request outcomes. Servers write them to the store every
-    /// [`FLUSH_INTERVAL`](crate::statistics::FLUSH_INTERVAL).
+    /// Request outcomes.
     #[must_use]
     pub fn statistics(&self) -> &Statistics {
         &self.0.statistics
@@ -180,6 +179,23 @@ impl Endpoint {
     #[must_use]
     pub fn observations(&self) -> &Observations {
         &self.0.observations
+    }
+
+    /// Writes to the store what operators want to know, and with `is_last` also what is not due yet.
+    /// Servers call it every [`FLUSH_INTERVAL`](crate::statistics::FLUSH_INTERVAL).
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call writes the rest.
+    pub async fn flush(&self, is_last: bool) -> Result<(), StoreError> {
+        let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
+        let flushed = tokio::join!(
+            driver.flush_index(),
+            statistics.flush(driver),
+            statistics.rejections().flush(driver, is_last),
+            observations.flush(driver, is_last),
+            budgets.exchange(),
+        );
+        <[_; 5]>::from(flushed).into_iter().collect()
     }
 
     async fn observe(&self, request: Request) -> Result<(), Refusal> {

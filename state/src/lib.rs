@@ -19,6 +19,7 @@ pub mod memory;
 mod migration;
 pub mod observations;
 pub mod open;
+mod pending;
 #[cfg(feature = "remote")]
 pub mod postgres;
 #[cfg(feature = "remote")]

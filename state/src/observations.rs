@@ -1,7 +1,7 @@
 //! What rules that only observe would have done.
 //!
 //! Gateways report requests after their responses. The store keeps one run of each, so duplicates are
-//! found over all gateways and servers. Each server lists what it has found last.
+//! found over all gateways and servers. It also lists the latest findings.
 
 mod list;
 
@@ -18,12 +18,13 @@ use sha2::{Digest as _, Sha256};
 pub use list::{LISTED_MAX, Listed, What};
 
 use crate::driver::Text;
+use crate::pending::Pending;
 use crate::statistics::{Statistic, Statistics, seconds};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// What rules would have done.
 #[derive(Debug, Default)]
-pub struct Observations(list::List);
+pub struct Observations(Pending<list::List>);
 
 /// The reports of a gateway.
 #[derive(Debug)]
@@ -36,10 +37,16 @@ pub(crate) struct Reported {
 // === impl Observations ===
 
 impl Observations {
-    /// The findings of this server, the latest first.
-    #[must_use]
-    pub fn list(&self) -> Vec<Listed> {
-        self.0.list()
+    /// The findings of the last day, the latest first.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
+        Ok(self.0.read(driver, &[]).await?.list())
+    }
+
+    pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+        self.0.flush(driver, is_last).await
     }
 
     pub(crate) async fn note(
@@ -52,7 +59,7 @@ impl Observations {
         let now = driver.moment().now;
         let found = |it: &Observation, what: What, ids: [&str; 2]| {
             statistics.add(seconds(now), &it.rule, &it.client, what.statistic(), 1);
-            self.0.add(now, what, it, ids);
+            self.0.add(&[], now, |list| list.add(now, what, it, ids));
         };
         let mut requests = BTreeMap::<Name, Vec<Observation>>::new();
         for it in observations {

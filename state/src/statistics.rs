@@ -7,13 +7,16 @@
 //!   cause them count them, for all rules together ([`Counter`](latchkey_core::counter::Counter)).
 //! * Failures, requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
-//! * The keys that were rejected last are in memory ([`Clash`]).
+//! * Which keys and clients were rejected is in [`Rejections`].
 
+mod blocked;
 mod clashes;
 mod gathered;
+mod history;
 mod incidents;
 mod kept;
 mod note;
+mod rejections;
 #[cfg(test)]
 mod tests;
 
@@ -22,12 +25,15 @@ use std::time::Duration;
 use latchkey_core::time::StoreTime;
 pub use latchkey_statistics::Statistic;
 
-pub use clashes::{CLASH_KEPT_S, CLASHES_MAX, Clash};
+pub use blocked::Blocked;
+pub use clashes::Clash;
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
+pub use history::{Example, HISTORY_DAYS, History};
 pub use incidents::{IncidentCounts, RULES_MAX};
 pub(crate) use kept::minute;
-pub use kept::{read, sweep};
+pub use kept::{Counted, each, read, sweep};
 pub(crate) use note::{CountedOperation, Note};
+pub use rejections::Rejections;
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);

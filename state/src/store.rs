@@ -165,10 +165,20 @@ pub enum Collection {
     Observed,
     /// Which store this is, and when it was last written: one for each part.
     Stamps,
-    /// The identities of completed keys that a search cannot compute.
+    /// The identities of completed keys with a scope. Only older versions write them.
     Aliases,
     /// The events that gateways have refused: one list for each namespace.
     Refusals,
+    /// Files that settle stuck keys, and their results.
+    Settlements,
+    /// What leads from the names of completed keys to their identities.
+    Index,
+    /// Which requests were rejected: by key, and by client.
+    Rejections,
+    /// The limits of retry budgets, and how operators have raised them.
+    Budgets,
+    /// Links to a client's report.
+    Links,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -275,7 +285,7 @@ impl StoreError {
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 16] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -287,6 +297,11 @@ impl Collection {
         Self::Stamps,
         Self::Aliases,
         Self::Refusals,
+        Self::Settlements,
+        Self::Index,
+        Self::Rejections,
+        Self::Budgets,
+        Self::Links,
     ];
 
     /// The name in stores.
@@ -304,6 +319,11 @@ impl Collection {
             Self::Stamps => "stamps",
             Self::Aliases => "aliases",
             Self::Refusals => "refusals",
+            Self::Settlements => "settlements",
+            Self::Index => "index",
+            Self::Rejections => "rejections",
+            Self::Budgets => "budgets",
+            Self::Links => "links",
         }
     }
 

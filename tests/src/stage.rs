@@ -63,7 +63,7 @@ pub struct Options {
     /// Whether this is for a benchmark: payments return 201 for everything, a Redis keeps nothing
     /// on disk, and there is one more gateway, [`Stage::bare`], without the filter.
     pub bench: bool,
-    /// More flags of the server.
+    /// More flags of the server. `{ledger}` is the address of the ledger.
     pub flags: &'static [&'static str],
     /// A folder with another `latchkey` or `latchkey_plugin.wasm` than those that were built here.
     pub build: Option<&'static Path>,
@@ -170,7 +170,12 @@ impl Stage {
         let (metrics, admin) = (ports::free()?, ports::free()?);
         let listen = (metrics, admin);
         let more = tls.iter().flat_map(StateTls::flags);
-        let flags: Vec<_> = options.flags.iter().map(|it| (*it).to_owned()).chain(more).collect();
+        let flags: Vec<_> = options
+            .flags
+            .iter()
+            .map(|it| it.replace("{ledger}", &format!("http://{control}")))
+            .chain(more)
+            .collect();
         let server = server("latchkey", &tools, &folder, &watchdog, &store, listen, &flags).await?;
         let chaos = match options.chaos {
             true => Some(ChaosProxy::start(server.address()).await?),

@@ -25,7 +25,7 @@ const NOT_SUPPLIED: [&str; 8] = [
 ];
 
 /// The outcome that an operator supplies.
-pub(super) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
+pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
     let wrong = |why: String| Err(Refusal::new(Code::Unprocessable, why));
     if !(200..=599).contains(&status) {
         return wrong(format!("status: {status} is not from 200 to 599."));

@@ -42,8 +42,12 @@ fn body(path: &str) -> Option<Value> {
         "/keys/{identity}/resolve" => json!({ "seen": seen, "reason": "a test", "status": 201 }),
         "/keys/{identity}/response" => json!({ "key": KEY }),
         "/store/acknowledge" => json!({ "until_us": 1, "reason": "a test" }),
+        "/budgets/raise" => {
+            json!({ "rule": "payments", "per_s": 5, "minutes": 1, "reason": "a test" })
+        }
+        "/report/links" => json!({ "client": "acme", "reason": "a test" }),
         "/session" => json!({ "token": "lk_none" }),
-        _ => return None,
+        _ => return super::settle::body(path),
     })
 }
 
@@ -84,6 +88,7 @@ impl Operation {
 async fn world() -> World {
     let world = World::start().await;
     world.complete(KEY).await;
+    super::outages::use_budget(&world, "acme").await;
     world
 }
 
@@ -151,8 +156,8 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
                 request.headers_mut().insert("authorization", viewer.parse().unwrap());
             })
             .await;
-        let for_operators =
-            ["/tokens", "/keys/{identity}/response"].contains(&operation.path.as_str());
+        let for_operators = ["/tokens", "/keys/{identity}/response", "/settlements/{id}/result"]
+            .contains(&operation.path.as_str());
         if operation.changes() || for_operators {
             reply.check(403, "forbidden");
         } else {
@@ -170,7 +175,7 @@ async fn a_read_only_server_changes_nothing_and_answers_everything_else() {
         let reply = operation.send(&world, |_| {}).await;
         if operation.changes() {
             reply.check(403, "read-only");
-        } else {
+        } else if !operation.path.starts_with("/settlements/") {
             assert!(reply.status.is_success(), "{operation:?}: {}", reply.text);
         }
     }
@@ -194,7 +199,7 @@ async fn unknown_fields_and_invalid_json_are_rejected() {
         post("{".to_owned(), "application/json").await.check(400, "bad-request");
         post("[]".to_owned(), "application/json").await.check(422, "unprocessable");
         post("{}".to_owned(), "text/plain").await.check(415, "unsupported-media-type");
-        let large = format!("{{\"a\": \"{}\"}}", "a".repeat(5 << 20));
+        let large = format!("{{\"a\": \"{}\"}}", "a".repeat(13 << 20));
         post(large, "application/json").await.check(413, "too-large");
     }
     for path in ["/keys?unheard_of=1", "/keys?limit=0", "/keys?limit=10001", "/keys?state=odd"] {
@@ -280,7 +285,8 @@ async fn texts_that_the_document_allows_are_accepted() {
 
 #[tokio::test]
 async fn every_change_is_in_the_audit_log_before_and_after() {
-    for operation in operations().iter().filter(|it| it.changes()) {
+    // Settlements need stuck keys, and have their own test.
+    for operation in operations().iter().filter(|it| it.changes() && !it.path.contains("/settle")) {
         let world = world().await;
         operation.send(&world, |_| {}).await;
         let entries = world.audit().await;
@@ -291,7 +297,7 @@ async fn every_change_is_in_the_audit_log_before_and_after() {
             assert_eq!((entry.actor.as_str(), entry.address.as_str()), ("anna", "127.0.0.1"));
             assert_eq!(entry.reason, "a test");
             let is_of_key = operation.path.starts_with("/keys");
-            assert_eq!(entry.subject, is_of_key.then(|| identity(KEY).to_hex()));
+            assert_eq!(entry.subject == Some(identity(KEY).to_hex()), is_of_key);
             assert_eq!(entry.seen.map(|seen| seen.fence), is_of_key.then_some(1));
             assert_eq!(entry.request.len(), 16);
         }

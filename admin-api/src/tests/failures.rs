@@ -87,8 +87,8 @@ async fn responses_are_true_whichever_store_call_fails() {
     }
 }
 
-/// The number of the swap that changes one key: after the intent, and a check.
-const CHANGE: usize = 3;
+/// The number of the swap that changes one key: after its label, the intent, and a check.
+const CHANGE: usize = 4;
 
 #[tokio::test(start_paused = true)]
 async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {
@@ -125,8 +125,8 @@ async fn a_key_without_a_result_does_not_hide_the_results_of_the_others() {
 async fn the_audit_log_gets_the_outcome_also_if_the_client_hangs_up() {
     let (mut world, body) = held().await;
     fail(&mut world, Fault::IsSlow, 0, usize::MAX).await;
-    // The intents are written after one second, and the keys changed after three.
-    let hangs_up = Duration::from_millis(2_500);
+    // The intents are written after two seconds, and the keys changed after four.
+    let hangs_up = Duration::from_millis(3_500);
     let response = tokio::time::timeout(hangs_up, world.post("/keys/release", &body)).await;
     assert!(response.is_err(), "{response:?}");
     tokio::time::sleep(Duration::from_secs(5)).await;

@@ -256,3 +256,42 @@ async fn changes_are_rate_limited() {
     }
     world.post(&path, &body).await.check(429, "too-many-requests");
 }
+
+#[tokio::test]
+async fn results_name_their_keys_and_the_audit_log_has_only_labels() {
+    let world = World::start().await;
+    super::settle::hold(&world, "secret-a", "Order-7012").await;
+    super::settle::hold(&world, "secret-b", "").await;
+    let mut keys = Vec::new();
+    for name in ["secret-a", "secret-b"] {
+        keys.push(json!({ "identity": identity(name).to_hex(), "seen": world.seen(name).await }));
+    }
+    let body = json!({ "keys": keys, "reason": "paid", "status": 201 });
+    let results = world.post("/keys/resolve", &body).await.json();
+    assert_eq!([0, 1].map(|at| results["results"][at]["name"].clone()), ["Order-7012", "secret-b"]);
+    assert!(!world.get("/audit").await.to_string().contains("secret-"));
+    for (subject, entries) in [("order-7012", 2), ("7012", 2), ("701", 0)] {
+        let found = world.get(&format!("/audit?subject={subject}")).await;
+        assert_eq!(found["entries"].as_array().unwrap().len(), entries, "{subject}");
+    }
+}
+
+#[tokio::test]
+async fn a_bulk_change_is_one_entry_of_a_grouped_page() {
+    let world = World::start().await;
+    let mut keys = Vec::new();
+    for name in (0..656).map(|number| format!("order-{number}")) {
+        let fence = world.hold(&name).await.fence.0;
+        let revision = world.driver.get(identity(&name)).await.unwrap().unwrap().revision;
+        let seen = json!({ "fence": fence, "revision": revision });
+        keys.push(json!({ "identity": identity(&name).to_hex(), "seen": seen }));
+    }
+    for part in [&keys[..1]].into_iter().chain(keys.chunks(200)) {
+        world.post("/keys/release", &json!({ "keys": part, "reason": "not paid" })).await;
+    }
+    let page = world.get("/audit?grouped=true").await;
+    assert_eq!(page["entries"][0]["outcomes"], json!([["released", 655], ["already_released", 1]]));
+    assert_eq!(page["entries"].as_array().unwrap().len(), 3, "and two of the single release");
+    let export = world.send(world.request("GET", "/audit/export?grouped=true", None)).await;
+    assert_eq!(export.text.lines().count(), 2 * 657);
+}

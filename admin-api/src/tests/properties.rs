@@ -41,8 +41,10 @@ impl Choices<'_> {
             "identity" => &identity,
             "namespace" => "prod",
             "client" => "acme",
+            "rule" => "payments",
             "key" => "a",
             "reason" => "a test",
+            "file" => "b3JkZXIsc3RhdHVzCjE3LHBhaWQK",
             "limit" | "minutes" => "7",
             _ => "",
         };
@@ -102,6 +104,7 @@ impl Contract {
         let kind = if kinds.is_empty() { "object" } else { kinds[choices.below(kinds.len())] };
         match kind {
             "boolean" => json!(choices.below(2) == 0),
+            "integer" if name == "status" && choices.below(4) > 0 => json!(201),
             "integer" | "number" => {
                 let numbers = [0, 1, 2, 200, 201, 500, 1440, u64::from(u32::MAX), u64::MAX];
                 json!(numbers[choices.below(numbers.len())])
@@ -253,13 +256,16 @@ fn responses_to_any_request_match_the_document() {
         let name = format!("{method} {path}");
         let own = |status: &u16| operation["responses"].get(status.to_string()).is_some();
         let good = answered.iter().any(|((it, status), _)| *it == name && own(status));
-        assert!(good || path.contains("session"), "{name} never succeeds: {answered:#?}");
+        // These need the response to an earlier request.
+        let is_later = path.contains("session") || path.contains("/settlements");
+        assert!(good || is_later, "{name} never succeeds: {answered:#?}");
     }
 }
 
 /// A world with a key that most requests are about.
 async fn ready() -> World {
     let world = World::start().await;
+    super::outages::use_budget(&world, "acme").await;
     world.complete("a").await;
     world
 }

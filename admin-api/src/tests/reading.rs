@@ -190,7 +190,8 @@ async fn a_completed_key_is_found_by_its_whole_name_without_its_client() {
     assert_eq!(find(&world, &query(&identity("order-17").to_hex())).await, [""], "not stored");
     assert_eq!(find(&world, &query("order 18")).await.len(), 1, "clients quote it");
     assert!(find(&world, &query("order")).await.is_empty());
-    // The client and the namespace are known from what gateways did.
+    // Without the index, the client and the namespace are known from what gateways did.
+    let world = world.restarted().await;
     world.hold("another").await;
     let counted = world.endpoint.statistics();
     let now_s = world.clock.now().0 / SECOND_US;
@@ -200,9 +201,10 @@ async fn a_completed_key_is_found_by_its_whole_name_without_its_client() {
 }
 
 #[tokio::test]
-async fn a_completed_key_is_found_on_a_server_without_gateways() {
+async fn a_completed_key_that_the_index_lacks_is_found_on_a_server_without_gateways() {
     let world = World::start().await;
     world.complete("order-17").await;
+    let world = world.restarted().await;
     let query = json!({ "text": "order-17", "client": "acme" });
     assert!(find(&world, &query).await.is_empty(), "nothing names the namespace yet");
     let elsewhere = Endpoint::new(world.driver.clone(), Tokens::none());

@@ -19,7 +19,9 @@ use latchkey_core::operation::{
 use latchkey_core::record::{self, ExecutionId, OnAmbiguous, Outcome, Subject, Terms};
 use latchkey_core::seal::{Lock, Sealed};
 use latchkey_core::time::StoreTime;
-use latchkey_state::endpoint::{Endpoint, Tokens};
+use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
+use latchkey_core::wire::{self, Message as _};
+use latchkey_state::endpoint::{BATCH_PATH, Endpoint, PROTOBUF, Tokens};
 use latchkey_state::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 use serde_json::Value;
@@ -95,6 +97,39 @@ impl World {
         }
         let (viewer, operator) = (tokens.pop().unwrap(), tokens.pop().unwrap());
         Self { store, driver, clock, endpoint, plane, operator, viewer }
+    }
+
+    /// Another server with the same store.
+    pub(super) async fn restarted(&self) -> Self {
+        let Self { store, clock, operator, viewer, .. } = self;
+        let (store, clock, operator, viewer) =
+            (store.clone(), clock.clone(), operator.clone(), viewer.clone());
+        let driver = Arc::new(Driver::new(store.clone(), clock.clone()));
+        driver.ping().await.unwrap();
+        let endpoint = Endpoint::new(driver.clone(), Tokens::none());
+        let plane = AdminPlane::new(driver.clone(), endpoint.clone(), defaults());
+        Self { store, driver, clock, endpoint, plane, operator, viewer }
+    }
+
+    /// A gateway's batch, which the server counts.
+    pub(super) async fn gateway(&self, events: Vec<FilterEvent>) -> Vec<Reply> {
+        let operation = |event: FilterEvent| {
+            let identity = Identity::of(event.subject());
+            let event = Event::Filter { void_after: StoreTime(1 << 53), event };
+            wire::encode_operation(Operation { identity, event }).unwrap()
+        };
+        let batch =
+            BatchRequest { gateway: None, operations: events.into_iter().map(operation).collect() };
+        let call = Request::post(BATCH_PATH).header("content-type", PROTOBUF);
+        let response =
+            self.endpoint.router().oneshot(call.body(Body::from(batch.encode_to_vec())).unwrap());
+        let bytes = to_bytes(response.await.unwrap().into_body(), usize::MAX).await.unwrap();
+        let reply = |result| {
+            let result = wire::decode_result(result).unwrap();
+            let wire::OperationResult::Reply(reply) = result else { panic!("{result:?}") };
+            reply
+        };
+        BatchReply::decode(bytes).unwrap().results.into_iter().map(reply).collect()
     }
 
     pub(super) async fn send(&self, request: Request<Body>) -> Response {
@@ -235,6 +270,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             request_id: format!("request-of-{name}"),
             scope: None,
             host: String::new(),
+            label: format!("label-of-{name}"),
         },
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),

@@ -51,8 +51,8 @@ pub struct LinkTemplate {
 
 /// The fields that a link's address can contain. The client's key is not one of them, because
 /// addresses get into logs.
-pub const LINK_FIELDS: [&str; 7] =
-    ["identity", "namespace", "rule", "client", "gateway", "upstream_key", "request_id"];
+pub const LINK_FIELDS: [&str; 8] =
+    ["identity", "namespace", "rule", "client", "gateway", "upstream_key", "request_id", "label"];
 
 /// A token without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

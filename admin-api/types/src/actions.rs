@@ -67,10 +67,11 @@ impl KeyAction {
                 "Every retry gets the result that you enter. The result of the running request is \
                  rejected when it finishes.",
             ),
-            (
-                Self::Resolve,
-                KeyState::Lost | KeyState::Held | KeyState::Exhausted | KeyState::Retryable,
-            ) => Effect::Does(RETRIES_GET_RESULT),
+            (Self::Resolve, KeyState::Lost | KeyState::Held) => Effect::Does(RETRIES_GET_RESULT),
+            (Self::Resolve, KeyState::Exhausted | KeyState::Retryable) => Effect::Does(
+                "Warning: these orders may never have been paid. If you record a success, clients \
+                 take them as paid, and no retry runs. Check with your provider first.",
+            ),
             (Self::Resolve, KeyState::Completed) => {
                 Effect::Impossible("This key has its final result.")
             }
@@ -85,6 +86,12 @@ impl KeyAction {
                 Effect::Impossible("This key has no final result yet. Release or resolve it first.")
             }
         }
+    }
+
+    /// Whether it may record a success for an operation that never ran.
+    #[must_use]
+    pub const fn may_record_unpaid(self, state: KeyState) -> bool {
+        matches!((self, state), (Self::Resolve, KeyState::Retryable | KeyState::Exhausted))
     }
 
     /// Whether the operation may run twice afterwards.

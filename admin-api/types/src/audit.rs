@@ -31,6 +31,12 @@ pub enum Action {
     AcknowledgeLoss,
     /// A backup was restored.
     Restore,
+    /// A settlement from a file was started, stopped or continued.
+    Settle,
+    /// A retry budget was raised for a while.
+    RaiseBudget,
+    /// A link to a client's report was created.
+    ShareReport,
 }
 
 /// Whether an entry was written before or after the action.
@@ -68,9 +74,12 @@ pub struct AuditEntry {
     pub request: String,
     /// The reason that the operator gave.
     pub reason: String,
-    /// The key's identity or the token's id.
+    /// The key's identity, or the id of the token or settlement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// The key's label, or the name of the settlement's file. Never the key itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
     /// The version of the key that the operator saw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<SeenKey>,
@@ -83,6 +92,12 @@ pub struct AuditEntry {
     /// The result of a change to a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OperationOutcome>,
+    /// Whether the key was changed together with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub bulk: bool,
+    /// With `grouped`, if the entry stands for a bulk change: how many keys had each result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outcomes: Vec<(OperationOutcome, usize)>,
 }
 
 /// A page of the audit log, newest first.
@@ -108,9 +123,13 @@ pub struct AuditQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
     pub action: Option<Action>,
-    /// Only entries about this key or token. The first 8 digits are enough.
+    /// Only entries about this key or token. The first 8 digits are enough. A key's label, or a
+    /// word of it, works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Lists only the latest entry of each bulk change, with `outcomes`. Exports ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grouped: Option<bool>,
     /// Only entries with numbers below this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(format = "uint64", maximum = 18446744073709551615u64))]

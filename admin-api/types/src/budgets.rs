@@ -2,6 +2,49 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Which budgets are listed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+pub struct BudgetQuery {
+    /// Budgets per page, 1 to 1024, which is the default. With it, those that reject the most come first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 1024))]
+    pub limit: Option<usize>,
+    /// The page, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 20_000))]
+    pub page: Option<usize>,
+}
+
+/// Raises the budgets of a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct RaiseBudget {
+    /// The rule, in all namespaces.
+    pub rule: String,
+    /// How many more retries a second each budget allows, up to 10,000. 0 ends a raise.
+    #[cfg_attr(feature = "openapi", schema(maximum = 10_000))]
+    pub per_s: u32,
+    /// For how long, 1 to 1440.
+    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 1440))]
+    pub minutes: u32,
+    /// Why. The audit log has it.
+    #[cfg_attr(feature = "openapi", schema(min_length = 1))]
+    pub reason: String,
+}
+
+/// What an operator has added to a budget.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BudgetRaise {
+    /// Retries a second.
+    pub per_s: u32,
+    /// When it ends, in µs since the Unix epoch.
+    pub until_us: u64,
+}
+
 /// A retry budget in its current window.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -28,12 +71,21 @@ pub struct BudgetView {
     pub left: u64,
     /// Retries that this budget rejected in the last minute.
     pub shed_in_a_minute: u64,
+    /// What an operator has added to `min_per_s`. `quota` includes it.
+    #[serde(default)]
+    pub raise: Option<BudgetRaise>,
 }
 
-/// The retry budgets that this server used in the last hour.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The retry budgets that were used in the last day.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BudgetList {
     /// The budgets, sorted by rule and client. Budgets of whole rules come first.
     pub budgets: Vec<BudgetView>,
+    /// How many there are on all pages, up to 20,000.
+    #[serde(default)]
+    pub total: usize,
+    /// How many of them rejected retries in the last minute.
+    #[serde(default)]
+    pub rejecting: usize,
 }

@@ -16,6 +16,9 @@ pub struct Event {
     pub workers: u64,
     /// Whether the store is available. If not, `open` has the last known numbers.
     pub store: bool,
+    /// When the store's loss of data ended, in µs since the Unix epoch. None if all are acknowledged.
+    #[serde(default)]
+    pub loss_until_us: Option<u64>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
 }

@@ -1,5 +1,7 @@
 //! Gateways.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 /// A worker thread of a gateway.
@@ -29,4 +31,36 @@ pub struct GatewayWorker {
 pub struct GatewayList {
     /// The workers, sorted by node and worker.
     pub workers: Vec<GatewayWorker>,
+}
+
+/// Sums of the gateways that have called.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Fleet {
+    /// Gateways with a worker that is live.
+    pub gateways: usize,
+    /// Workers that are live.
+    pub workers: usize,
+    /// Workers that have not called for a while.
+    pub silent: usize,
+    /// Executions of all workers that are live.
+    pub executions: u64,
+    /// Configurations of workers that are live: more than one, and they disagree.
+    pub configurations: usize,
+    /// Versions of the filter, likewise.
+    pub versions: usize,
+}
+
+/// The sums of these gateways.
+#[must_use]
+pub fn fleet(list: &GatewayList) -> Fleet {
+    let live = || list.workers.iter().filter(|worker| worker.live);
+    Fleet {
+        gateways: live().map(|worker| &worker.node).collect::<BTreeSet<_>>().len(),
+        workers: live().count(),
+        silent: list.workers.len() - live().count(),
+        executions: live().map(|worker| u64::from(worker.executions_in_flight)).sum(),
+        configurations: live().map(|it| &it.configuration_hash).collect::<BTreeSet<_>>().len(),
+        versions: live().map(|worker| &worker.filter_version).collect::<BTreeSet<_>>().len(),
+    }
 }

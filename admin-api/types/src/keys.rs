@@ -53,6 +53,9 @@ pub struct KeySummary {
     pub client: String,
     /// The key that the client sent. Empty once the key is completed.
     pub key: String,
+    /// Your own number for the operation, from the rule's `label`. Empty if it has none.
+    #[serde(default)]
+    pub label: String,
     /// The `Idempotency-Key` that the upstream gets.
     pub upstream_key: String,
     /// Method and path of the request. Empty if the rule does not store them.
@@ -109,6 +112,15 @@ pub struct KeyDetail {
     pub expires_at_us: u64,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
+    /// How many retries were rejected. Other servers add theirs within seconds.
+    #[serde(default)]
+    pub rejected_retries: u64,
+    /// How many different requests were rejected because they reused the key. They did not run.
+    #[serde(default)]
+    pub mismatches: u64,
+    /// When the last rejected request came, in µs since the Unix epoch.
+    #[serde(default)]
+    pub last_rejected_at_us: Option<u64>,
     /// The stored response. None if there is no final result.
     pub response: Option<StoredResponse>,
     /// The store's time, in µs since the Unix epoch.
@@ -257,11 +269,11 @@ impl Cause {
 // === impl KeySummary ===
 
 impl KeySummary {
-    /// What people call it: the client's key, or the start of its identity if it is completed.
+    /// What people call it: its label, the client's key, or else the start of its identity.
     #[must_use]
     pub fn name(&self) -> &str {
         let start = self.identity.get(..12).unwrap_or(&self.identity);
-        if self.key.is_empty() { start } else { &self.key }
+        [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
     }
 
     /// What happened to the last attempt, in a sentence.

@@ -10,16 +10,21 @@ pub mod access;
 pub mod actions;
 pub mod audit;
 pub mod budgets;
+pub mod clients;
 pub mod events;
 pub mod gateways;
 pub mod keys;
 pub mod list;
 pub mod observations;
 pub mod operations;
+pub mod outages;
+pub mod overview;
 pub mod problem;
 pub mod refusals;
+pub mod settle;
 pub mod statistics;
 pub mod store;
+pub mod text;
 
 pub use latchkey_statistics::latency;
 

@@ -5,7 +5,7 @@ use strum::{EnumIter, IntoStaticStr};
 
 use crate::keys::{Cause, KeyState, KeySummary};
 
-/// The maximum of keys on a page, which is also how many keys the server looks at.
+/// The maximum of keys on a page.
 pub const PAGE_MAX: usize = 10_000;
 
 /// Which keys are listed, and in which order.
@@ -68,7 +68,7 @@ pub struct KeyQuery {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum SortBy {
-    /// The client's key.
+    /// The label, or else the client's key.
     Key,
     /// State, then cause.
     State,
@@ -94,7 +94,7 @@ pub struct KeyPage {
     pub total: usize,
     /// The numbers of matching keys by cause, rule, client and gateway.
     pub groups: Groups,
-    /// Whether the store has more keys than the server looks at.
+    /// Whether the store has more than 50,000 open keys. The server then looks at the oldest stuck ones.
     pub more: bool,
     /// The store's time, in µs since the Unix epoch. Ages are counted from it.
     pub now_us: u64,
@@ -137,11 +137,10 @@ pub struct Group {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FindKeys {
-    /// The client's key or a part of it, the first digits of an identity, the key that the upstream
-    /// gets, or a request id.
+    /// A label, the client's key, the key that the upstream gets, a request id, or an identity.
     #[cfg_attr(
         feature = "openapi",
-        schema(min_length = 1, max_length = 1024, pattern = "^[ -~]+$")
+        schema(min_length = 1, max_length = 1024, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$")
     )]
     pub text: String,
     /// Only keys of this client. Empty for anonymous clients.
@@ -161,6 +160,9 @@ pub struct FoundKeys {
     /// Whether the text is a whole name of these keys, or 8 and more digits of their identity. Otherwise
     /// it is a part of their names.
     pub exact: bool,
+    /// Whether other keys may match too. Name a client, or type more of the name.
+    #[serde(default)]
+    pub more: bool,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
 }

@@ -49,14 +49,30 @@ pub struct ObservedRequest {
     pub last_at_us: u64,
 }
 
+/// The observed requests of a client in the last 24 hours.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ObservedClient {
+    /// The rule.
+    pub rule: String,
+    /// The client. Empty for clients that are not counted by name.
+    pub client: String,
+    /// The numbers.
+    pub day: Observed,
+}
+
 /// What rules that only observe would have done.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ObservationList {
     /// The numbers of the last 24 hours.
     pub day: Observed,
-    /// What this server found last, at most 512. The latest comes first.
+    /// The requests that ran twice in each of the last 24 hours, the latest at the end.
+    #[serde(default)]
+    pub hours: Vec<u64>,
+    /// The 20 clients with the most requests that ran twice, or would have been rejected or blocked.
+    #[serde(default)]
+    pub clients: Vec<ObservedClient>,
+    /// What servers found last, at most 512. The latest comes first.
     pub requests: Vec<ObservedRequest>,
 }
-
-// === impl Observed ===

@@ -144,6 +144,9 @@ pub struct Selected {
 pub struct Operated {
     /// The key's identity.
     pub identity: String,
+    /// The key's label, or else the key as it was before the change. Empty if it has neither.
+    #[serde(default)]
+    pub name: String,
     /// The outcome.
     pub outcome: OperationOutcome,
     /// What the outcome means, in a sentence.
@@ -232,6 +235,17 @@ impl Selected {
     #[must_use]
     pub fn of(key: &KeySummary) -> Self {
         Self { identity: key.identity.clone(), seen: SeenKey::of(key) }
+    }
+}
+
+// === impl Operated ===
+
+impl Operated {
+    /// What people call the key: its name, or else the start of its identity.
+    #[must_use]
+    pub fn shown_name(&self) -> &str {
+        let start = self.identity.get(..12).unwrap_or(&self.identity);
+        if self.name.is_empty() { start } else { &self.name }
     }
 }
 

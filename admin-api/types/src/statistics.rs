@@ -5,8 +5,12 @@ use strum::{EnumIter, IntoStaticStr};
 
 pub use latchkey_statistics::{Statistic, Sums};
 
+use crate::text::count;
+
 /// How requests are grouped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr, EnumIter,
+)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -15,7 +19,7 @@ pub enum By {
     Total,
     /// By rule.
     Rule,
-    /// By rule and client. Each minute, only the busiest clients are counted by name.
+    /// By rule and client. Each minute, the first 448 are counted by name, and 512 more with rejections.
     Client,
 }
 
@@ -89,7 +93,18 @@ pub struct Whole {
     pub claim_p99_ms: Option<u64>,
 }
 
-/// A key whose requests were rejected in the last hour because of another request with it.
+/// Which keys are listed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+pub struct ConflictQuery {
+    /// Only keys with a rejection in the last minutes, 1 to 1440; 60 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 1440))]
+    pub minutes: Option<u64>,
+}
+
+/// A key whose requests were rejected because of another request with it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyConflicts {
@@ -99,6 +114,9 @@ pub struct KeyConflicts {
     pub rule: String,
     /// The client that sent the last rejected request.
     pub client: String,
+    /// The key's label. Empty if the last rejected request was a different one.
+    #[serde(default)]
+    pub label: String,
     /// Requests rejected with 409, because another request with this key was running.
     pub conflicts: u64,
     /// Requests rejected with 422, because the key was already used for a different request.
@@ -110,12 +128,41 @@ pub struct KeyConflicts {
     pub last_at_us: u64,
 }
 
-/// Keys whose requests this server rejected in the last hour, at most 512.
+/// Keys with rejected requests: the latest 512.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ConflictList {
     /// The keys. Those with the most rejected requests come first.
     pub keys: Vec<KeyConflicts>,
+}
+
+/// The retries that got a stored response instead of running again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Savings {
+    /// How many in each of the last 24 hours, the latest at the end.
+    pub hours: Vec<u64>,
+}
+
+impl Savings {
+    /// The last hour and the trend, in a sentence each. `None` if there were none.
+    #[must_use]
+    pub fn sentences(&self) -> Option<(String, String)> {
+        let (day, [.., before, last]) = (self.hours.iter().sum(), &self.hours[..]) else {
+            return None;
+        };
+        let saved = match last {
+            0 => "No retry in the last hour needed its first response.".to_owned(),
+            1 => "1 retry in the last hour got its first response instead of running again."
+                .to_owned(),
+            _ => format!(
+                "{} retries in the last hour got their first response instead of running again.",
+                count(*last)
+            ),
+        };
+        let trend = format!("{} in the hour before, {} in 24 hours.", count(*before), count(day));
+        (day > 0).then_some((saved, trend))
+    }
 }
 
 /// Numbers of keys without a final result.

@@ -25,6 +25,8 @@ pub struct Rule {
     pub matches: Match,
     /// How the key is read.
     pub key: KeyRule,
+    /// Where the key's label can be. The first part with a value counts.
+    pub label: Vec<Part>,
     /// How the client is named.
     pub client: ClientRule,
     /// How requests are compared: the preferred recipe, then others that are still recognised.

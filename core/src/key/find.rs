@@ -7,6 +7,9 @@ use super::{Key, KeyError, checked, parse, printable};
 use crate::config::{KeyRule, Part};
 use crate::identity::framed_digest;
 
+/// The longest label, in bytes.
+const LABEL_BYTES_MAX: usize = 128;
+
 /// What a key is read from.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a, T> {
@@ -88,6 +91,21 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             (Part::Field(_), Field::Text(text)) => Some(escaped(text.as_bytes())),
             (Part::Field(_) | Part::Body, _) => None,
         })
+    }
+
+    /// The first of `parts` that has a value, as one line. A label never makes a request invalid.
+    #[must_use]
+    pub fn label(&self, parts: &[Part]) -> String {
+        let value = |part: &Part| {
+            let (mut fields, _) = self.fields([part].into_iter());
+            let field = fields.next()?;
+            let value = self.value(part, &field)?.ok()?.trim_ascii();
+            let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
+            let mut text = text.replace(char::is_control, " ");
+            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
+            Some(text.trim().to_owned()).filter(|it| !it.is_empty())
+        };
+        parts.iter().find_map(value).unwrap_or_default()
     }
 
     fn key_of_parts(&self, rule: &KeyRule, forms: &[Vec<Part>]) -> Result<Option<Found>, KeyError> {

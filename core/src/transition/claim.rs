@@ -224,6 +224,9 @@ fn again(
     record.execution = claim.execution;
     record.gateway.clone_from(&claim.gateway);
     record.subject.request_id.clone_from(&claim.subject.request_id);
+    if record.subject.label.is_empty() {
+        record.subject.label.clone_from(&claim.subject.label);
+    }
     record.fence = next_fence(record.fence, env);
     record.attempt = record.attempt.saturating_add(1);
     record.sent = record.sent.saturating_add(1);

@@ -260,6 +260,7 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         host: subject.host,
         request: subject.request,
         request_id: subject.request_id,
+        label: subject.label,
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
     }
 }
@@ -274,6 +275,7 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         host: text(subject.host, "host")?,
         request: text(subject.request, "request")?,
         request_id: text(subject.request_id, "request_id")?,
+        label: text(subject.label, "label")?,
         scope: match subject.scope.as_slice() {
             [] => None,
             scope => Some(fixed(scope, "scope")?),

@@ -278,6 +278,9 @@ pub struct Subject {
     /// How the request spelled its host. Empty if in lower case and without a port.
     #[prost(string, tag = "8")]
     pub host: ::prost::alloc::string::String,
+    /// The user's own name for the operation. Empty if it has none.
+    #[prost(string, tag = "9")]
+    pub label: ::prost::alloc::string::String,
 }
 /// What an execution holds; enough to restore its record after the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

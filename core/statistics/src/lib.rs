@@ -144,6 +144,12 @@ statistics! {
         /// They are not counted by rule.
         #[serde(default)]
         state_failures: StateFailures = 13,
+        /// Executions that the upstream answered with 429 or 5xx, or not at all.
+        #[serde(default)]
+        upstream_errors: UpstreamErrors = 45,
+        /// Executions that did not reach the upstream.
+        #[serde(default)]
+        not_sent: NotSent = 46,
     }
     Observed {
         /// All of them.
@@ -167,6 +173,16 @@ statistics! {
 // === impl Statistic ===
 
 impl Statistic {
+    /// The reasons for which a request with a key is rejected.
+    pub const REJECTIONS: [Self; 6] = [
+        Self::Conflicts,
+        Self::Mismatches,
+        Self::Held,
+        Self::Exhausted,
+        Self::RetryLater,
+        Self::OverBudget,
+    ];
+
     /// Reads a name such as `replays` or `claim_ms_le_5`. The stores' first format has them.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
@@ -188,12 +204,19 @@ impl Sums {
     /// Requests with a key: executed, replayed or rejected.
     #[must_use]
     pub const fn requests(&self) -> u64 {
-        self.first_executions
-            + self.re_executions
-            + self.replays
-            + self.conflicts
-            + self.mismatches
-            + self.refused()
+        self.first_executions + self.re_executions + self.replays + self.rejected()
+    }
+
+    /// Requests that were rejected, for any reason.
+    #[must_use]
+    pub const fn rejected(&self) -> u64 {
+        self.conflicts + self.mismatches + self.refused()
+    }
+
+    /// Executions that the upstream failed or did not get.
+    #[must_use]
+    pub const fn failed(&self) -> u64 {
+        self.upstream_errors + self.not_sent
     }
 
     /// Retries that were rejected for another reason than a conflict or a mismatch.

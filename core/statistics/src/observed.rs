@@ -9,6 +9,12 @@ impl Observed {
         self.prevented + self.allowed
     }
 
+    /// Requests that would have got an error because of their key.
+    #[must_use]
+    pub const fn would_reject(&self) -> u64 {
+        self.key_reused + self.rejected
+    }
+
     /// What a day's numbers say, or `None` if no rule observes.
     #[must_use]
     pub fn summary(&self) -> Option<String> {
@@ -18,10 +24,10 @@ impl Observed {
         let twice = self.ran_twice();
         let mut text = match twice {
             0 => format!("None of {} ran twice in the last 24 hours.", requests(self.requests)),
-            _ => format!("{} ran twice in the last 24 hours.", requests(twice)),
+            _ => format!("{twice} of {} ran twice in the last 24 hours.", requests(self.requests)),
         };
         if twice > 0 {
-            text += &format!(" Latchkey would have prevented {}.", self.prevented);
+            text += &format!(" Latchkey would have prevented {} of them.", self.prevented);
         }
         if self.alike > 0 {
             let look = if self.alike == 1 { "looks like a retry" } else { "look like retries" };
@@ -32,7 +38,7 @@ impl Observed {
             let blocked = requests(self.blocked);
             text += &format!(" {blocked} ran after an error. Latchkey would have blocked {them}.");
         }
-        let rejected = self.key_reused + self.rejected;
+        let rejected = self.would_reject();
         if rejected > 0 {
             text += &format!(" Latchkey would have rejected {}.", requests(rejected));
         }
@@ -60,7 +66,7 @@ mod tests {
         let day = Observed { requests: 9000, prevented: 139, allowed: 3, ..none };
         assert_eq!(
             day.summary().unwrap(),
-            "142 requests ran twice in the last 24 hours. Latchkey would have prevented 139."
+            "142 of 9000 requests ran twice in the last 24 hours. Latchkey would have prevented 139 of them."
         );
         let more =
             Observed { requests: 9, alike: 1, blocked: 1, key_reused: 1, rejected: 2, ..none };

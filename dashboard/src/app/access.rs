@@ -60,10 +60,10 @@ fn row(app: App, token: &TokenInfo) -> AnyView {
         <tr>
             <th scope="row">{token.name.clone()}</th>
             <td>{role}", "<span class="faint">{may}</span></td>
-            <td>{bodies}</td>
-            <td>{parts::ago(app, token.created_at_us)}</td>
-            <td>{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| expiry(app, at_us))}</td>
-            <td><code>{token.id.clone()}</code></td>
+            <td data-label="Bodies">{bodies}</td>
+            <td data-label="Created">{parts::ago(app, token.created_at_us)}</td>
+            <td data-label="Expires">{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| expiry(app, at_us))}</td>
+            <td data-label="ID"><code>{token.id.clone()}</code></td>
         </tr>
     }
     .into_any()

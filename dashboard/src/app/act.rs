@@ -10,7 +10,7 @@ mod supplied;
 
 use latchkey_api::actions::KeyAction;
 use latchkey_api::keys::KeySummary;
-use latchkey_api::operations::Operated;
+use latchkey_api::operations::{BULK_MAX, Operated};
 use leptos::prelude::*;
 
 use super::parts::live;
@@ -18,7 +18,7 @@ use super::{App, dialog, fields, parts};
 use crate::logic::actions::{label, may_run_twice};
 use crate::logic::failure::Failure;
 use crate::logic::{time, words};
-use supplied::Supplied;
+pub(crate) use supplied::{Supplied, fields as supplied_fields};
 
 /// What the dialog is about.
 #[derive(Clone, Copy)]
@@ -31,19 +31,23 @@ pub(crate) struct Acting {
     /// The keys, each as it was seen.
     keys: RwSignal<Vec<KeySummary>>,
     busy: RwSignal<bool>,
-}
-
-/// Your input and its result. It is reset each time the dialog opens.
-#[derive(Clone, Copy)]
-struct Form {
-    app: App,
+    // Your input and its result are here, so that they outlast a session.
     reason: RwSignal<String>,
     force: RwSignal<bool>,
     supplied: Supplied,
+    /// Whether to send no further keys.
+    stopping: RwSignal<bool>,
     /// How many keys are done.
     progress: RwSignal<usize>,
     wrong: RwSignal<Option<Failure>>,
-    results: RwSignal<Option<Vec<Operated>>>,
+    /// Those of the first keys.
+    results: RwSignal<Vec<Operated>>,
+}
+
+/// The dialog's content.
+#[derive(Clone, Copy)]
+struct Form {
+    app: App,
 }
 
 // === impl Acting ===
@@ -56,6 +60,13 @@ impl Acting {
             action: RwSignal::new(KeyAction::Release),
             keys: RwSignal::new(Vec::new()),
             busy: RwSignal::new(false),
+            reason: RwSignal::default(),
+            force: RwSignal::default(),
+            supplied: Supplied::new("200"),
+            stopping: RwSignal::default(),
+            progress: RwSignal::default(),
+            wrong: RwSignal::default(),
+            results: RwSignal::default(),
         }
     }
 
@@ -64,6 +75,11 @@ impl Acting {
         if !keys.is_empty() && !self.busy.get_untracked() {
             self.action.set(action);
             self.keys.set(keys);
+            self.reason.set(String::new());
+            self.force.set(false);
+            self.supplied.reset("200");
+            self.wrong.set(None);
+            self.results.set(Vec::new());
             self.open.set(true);
         }
     }
@@ -81,18 +97,14 @@ impl Acting {
 pub(crate) fn dialog(app: App) -> AnyView {
     let it = app.acting;
     let content = move || {
-        let form = Form {
-            app,
-            reason: RwSignal::new(String::new()),
-            force: RwSignal::new(false),
-            supplied: Supplied::new(),
-            progress: RwSignal::new(0),
-            wrong: RwSignal::new(None),
-            results: RwSignal::new(None),
-        };
-        live(move || match form.results.get() {
-            Some(results) => ended::ended(form, &results),
-            None => form.draw(),
+        fields::keep(app, it.reason, "latchkey-reason");
+        let has_ended = Memo::new(move |_| !it.results.with(Vec::is_empty));
+        live(move || {
+            if has_ended.get() {
+                untrack(|| ended::ended(Form { app }))
+            } else {
+                Form { app }.draw()
+            }
         })
     };
     dialog::dialog(it.open, it.busy, move || it.title(), content)
@@ -112,20 +124,34 @@ impl Form {
         };
         let incomplete = move || {
             it.busy.get()
-                || self.reason.with(|reason| reason.trim().is_empty())
-                || !self.supplied.fits(action)
+                || it.reason.with(|reason| reason.trim().is_empty())
+                || !it.supplied.fits(action)
         };
-        let class = if may_run_twice(action, &keys) { "danger" } else { "primary" };
+        let is_risky = keys.iter().any(|key| action.may_record_unpaid(key.state));
+        let class = if is_risky || may_run_twice(action, &keys) { "danger" } else { "primary" };
+        let has_parts = keys.len() > BULK_MAX;
+        let cancel = move |_| {
+            if it.busy.get_untracked() { it.stopping.set(true) } else { it.open.set(false) }
+        };
+        let advice = move || {
+            (has_parts && it.busy.get()).then(|| view! {
+                <p class="faint">
+                    "Keep this tab open. Cancel or Esc stops, and lets you continue. After a reload, \
+                     select the remaining keys again."
+                </p>
+            })
+        };
         let running = preview::running(&keys);
         view! {
             <form on:submit=submit>
                 {preview::preview(action, &keys)}
-                {(action == KeyAction::Resolve).then(|| supplied::fields(self.supplied))}
-                {fields::reason(self.reason, "reasons", &fields::REASONS)}
-                {(running > 0 && action != KeyAction::Delete).then(|| preview::force(action, running, self.force))}
-                {live(move || self.wrong.get().map(|failure| parts::change_failed(&failure)))}
+                {(action == KeyAction::Resolve).then(|| supplied::fields(it.supplied, "Result"))}
+                {fields::reason(it.reason, "reasons", &fields::REASONS)}
+                {(running > 0 && action != KeyAction::Delete).then(|| preview::force(action, running, it.force))}
+                {live(move || it.wrong.get().map(|failure| parts::change_failed(&failure)))}
+                {live(advice)}
                 <div class="buttons">
-                    <button type="button" disabled=move || it.busy.get() on:click=move |_| it.open.set(false)>
+                    <button type="button" disabled=move || it.busy.get() && !has_parts on:click=cancel>
                         "Cancel"
                     </button>
                     <button type="submit" class=class disabled=incomplete>
@@ -139,7 +165,9 @@ impl Form {
 
     /// What its button says.
     fn button(self, label: &str, number: usize) -> String {
-        match (self.app.acting.busy.get(), self.progress.get()) {
+        let it = self.app.acting;
+        match (it.busy.get(), it.progress.get()) {
+            (true, _) if it.stopping.get() && number > BULK_MAX => "Stopping\u{2026}".to_owned(),
             (true, 0) => "Working\u{2026}".to_owned(),
             (true, done) => {
                 format!("{} of {}\u{2026}", time::count(done as u64), time::count(number as u64))

@@ -11,13 +11,26 @@ use super::{App, dom, fetch, fields, icons, parts, status};
 use crate::logic::filters::{self, given};
 use crate::logic::log::{Act, End, acts};
 use crate::logic::route::{Route, start};
+use crate::logic::time;
 use crate::logic::words::{self, Tone};
+
+const EMPTY_PAGES_MAX: usize = 20;
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let query = Memo::new(move |_| app.location.with(|location| filters::read(&location.query)));
     let ask = async |query: AuditQuery| {
-        let page = fetch::get::<AuditPage>(&format!("/audit{}", filters::write(&query))).await?;
+        let grouped = query.grouped.or(Some(query.subject.is_none()));
+        let mut asked = AuditQuery { grouped, ..query.clone() };
+        let mut page = AuditPage { entries: Vec::new(), next: None };
+        // The server looks at a limited number of entries for each page.
+        for _ in 0..EMPTY_PAGES_MAX {
+            page = fetch::get(&format!("/audit{}", filters::write(&asked))).await?;
+            asked.before = page.next;
+            if page.next.is_none() || !page.entries.is_empty() {
+                break;
+            }
+        }
         Ok((query, page))
     };
     let (poll, data) = page::load(app, move || query.get(), ask);
@@ -62,7 +75,7 @@ fn filter(app: App, query: Memo<AuditQuery>) -> AnyView {
             })}
             {fields::filter("User", move || query.with(|it| it.actor.clone()).unwrap_or_default(),
                 move |text| ask(AuditQuery { actor: given(text), ..latest() }))}
-            {fields::filter("Key or token", move || query.with(|it| it.subject.clone()).unwrap_or_default(),
+            {fields::filter("Label, key or token", move || query.with(|it| it.subject.clone()).unwrap_or_default(),
                 move |text| ask(AuditQuery { subject: given(text), ..latest() }))}
             {live(clear)}
         </form>
@@ -76,7 +89,7 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
         let detail = "Actions by operators, such as releasing a key, appear here.";
         return parts::empty(icons::LOG, "No activity yet", detail, None);
     }
-    if acts.is_empty() {
+    if acts.is_empty() && page.next.is_none() {
         let clear = view! { <button type="button" on:click=move |_| app.ask_else("")>"Clear filters"</button> };
         let detail = "Change or clear the filters to see more.";
         return parts::empty(icons::SEARCH, "No matching entries", detail, Some(clear.into_any()));
@@ -96,12 +109,32 @@ fn entries(app: App, query: &AuditQuery, page: &AuditPage) -> AnyView {
 
 fn row(app: App, act: &Act) -> AnyView {
     let entry = &act.entry;
-    let subject = entry.subject.clone().unwrap_or_default();
-    let subject = if words::is_about_a_key(entry.action) && !subject.is_empty() {
-        let link = href(&Route::Key(subject.clone()), "");
-        view! { <a href=link><code>{start(&subject).to_owned()}</code></a> }.into_any()
+    let id = entry.subject.clone().unwrap_or_default();
+    let name = match &entry.label {
+        Some(label) => label.clone().into_any(),
+        None => view! { <code>{start(&id).to_owned()}</code> }.into_any(),
+    };
+    let keys = entry.outcomes.iter().map(|(_, keys)| keys).sum();
+    let (name, link) = if keys > 1 {
+        let (actor, before) = (Some(entry.actor.clone()), Some(entry.number + 1));
+        let each = AuditQuery {
+            actor,
+            action: Some(entry.action),
+            before,
+            grouped: Some(false),
+            ..AuditQuery::default()
+        };
+        (words::keys(keys).into_any(), Some(href(&Route::Audit, &filters::write(&each))))
     } else {
-        view! { <code>{start(&subject).to_owned()}</code> }.into_any()
+        (
+            name,
+            (words::is_about_a_key(entry.action) && !id.is_empty())
+                .then(|| href(&Route::Key(id), "")),
+        )
+    };
+    let subject = match link {
+        Some(link) => view! { <a href=link>{name}</a> }.into_any(),
+        None => name,
     };
     let force = entry.force.then(|| view! { " "<span class="badge warn">"forced"</span> });
     view! {
@@ -119,6 +152,14 @@ fn row(app: App, act: &Act) -> AnyView {
 
 fn end(act: &Act) -> AnyView {
     let badge = |text, tone| parts::badge(text, tone, icons::of_tone(tone));
+    let counted = |(outcome, keys): &(_, usize)| {
+        let (text, tone) = words::outcome(*outcome);
+        let number = (act.entry.outcomes.len() > 1).then(|| time::count(*keys as u64) + " ");
+        view! { <div>{number}{badge(text, tone)}</div> }
+    };
+    if !act.entry.outcomes.is_empty() {
+        return act.entry.outcomes.iter().map(counted).collect_view().into_any();
+    }
     match (act.end, act.entry.outcome) {
         (End::Known, Some(outcome)) => {
             let (text, tone) = words::outcome(outcome);

@@ -1,20 +1,26 @@
 //! Retry budgets: what is used, what is left, and what was rejected.
 
-use latchkey_api::budgets::{BudgetList, BudgetView};
+mod raise;
+
+use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetView};
 use latchkey_api::statistics::{Statistics, StatisticsQuery};
 use leptos::prelude::*;
+pub(crate) use raise::Raising;
 
 use super::chart::{self, Recent, chart};
 use super::location::href;
 use super::page::{self, part};
-use super::{App, fetch, icons, parts, status};
+use super::{App, dom, fetch, icons, parts, status};
 use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
-use crate::logic::time::count;
+use crate::logic::time::{clock, count};
 use crate::logic::verdict::is_spent;
 use crate::logic::words::Tone;
+
+/// Budgets on a page.
+const LIMIT: usize = 50;
 
 /// What the page shows.
 #[derive(Clone, Debug, PartialEq)]
@@ -26,32 +32,66 @@ struct Data {
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let recent = Recent::new();
-    let (poll, data) = page::load(app, move || chart::question(app), move |it| ask(recent, it));
+    let (number, raising) = (RwSignal::new(1), Raising::new(app));
+    let question = move || (chart::question(app), number.get());
+    let (poll, data) = page::load(app, question, move |it| ask(recent, it));
     view! {
         {status::top(app, poll, "Retry budgets")}
         <p class="lead">
             "Retries are capped at a share of new requests plus a small allowance. Over the cap, \
              retries are delayed so that a struggling upstream can recover."
         </p>
-        {page::content(poll, parts::failed, move || known(app, data))}
+        {page::content(poll, parts::failed, move || known(app, data, number, raising))}
+        {raising.dialog(poll)}
     }
     .into_any()
 }
 
-async fn ask(recent: Recent, question: StatisticsQuery) -> fetch::ApiResult<Data> {
-    Ok(Data { budgets: fetch::get("/budgets").await?, statistics: recent.get(question).await? })
+async fn ask(recent: Recent, (question, page): (StatisticsQuery, usize)) -> fetch::ApiResult<Data> {
+    let budgets =
+        format!("/budgets{}", write(&BudgetQuery { limit: Some(LIMIT), page: Some(page) }));
+    Ok(Data { budgets: fetch::get(&budgets).await?, statistics: recent.get(question).await? })
 }
 
-fn known(app: App, data: page::Data<Data>) -> AnyView {
+fn known(app: App, data: page::Data<Data>, number: RwSignal<usize>, raising: Raising) -> AnyView {
     let over_time = Memo::new(move |_| {
         data.with(|data| {
             data.as_ref()
                 .map(|data| retries(&points(&data.statistics, &chart::query(app).shown(), None)))
         })
     });
+    let steady = Memo::new(move |_| {
+        let list = data.with(|it| it.as_ref().map(|it| it.budgets.clone())).unwrap_or_default();
+        let mut rules = Vec::new();
+        for BudgetView { rule, .. } in list.budgets {
+            if let Err(at) = rules.binary_search(&rule) {
+                rules.insert(at, rule);
+            }
+        }
+        (rules, list.total)
+    });
+    let buttons = move || {
+        let (rules, total) = steady.get();
+        let turn = |text: &'static str, to: usize| {
+            view! {
+                <button type="button" class="small" disabled=!(1..=total.div_ceil(LIMIT)).contains(&to) on:click=move |_| number.set(to)>{text}</button>
+            }
+        };
+        let pages = (total > LIMIT).then(|| {
+            let at = number.get();
+            let text = format!(
+                "Page {at} of {}, with {} budgets in all. Those that reject come first.",
+                total.div_ceil(LIMIT),
+                count(total as u64)
+            );
+            view! { <p class="faint">{text}</p>{turn("Previous", at - 1)}{turn("Next", at + 1)} }
+        });
+        view! { {pages}{rules.into_iter().map(|rule| raising.button(rule)).collect_view()} }
+    };
     view! {
         <div class="stack">
             {part(data, move |data| table(app, &data.budgets.budgets))}
+            <div class="choices">{parts::live(buttons)}</div>
             <div class="choices">{chart::choices(app, &Route::Budgets)}</div>
             {chart(app, "retries", "Retries over time", "Retries that budgets allowed and rejected", over_time)}
         </div>
@@ -64,7 +104,7 @@ fn table(app: App, budgets: &[BudgetView]) -> AnyView {
         return parts::empty(
             icons::BUDGET,
             "No retry budgets in use",
-            "No request in the last hour matched a rule with a budget. Set retry.budget or \
+            "No request in the last day matched a rule with a budget. Set retry.budget or \
              retry.client_budget for a rule in the filter's configuration.",
             None,
         );
@@ -94,6 +134,13 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     // A ratio is between 0 and a few.
     let limit = percent((budget.ratio * 1_000.0).round() as u64);
     let granted = format!("{limit} + {}/s", count(budget.min_per_s.into()));
+    let raise = budget.raise.as_ref().map(|it| {
+        format!(
+            ", raised by {}/s until {}",
+            it.per_s,
+            clock(dom::to_local(it.until_us / 1_000_000))
+        )
+    });
     let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
     let label = format!("{spent} used");
     let (value, most) =
@@ -103,15 +150,15 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
             <th scope="row"><a href=over_time>{name}</a></th>
             <td>
                 <span class="meter-line">
-                    <meter min="0" max=most value=value aria-label=label></meter>
+                    <meter class=tone.class() min="0" max=most value=value aria-label=label></meter>
                     <span>{spent}</span>{parts::badge(says, tone, icons::of_tone(tone))}
                 </span>
             </td>
-            <td class="number">{count(budget.left)}</td>
-            <td class="number">{count(budget.shed_in_a_minute)}</td>
-            <td class="number">{ratio}</td>
-            <td class="number">{granted}</td>
-            <td class="number">{budget.window_s}" s"</td>
+            {parts::cell("Left", count(budget.left))}
+            {parts::cell("Rejected (1 min)", count(budget.shed_in_a_minute))}
+            {parts::cell("Ratio", ratio)}
+            {parts::cell("Limit", granted + &raise.unwrap_or_default())}
+            {parts::cell("Window", format!("{} s", budget.window_s))}
         </tr>
     }
     .into_any()

@@ -1,4 +1,4 @@
-//! Requests that were rejected because their key was in use: how many, whose, and likely causes.
+//! Requests that were rejected: how many, whose, and likely causes.
 
 mod causes;
 mod tables;
@@ -21,7 +21,7 @@ struct Data {
     over_time: Statistics,
     /// The totals of each rule and client.
     whole: Statistics,
-    /// The keys that were rejected in the last hour.
+    /// The keys that were rejected.
     keys: ConflictList,
 }
 
@@ -37,8 +37,8 @@ pub(crate) fn page(app: App) -> AnyView {
     view! {
         {status::top(app, poll, "Conflicts")}
         <p class="lead">
-            "Requests rejected because their key was already in use. A few are normal; many point to \
-             a client bug."
+            "Requests with a key that were rejected. A few are normal; many point to a client bug or \
+             an outage."
         </p>
         {page::content(poll, parts::failed, move || known(app, data))}
         {causes::causes()}
@@ -53,7 +53,7 @@ async fn ask(
     Ok(Data {
         over_time: recent.get(over_time).await?,
         whole: fetch::get(&format!("/statistics{}", write(&whole))).await?,
-        keys: fetch::get("/conflicts").await?,
+        keys: fetch::get(&format!("/conflicts?minutes={}", whole.minutes.unwrap_or(60))).await?,
     })
 }
 
@@ -69,7 +69,7 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
         <div class="stack">
             <div class="choices">{chart::choices(app, &Route::Conflicts)}</div>
             <div class="columns">
-                {chart(app, "refused", "Rejected requests", "Requests with a key that was already in use", refused)}
+                {chart(app, "refused", "Rejected requests", "By reason", refused)}
                 {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", rate)}
             </div>
             {part(data, move |data| tables::tables(app, data))}

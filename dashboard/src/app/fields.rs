@@ -2,6 +2,8 @@
 
 use leptos::prelude::*;
 
+use super::{App, Who};
+
 /// A field that is filled from the address, and says when it was changed.
 pub(crate) fn filter(
     label: &'static str,
@@ -50,6 +52,21 @@ pub(crate) const REASONS: [&str; 4] = [
     "The gateway is gone",
     "Requested by the client, ticket ",
 ];
+
+/// Restores `text` after a session has ended, also if single sign-on loads the page again.
+pub(crate) fn keep(app: App, text: RwSignal<String>, name: &'static str) {
+    let storage = || window().session_storage().ok().flatten();
+    if let Some(kept) = storage().and_then(|it| it.get_item(name).ok().flatten()) {
+        text.set(kept);
+        let _ = storage().map(|it| it.remove_item(name));
+    }
+    on_cleanup(move || {
+        let has_ended = app.who.try_get_untracked() == Some(Who::SignedOut);
+        if let Some(text) = text.try_get_untracked().filter(|it| has_ended && !it.is_empty()) {
+            let _ = storage().map(|it| it.set_item(name, &text));
+        }
+    });
+}
 
 /// The field for a reason, with `common` ones in the list `id`.
 pub(crate) fn reason(

@@ -1,6 +1,5 @@
 //! Finding a key by any of its names.
 
-use latchkey_api::keys::KeySummary;
 use latchkey_api::list::{FindKeys, FoundKeys};
 use leptos::prelude::*;
 
@@ -15,7 +14,7 @@ use crate::logic::words;
 pub(crate) fn find(app: App) -> AnyView {
     let busy = RwSignal::new(false);
     let wrong = RwSignal::new(None::<Failure>);
-    let found = RwSignal::new(None::<Vec<KeySummary>>);
+    let found = RwSignal::new(None::<FoundKeys>);
     let text = RwSignal::new(String::new());
     on_opening(app, move || {
         wrong.set(None);
@@ -35,12 +34,12 @@ pub(crate) fn find(app: App) -> AnyView {
                 return;
             }
             match answer {
-                Ok(FoundKeys { keys, .. }) => match keys.as_slice() {
+                Ok(all) => match all.keys.as_slice() {
                     [key] => {
                         app.finding.set(false);
                         app.go(&Route::Key(key.identity.clone()), "");
                     }
-                    _ => found.set(Some(keys)),
+                    _ => found.set(Some(all)),
                 },
                 Err(failure) => {
                     app.note(&failure);
@@ -49,12 +48,12 @@ pub(crate) fn find(app: App) -> AnyView {
             }
         });
     };
-    let results = move || found.with(|found| found.as_deref().map(listed));
+    let results = move || found.with(|found| found.as_ref().map(listed));
     let content = move || {
         view! {
             <form on:submit=submit>
                 <label class="field wide">
-                    <span>"The client's key, an event's ID, a key id, the upstream's key or a request id"</span>
+                    <span>"Your order number, the client's key, an event's ID, the upstream's key or a request id"</span>
                     <input type="text" name="find" autocomplete="off" spellcheck="false"
                         placeholder="order-7012" data-focus="" bind:value=text />
                 </label>
@@ -83,10 +82,11 @@ fn on_opening(app: App, clear: impl Fn() + 'static) {
     });
 }
 
-fn listed(keys: &[KeySummary]) -> AnyView {
+fn listed(FoundKeys { keys, more, .. }: &FoundKeys) -> AnyView {
+    let more = more.then_some("There are more keys than a search looks at. Type a whole name.");
     if keys.is_empty() {
-        let detail =
-            "Completed keys are found by the client's whole key, and events by their whole ID.";
+        let detail = more
+            .unwrap_or("Completed keys need a whole name. Order numbers need a rule with a label. Rejected requests are in the client's report.");
         return view! { <div role="status">{parts::empty(icons::SEARCH, "No keys found", detail, None)}</div> }
             .into_any();
     }
@@ -95,12 +95,12 @@ fn listed(keys: &[KeySummary]) -> AnyView {
         view! {
             <li data-identity=key.identity.clone()>
                 <a href=link>{key.name().to_owned()}</a>{parts::state_badge(key.state, key.stuck)}
-                <span class="faint">{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
+                <span class="faint">{key.last_status.map(|it| format!("Status {it} \u{b7} "))}{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
             </li>
         }
     });
     view! {
-        <p role="status">{words::keys(keys.len())}" found"</p>
+        <p role="status">{words::keys(keys.len())}" found"{more.map(|more| format!(". {more}"))}</p>
         <ul class="found">{rows.collect_view()}</ul>
     }
     .into_any()

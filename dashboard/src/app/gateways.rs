@@ -73,11 +73,11 @@ fn row(worker: &GatewayWorker) -> AnyView {
     view! {
         <tr data-live=worker.live.to_string()>
             <th scope="row">{worker.node.clone()}</th>
-            <td>{worker.worker.clone()}</td>
+            <td data-label="Worker">{worker.worker.clone()}</td>
             <td>{parts::badge(text, tone, icons::of_tone(tone))}" "{ago}</td>
-            <td class="number">{worker.executions_in_flight}</td>
-            <td>{worker.filter_version.clone()}</td>
-            <td><code title=worker.configuration_hash.clone()>{hash}</code></td>
+            <td class="number" data-label="Running">{worker.executions_in_flight}</td>
+            <td data-label="Filter version">{worker.filter_version.clone()}</td>
+            <td data-label="Configuration"><code title=worker.configuration_hash.clone()>{hash}</code></td>
         </tr>
     }
     .into_any()

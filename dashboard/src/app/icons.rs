@@ -22,6 +22,10 @@ pub(crate) const CONFLICT: &str = r#"<path d="M2 4h3l6 8h3M2 12h3l2-2.700M9 6.70
 pub(crate) const BUDGET: &str = r#"<path d="M2.500 12a6.500 6.500 0 1 1 11 0M8 9l2.700-3.500"/><circle cx="8" cy="9.500" r="1"/>"#;
 pub(crate) const GATEWAY: &str = r#"<rect x="2" y="2.5" width="12" height="4.500" rx="1"/><rect x="2" y="9" width="12" height="4.500" rx="1"/><path d="M4.500 4.750h.01M4.500 11.250h.01"/>"#;
 pub(crate) const LOG: &str = r#"<path d="M5 4h9M5 8h9M5 12h6M2 4h.01M2 8h.01M2 12h.01"/>"#;
+pub(crate) const FILE: &str =
+    r#"<path d="M3.500 2h5.500l3.500 3.500V14h-9zM9 2v3.500h3.500M6 9h4M6 11.500h4"/>"#;
+pub(crate) const CLIENT: &str =
+    r#"<path d="M5.500 4.500 2 8l3.500 3.500M10.500 4.500 14 8l-3.500 3.500"/>"#;
 pub(crate) const PERSON: &str = r#"<circle cx="8" cy="5" r="2.750"/><path d="M2.500 14c.6-3 2.700-4.500 5.500-4.500s4.900 1.500 5.500 4.500"/>"#;
 pub(crate) const SEARCH: &str =
     r#"<circle cx="7" cy="7" r="4.500"/><path d="m10.500 10.500 3.500 3.500"/>"#;

@@ -69,7 +69,7 @@ pub(crate) fn page(app: App) -> AnyView {
     poll.pause_while(Pause::Selection, move || it.selection.with(|all| !all.is_empty()));
     it.follow(poll);
     keyboard::listen(it);
-    let cli = move || query.with(lines::cli_list);
+    let cli = move || query.with(|it| lines::cli_list(&dom::root(), it));
     let curl = move || query.with(|query| lines::curl_list(&dom::root(), query));
     view! {
         {status::top(app, poll, "In flight")}

@@ -47,6 +47,7 @@ pub(crate) fn page(app: App, identity: String) -> AnyView {
             decision::ask(it, KeyAction::Release);
         }
     });
+    app.label.set(String::new());
     on_cleanup(move || keyboard.remove());
     let titled = identity.clone();
     view! {
@@ -79,6 +80,9 @@ impl Page {
             if let Some(state) = now.filter(|_| before.is_some() && before != now) {
                 self.app.say(format!("State: {}", state.label()));
             }
+            self.app
+                .label
+                .set(data.as_ref().map(|it| it.summary.label.clone()).unwrap_or_default());
             self.detail.set(data);
         }
     }
@@ -87,7 +91,7 @@ impl Page {
 /// The end of a lease is computed from two clock readings, so it varies a little.
 const LEASE_STEP_US: u64 = 500_000;
 
-/// The client's key, or the beginning of the identity while that is loading.
+/// The key's name, or the beginning of the identity while that is loading.
 fn name(it: Page, identity: &str) -> String {
     it.detail.with(|detail| match detail {
         Some(detail) => detail.summary.name().to_owned(),
@@ -112,6 +116,8 @@ fn known(it: Page, identity: &str) -> AnyView {
     let steady = Memo::new(move |_| {
         let mut detail = it.detail.get()?;
         (detail.summary.lease_left_us, detail.expires_at_us) = (None, 0);
+        (detail.rejected_retries, detail.last_rejected_at_us) = (0, None);
+        detail.mismatches = detail.mismatches.min(1);
         detail.timeline.clear();
         Some(detail)
     });
@@ -142,7 +148,7 @@ fn shell_lines(it: Page, identity: String) -> AnyView {
         }
     };
     let named = identity.clone();
-    let cli = move || lines::cli(act.get(), &named);
+    let cli = move || lines::cli(&dom::root(), act.get(), &named);
     let curl = move || {
         let seen = it.detail.with(|it| it.as_ref().map(|it| SeenKey::of(&it.summary)));
         seen.map(|seen| lines::curl(&dom::root(), act.get(), &identity, seen)).unwrap_or_default()

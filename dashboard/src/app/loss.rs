@@ -8,7 +8,7 @@ use super::{App, fetch, fields, poll};
 use crate::logic::actions::barred;
 use crate::logic::words::Tone;
 
-const EVERY_MS: u64 = 5_000;
+const EVERY_MS: u64 = 15_000;
 
 pub(crate) fn banner(app: App) -> AnyView {
     let take = move |status: StoreStatus| {

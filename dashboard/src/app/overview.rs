@@ -3,35 +3,25 @@
 mod figures;
 mod more;
 mod observed;
+mod outages;
 mod refused;
+mod saved;
 
-use latchkey_api::budgets::BudgetList;
-use latchkey_api::gateways::GatewayList;
-use latchkey_api::observations::ObservationList;
-use latchkey_api::refusals::RefusedEventList;
-use latchkey_api::statistics::{By, Statistics, StatisticsQuery};
+use latchkey_api::overview::Overview as Data;
+use latchkey_api::statistics::{By, StatisticsQuery};
 use leptos::prelude::*;
 
+use super::budgets::Raising;
 use super::chart::{self, Recent, chart};
 use super::icons::{self, icon};
 use super::location::href;
 use super::page;
 use super::parts::live;
-use super::{App, fetch, parts, status};
-use crate::logic::chart::{Chart, claim_latency, conflict_rate, outcomes};
-use crate::logic::series::{Points, points};
+use super::{App, parts, status};
+use crate::logic::chart::{Chart, ChartQuery, claim_latency, conflict_rate, observed, outcomes};
+use crate::logic::filters::write;
+use crate::logic::series::{Points, points, total};
 use crate::logic::verdict::{Finding, findings};
-
-/// What the page shows.
-#[derive(Clone, Debug, PartialEq)]
-struct Data {
-    /// The window's statistics, by rule.
-    statistics: Statistics,
-    gateways: GatewayList,
-    budgets: BudgetList,
-    observations: ObservationList,
-    refused: RefusedEventList,
-}
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
@@ -40,33 +30,29 @@ pub(crate) fn page(app: App) -> AnyView {
         let minutes = Some(chart::minutes(app));
         StatisticsQuery { minutes, by: Some(By::Rule), ..StatisticsQuery::default() }
     };
-    let recent = Recent::new();
-    let (poll, data) = page::load(app, question, move |it| ask(recent, it));
+    let (recent, raising) = (Recent::new(), Raising::new(app));
+    let (poll, data) = page::load(app, question, move |it| {
+        recent.within("/overview", it, |data: &mut Data| &mut data.statistics)
+    });
     view! {
         {status::top(app, poll, "Overview")}
-        {page::content(poll, parts::failed, move || known(app, data))}
+        {page::content(poll, parts::failed, move || known(app, data, raising))}
+        {raising.dialog(poll)}
     }
     .into_any()
 }
 
-async fn ask(recent: Recent, question: StatisticsQuery) -> fetch::ApiResult<Data> {
-    Ok(Data {
-        statistics: recent.get(question).await?,
-        gateways: fetch::get("/gateways").await?,
-        budgets: fetch::get("/budgets").await?,
-        observations: fetch::get("/observations").await?,
-        refused: fetch::get("/refused-events").await?,
-    })
-}
-
-fn known(app: App, data: page::Data<Data>) -> AnyView {
+fn known(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
     let found = Memo::new(move |_| {
-        let findings = |it: &Data| findings(&it.statistics, &it.gateways, &it.budgets);
+        let findings = |it: &Data| findings(&it.statistics, &it.gateways, &it.outages.outages);
         data.with(|data| data.as_ref().map(findings)).unwrap_or_default()
     });
     let has_card = Memo::new(move |_| {
-        let has_card =
-            |it: &Data| it.observations.day.ran_twice() > 0 || !it.refused.events.is_empty();
+        let has_card = |it: &Data| {
+            it.observations.day.ran_twice() > 0
+                || !it.refused.events.is_empty()
+                || it.outages.outages.iter().any(|it| it.ongoing || it.waiting > 0)
+        };
         data.with(|data| data.as_ref().is_some_and(has_card))
     });
     let rule = Memo::new(move |_| chart::query(app).rule);
@@ -78,26 +64,60 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
     let drawn = |make: fn(&Points) -> Chart| {
         Memo::new(move |_| points.with(|points| points.as_ref().map(make)))
     };
+    // While rules only observe, the other figures and charts have nothing but zeros.
+    let modes = Memo::new(move |_| {
+        let modes = |it: &Data| {
+            let (is_observed, open) = (it.observations.day.requests > 0, &it.statistics.open);
+            (
+                is_observed,
+                !is_observed
+                    || total(&it.statistics, None).requests() + open.stuck + open.in_progress > 0,
+            )
+        };
+        data.with(|data| data.as_ref().map(modes)).unwrap_or_default()
+    });
+    let [outcomes, conflict_rate, claim_latency, observed] =
+        [outcomes, conflict_rate, claim_latency, observed].map(drawn);
+    let charts = move || {
+        let (is_observed, is_enforced) = modes.get();
+        let observed = is_observed.then(|| {
+            chart(
+                app,
+                "observed-chart",
+                "Observed requests",
+                "Requests that rules only observed",
+                observed,
+            )
+        });
+        let enforced = is_enforced.then(|| view! {
+            {chart(app, "outcomes", "Request outcomes", "Requests with a key, and in red those that failed or have no known result", outcomes)}
+            <div class="columns">
+                {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", conflict_rate)}
+                {chart(app, "claim-latency", "Claim latency", "Response time of the store for claims", claim_latency)}
+            </div>
+        });
+        view! { {enforced}{observed} }
+    };
+    let window =
+        move || write(&ChartQuery { minutes: chart::query(app).minutes, ..ChartQuery::default() });
     view! {
         <div class="stack">
-            {live(move || verdict(&found.get(), has_card.get() || app.loss.with(Option::is_some)))}
+            {saved::card(data)}
+            {outages::cards(app, data, raising)}
+            {live(move || verdict(&found.get(), &window(), has_card.get() || app.loss.with(Option::is_some)))}
             {refused::card(app, data)}
             {observed::card(app, data)}
-            {figures::figures(data, rule)}
+            {live(move || modes.get().1.then(|| figures::figures(data, rule, &window())))}
             {more::choices(app, data)}
-            {chart(app, "outcomes", "Request outcomes", "Requests with a key, and in red those that ended without a known result", drawn(outcomes))}
-            <div class="columns">
-                {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", drawn(conflict_rate))}
-                {chart(app, "claim-latency", "Claim latency", "Response time of the store for claims", drawn(claim_latency))}
-            </div>
+            {live(charts)}
             {more::summaries(data)}
         </div>
     }
     .into_any()
 }
 
-/// `has_other` is whether another card shows trouble: lost data, refused events, or duplicates in observe mode.
-fn verdict(found: &[Finding], has_other: bool) -> AnyView {
+/// `has_other` is whether another card shows trouble: lost data, an outage, refused events, or duplicates in observe mode.
+fn verdict(found: &[Finding], window: &str, has_other: bool) -> AnyView {
     if found.is_empty() && has_other {
         return ().into_any();
     }
@@ -112,7 +132,7 @@ fn verdict(found: &[Finding], has_other: bool) -> AnyView {
         let tone = finding.tone;
         view! {
             <li class=format!("notice {}", tone.class())>
-                {icon(icons::of_tone(tone))}<a href=href(route, query)>{finding.text.clone()}</a>
+                {icon(icons::of_tone(tone))}<a href=href(route, query.unwrap_or(window))>{finding.text.clone()}</a>
             </li>
         }
     });

@@ -9,7 +9,7 @@ use crate::logic::failure::Failure;
 use crate::logic::live::Connection;
 
 /// How often pages load, in ms, if the server does not report changes.
-const EVERY_MS: u64 = 5_000;
+const EVERY_MS: u64 = 6_000;
 
 /// What a page shows, `None` before the first response.
 pub(crate) type Data<T> = RwSignal<Option<T>>;

@@ -166,10 +166,21 @@ pub(crate) fn table(
     });
     view! {
         <div class="table-scroll" role="region" aria-label=label tabindex="0">
-            <table id=id><thead><tr>{heads.collect_view()}</tr></thead><tbody>{rows}</tbody></table>
+            <table id=(!id.is_empty()).then_some(id)><thead><tr>{heads.collect_view()}</tr></thead><tbody>{rows}</tbody></table>
         </div>
     }
     .into_any()
+}
+
+/// A number in a table. On narrow screens, `label` stands before it.
+pub(crate) fn cell(label: &'static str, text: String) -> AnyView {
+    view! { <td class="number" data-label=label>{text}</td> }.into_any()
+}
+
+/// Says that a table has only its first rows, if that is so.
+pub(crate) fn shown_of(shown: usize, total: usize) -> Option<AnyView> {
+    let text = format!("The first {shown} of {}.", time::count(total as u64));
+    (total > shown).then(|| view! { <p class="faint">{text}</p> }.into_any())
 }
 
 /// An empty state, with the reason.

@@ -10,8 +10,8 @@ use super::location::href;
 use super::parts::live;
 use super::parts::notice;
 use super::{
-    App, Who, access, act, audit, budgets, conflicts, dom, fetch, find, gateways, help, in_flight,
-    key, loss, overview, parts, poll, sign_in, stream,
+    App, Who, access, act, audit, budgets, clients, conflicts, dom, fetch, find, gateways, help,
+    in_flight, key, loss, overview, parts, poll, settle, sign_in, stream,
 };
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
@@ -54,8 +54,15 @@ fn signed_in(app: App) -> AnyView {
     poll::poll(
         app,
         STUCK_EVERY_MS,
-        || fetch::get::<Statistics>("/statistics?minutes=1&by=total"),
-        move |data: Statistics| {
+        move || async move {
+            // Events have the number too.
+            if app.stream.connected.get_untracked() {
+                return Ok(None);
+            }
+            fetch::get("/statistics?minutes=1&by=total&spans=false").await.map(Some)
+        },
+        move |data: Option<Statistics>| {
+            let Some(data) = data else { return };
             app.heard(data.now_us);
             app.stuck.set(Some((data.open.stuck, data.open.more)));
         },
@@ -65,9 +72,13 @@ fn signed_in(app: App) -> AnyView {
     let route = Memo::new(move |_| app.location.with(|location| location.route.clone()));
     Effect::new(move |_| {
         let environment = app.me().map(|me| me.environment).unwrap_or_default();
-        let title = route.get().title();
+        let is_key = matches!(route.get(), Route::Key(_));
+        let label = Some(app.label.get()).filter(|it| is_key && !it.is_empty());
+        let title = label.unwrap_or_else(|| route.get().title());
         let name = if environment.is_empty() { "Latchkey" } else { &environment };
-        let badge = app.stuck.get().and_then(words::title_badge).unwrap_or_default();
+        // Tabs are narrow, and you open many keys.
+        let badge =
+            app.stuck.get().filter(|_| !is_key).and_then(words::title_badge).unwrap_or_default();
         document().set_title(&format!("{badge}{title} \u{b7} {name}"));
     });
     Effect::new(move |_| app.say(route.get().title()));
@@ -80,7 +91,9 @@ fn signed_in(app: App) -> AnyView {
         Route::Overview => overview::page(app),
         Route::InFlight => in_flight::page(app),
         Route::Key(identity) => key::page(app, identity),
+        Route::Settle => settle::page(app),
         Route::Conflicts => conflicts::page(app),
+        Route::Clients => clients::page(app),
         Route::Budgets => budgets::page(app),
         Route::Gateways => gateways::page(app),
         Route::Audit => audit::page(app),
@@ -108,10 +121,12 @@ const fn icon_of(route: &Route) -> &'static str {
         Route::Overview | Route::Unknown => icons::OVERVIEW,
         Route::InFlight => icons::FLIGHT,
         Route::Key(_) => icons::KEY,
+        Route::Settle => icons::FILE,
         Route::Conflicts => icons::CONFLICT,
         Route::Budgets => icons::BUDGET,
         Route::Gateways => icons::GATEWAY,
         Route::Audit => icons::LOG,
+        Route::Clients => icons::CLIENT,
         Route::Access => icons::PERSON,
     }
 }

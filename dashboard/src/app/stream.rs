@@ -4,7 +4,7 @@
 //! Pages work without a stream, but load on a schedule.
 //!
 //! Browsers open only six connections to a server. So the tab that was shown last has the only stream,
-//! and passes its events to the others.
+//! and passes its events to the others. If it is closed or hidden, a tab that is visible takes over.
 
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ const RETRY_EVERY: Duration = Duration::from_secs(10);
 /// What a tab tells the others when it opens a stream.
 const TAKEN: &str = "taken";
 
+/// What it tells them when it gives the stream up.
+const FREE: &str = "free";
+
 /// What pages know of the stream.
 #[derive(Clone, Copy)]
 pub(crate) struct Stream {
@@ -41,7 +44,9 @@ pub(crate) fn listen(app: App) {
     let tell = move |text: &str| {
         tabs.with_value(|tabs| tabs.as_ref().map(|it| it.post_message(&text.into())));
     };
+    let is_free = StoredValue::new(false);
     let close = move || {
+        is_free.set_value(false);
         source.update_value(|source| source.take().iter().for_each(EventSource::close));
         app.stream.connected.set(false);
     };
@@ -50,6 +55,7 @@ pub(crate) fn listen(app: App) {
         let text = event.dyn_ref::<MessageEvent>().and_then(|it| it.data().as_string());
         match (event.type_().as_str(), text) {
             ("message", Some(text)) if text == TAKEN => close(),
+            ("message", Some(text)) if text == FREE => is_free.set_value(true),
             (kind, Some(text)) => {
                 if kind == "state" {
                     tell(&text);
@@ -63,8 +69,14 @@ pub(crate) fn listen(app: App) {
         tabs.iter().for_each(|it| it.set_onmessage(Some(heard.as_ref().unchecked_ref())))
     });
     let heard = StoredValue::new_local(heard);
-    let connect = move || {
+    let leave = move || {
+        if source.with_value(Option::is_some) {
+            tell(FREE);
+        }
         close();
+    };
+    let connect = move || {
+        leave();
         if dom::is_hidden() {
             return;
         }
@@ -80,9 +92,10 @@ pub(crate) fn listen(app: App) {
     };
     connect();
     let shown = window_event_listener_untyped("visibilitychange", move |_| connect());
+    let closed = window_event_listener_untyped("pagehide", move |_| leave());
     let retry = move || {
         let has_failed = |source: &EventSource| source.ready_state() == EventSource::CLOSED;
-        if source.with_value(|source| source.as_ref().is_some_and(has_failed)) {
+        if is_free.get_value() || source.with_value(|it| it.as_ref().is_some_and(has_failed)) {
             connect();
         }
     };
@@ -90,8 +103,9 @@ pub(crate) fn listen(app: App) {
     on_cleanup(move || {
         let _ = retries.map(|it| it.clear());
         shown.remove();
+        closed.remove();
+        leave();
         tabs.with_value(|tabs| tabs.iter().for_each(BroadcastChannel::close));
-        close();
     });
 }
 

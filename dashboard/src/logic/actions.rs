@@ -1,8 +1,12 @@
 //! The names of actions, and why you can't do one.
 
+use latchkey_api::Named as _;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::actions::{Effect, KeyAction};
 use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::operations::Operated;
+use latchkey_api::settle::csv_line;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The name of an action.
 #[must_use]
@@ -36,6 +40,17 @@ pub const fn needs_decision(state: KeyState) -> bool {
 #[must_use]
 pub fn may_run_twice(action: KeyAction, keys: &[KeySummary]) -> bool {
     keys.iter().any(|key| action.may_run_twice(key.state))
+}
+
+/// The address of a CSV file with `results`, and with the keys that are `left` without one.
+#[must_use]
+pub fn results_file(results: &[Operated], left: &[KeySummary]) -> String {
+    let mut text = "\u{feff}name,result,detail,identity\r\n".to_owned();
+    let done =
+        results.iter().map(|it| [it.shown_name(), it.outcome.name(), &it.detail, &it.identity]);
+    let left = left.iter().map(|it| [it.name(), "no_result", "", &it.identity]);
+    done.chain(left).for_each(|cells| text.extend([&csv_line(&cells, ','), "\r\n"]));
+    format!("data:text/csv;charset=utf-8,{}", utf8_percent_encode(&text, NON_ALPHANUMERIC))
 }
 
 /// Why `me` can't change anything, if so.

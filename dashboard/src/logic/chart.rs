@@ -11,7 +11,7 @@ mod table;
 
 pub use axes::between;
 pub use draw::drawing;
-pub use kinds::{claim_latency, conflict_rate, conflicts, outcomes, retries};
+pub use kinds::{REJECTIONS, claim_latency, conflict_rate, conflicts, observed, outcomes, retries};
 pub use query::{ChartQuery, WINDOWS};
 pub use table::table;
 

@@ -17,15 +17,16 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// The `latchkey` command that shows or changes a key.
+/// The `latchkey` command that shows or changes a key at the server of this page; `root` is its origin and base path.
 #[must_use]
-pub fn cli(act: Option<KeyAction>, identity: &str) -> String {
-    let Some(act) = act else { return format!("latchkey keys show {identity}") };
+pub fn cli(root: &str, act: Option<KeyAction>, identity: &str) -> String {
+    let server = quoted(root);
+    let Some(act) = act else { return format!("latchkey keys show {identity} --server {server}") };
     let status = if act == KeyAction::Resolve { " --status 200" } else { "" };
-    format!("latchkey keys {} {identity}{status} --reason 'why'", act.name())
+    format!("latchkey keys {} {identity}{status} --reason 'why' --server {server}", act.name())
 }
 
-/// The same with curl, at the server of this page; `root` is its origin and base path.
+/// The same with curl.
 #[must_use]
 pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -> String {
     let key = quoted(&format!("{root}{PREFIX}/keys/{identity}"));
@@ -41,7 +42,7 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
 
 /// Lists keys as they are listed here, with `latchkey`.
 #[must_use]
-pub fn cli_list(query: &KeyQuery) -> String {
+pub fn cli_list(root: &str, query: &KeyQuery) -> String {
     let filters: Vec<(String, String)> = filters::read(&filters::write(query));
     let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
         ("stuck" | "reverse", "true") => format!(" --{name}"),
@@ -49,7 +50,11 @@ pub fn cli_list(query: &KeyQuery) -> String {
         ("age_min_s", age) => format!(" --older-than {age}s"),
         (name, value) => format!(" --{name} {}", quoted(value)),
     };
-    format!("latchkey keys list{}", filters.iter().map(option).collect::<String>())
+    format!(
+        "latchkey keys list{} --server {}",
+        filters.iter().map(option).collect::<String>(),
+        quoted(root)
+    )
 }
 
 /// The same with curl.
@@ -94,7 +99,10 @@ mod tests {
             stuck: Some(true),
             ..Default::default()
         };
-        assert_eq!(cli_list(&query), "latchkey keys list --stuck --rule 'pay it' --older-than 5s");
+        assert_eq!(
+            cli_list("http://h", &query),
+            "latchkey keys list --stuck --rule 'pay it' --older-than 5s --server http://h"
+        );
         let line = curl_list("http://h", &query);
         assert!(
             line.ends_with(" 'http://h/api/v1/keys?stuck=true&rule=pay+it&age_min_s=5'"),

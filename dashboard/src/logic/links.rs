@@ -15,6 +15,7 @@ pub fn address(link: &LinkTemplate, key: &KeySummary) -> String {
         ("{gateway}", &key.gateway),
         ("{upstream_key}", &key.upstream_key),
         ("{request_id}", &key.request_id),
+        ("{label}", &key.label),
     ];
     values.iter().fold(link.address.clone(), |address, (field, value)| {
         address.replace(field, &utf8_percent_encode(value, NON_ALPHANUMERIC).to_string())

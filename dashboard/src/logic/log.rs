@@ -55,10 +55,13 @@ mod tests {
             request: String::new(),
             reason: "why".to_owned(),
             subject: None,
+            label: None,
             seen: None,
             force: false,
             status: None,
             outcome: None,
+            bulk: false,
+            outcomes: Vec::new(),
         }
     }
 

@@ -11,8 +11,12 @@ pub enum Route {
     InFlight,
     /// One key, by its identity.
     Key(String),
+    /// Settles stuck keys from a file.
+    Settle,
     /// Rejected requests, and their causes.
     Conflicts,
+    /// Reports for the developers of clients.
+    Clients,
     /// Retry budgets.
     Budgets,
     /// The gateways.
@@ -38,10 +42,12 @@ pub struct Location {
 
 impl Route {
     /// The pages in the menu.
-    pub const MAIN: [Self; 7] = [
+    pub const MAIN: [Self; 9] = [
         Self::Overview,
         Self::InFlight,
+        Self::Settle,
         Self::Conflicts,
+        Self::Clients,
         Self::Budgets,
         Self::Gateways,
         Self::Audit,
@@ -64,7 +70,9 @@ impl Route {
             Self::Overview => ("", "Overview"),
             Self::InFlight => ("in-flight", "In flight"),
             Self::Key(_) => ("keys/", "Key "),
+            Self::Settle => ("settle", "Settle from file"),
             Self::Conflicts => ("conflicts", "Conflicts"),
+            Self::Clients => ("clients", "Clients"),
             Self::Budgets => ("budgets", "Retry budgets"),
             Self::Gateways => ("gateways", "Gateways"),
             Self::Audit => ("audit", "Audit log"),

@@ -103,6 +103,15 @@ pub const fn rate(number: u64, requests: u64) -> u64 {
     if requests == 0 { 0 } else { number.saturating_mul(1_000).div_ceil(requests) }
 }
 
+/// Bars for `numbers`, each 4 wide and up to 24 high.
+#[must_use]
+pub fn trend(numbers: &[u64]) -> String {
+    let most = numbers.iter().copied().max().unwrap_or(0).max(1);
+    let bar =
+        |(at, n): (usize, &u64)| format!("M{} 24v-{}", 4 * at + 2, (24 * n).div_ceil(most).max(1));
+    format!(r#"<path d="{}"/>"#, numbers.iter().enumerate().map(bar).collect::<String>())
+}
+
 /// `thousandths` as a percentage.
 #[must_use]
 pub fn percent(thousandths: u64) -> String {

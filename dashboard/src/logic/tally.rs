@@ -1,44 +1,11 @@
 //! Sums over all gateways.
 
-use std::collections::BTreeSet;
-
-use latchkey_api::gateways::GatewayList;
-
-/// Sums of the gateways that have called.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Fleet {
-    /// Gateways with a worker that is live.
-    pub gateways: usize,
-    /// Workers that are live.
-    pub workers: usize,
-    /// Workers that have not called for a while.
-    pub silent: usize,
-    /// Executions of all workers that are live.
-    pub executions: u64,
-    /// Configurations of workers that are live: more than one, and they disagree.
-    pub configurations: usize,
-    /// Versions of the filter, likewise.
-    pub versions: usize,
-}
-
-/// The sums of these gateways.
-#[must_use]
-pub fn fleet(list: &GatewayList) -> Fleet {
-    let live = || list.workers.iter().filter(|worker| worker.live);
-    Fleet {
-        gateways: live().map(|worker| &worker.node).collect::<BTreeSet<_>>().len(),
-        workers: live().count(),
-        silent: list.workers.len() - live().count(),
-        executions: live().map(|worker| u64::from(worker.executions_in_flight)).sum(),
-        configurations: live().map(|it| &it.configuration_hash).collect::<BTreeSet<_>>().len(),
-        versions: live().map(|worker| &worker.filter_version).collect::<BTreeSet<_>>().len(),
-    }
-}
+pub use latchkey_api::gateways::{Fleet, fleet};
 
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use latchkey_api::gateways::GatewayWorker;
+    use latchkey_api::gateways::{GatewayList, GatewayWorker};
     use latchkey_api::keys::{KeyState, KeySummary};
 
     pub(crate) fn key(identity: &str, state: KeyState) -> KeySummary {
@@ -48,6 +15,7 @@ pub(crate) mod tests {
             rule: "payments".to_owned(),
             client: "anna".to_owned(),
             key: "order-17".to_owned(),
+            label: String::new(),
             key_prefix: String::new(),
             upstream_key: "3a0c8916".to_owned(),
             request: "POST /payments".to_owned(),

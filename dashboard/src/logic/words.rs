@@ -5,6 +5,7 @@ use latchkey_api::audit::Action;
 use latchkey_api::keys::{KeyState, What};
 use latchkey_api::observations::{ObservedAs, ObservedRequest};
 use latchkey_api::operations::OperationOutcome;
+pub use latchkey_api::text::many;
 
 /// How good something is. A word and a shape always say the same as the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,6 +142,9 @@ pub const fn action(action: Action) -> &'static str {
         Action::SignOut => "Sign out",
         Action::AcknowledgeLoss => "Acknowledge data loss",
         Action::Restore => "Restore backup",
+        Action::Settle => "Settle from file",
+        Action::RaiseBudget => "Raise budget",
+        Action::ShareReport => "Share report",
     }
 }
 
@@ -185,6 +189,12 @@ pub fn client(name: &str) -> &str {
     if name.is_empty() { "anonymous" } else { name }
 }
 
+/// A client's name in statistics, which cannot tell any number of them apart.
+#[must_use]
+pub fn counted_client(name: &str) -> &str {
+    if name.is_empty() { "anonymous and other clients" } else { name }
+}
+
 /// The beginning of a page's title while keys are stuck: how many, and a `+` if there are more.
 #[must_use]
 pub fn title_badge((stuck, more): (u64, bool)) -> Option<String> {
@@ -196,13 +206,6 @@ pub fn title_badge((stuck, more): (u64, bool)) -> Option<String> {
 #[must_use]
 pub fn keys(number: usize) -> String {
     many(number as u64, "key")
-}
-
-/// `1 worker`, `2 workers`.
-#[must_use]
-pub fn many(number: u64, thing: &str) -> String {
-    let number = super::time::count(number);
-    if number == "1" { format!("1 {thing}") } else { format!("{number} {thing}s") }
 }
 
 #[cfg(test)]

@@ -7,7 +7,8 @@ use latchkey_api::keys::{Cause, HeaderLine, KeyState};
 use latchkey_api::list::SortBy;
 
 use super::deprecated::{KeyFlags, ListFlags};
-use super::shared::{AFTER, ServerArguments, named};
+use super::settle::SettleArguments;
+use super::shared::{AFTER, ServerArguments, Watched, named};
 
 /// What can be done with keys.
 #[derive(Debug, Subcommand)]
@@ -33,6 +34,13 @@ pub enum KeysCommand {
     /// --header retries get that response. Without them they get 409 and the status.
     #[command(after_long_help = AFTER)]
     Resolve(Box<ResolveArguments>),
+
+    /// Settle stuck keys from your provider's file
+    ///
+    /// Resolves the keys of paid lines, and releases those of unpaid ones. You say which values mean
+    /// what, and see a preview first.
+    #[command(after_long_help = super::settle::AFTER)]
+    Settle(Box<SettleArguments>),
 
     /// Delete a finished key or event; the next request with it runs as a new one
     #[command(name = "delete", alias = "forget", after_long_help = AFTER)]
@@ -108,7 +116,7 @@ pub struct ListArguments {
 
     /// Where.
     #[command(flatten)]
-    pub server: ServerArguments,
+    pub watched: Watched,
 }
 
 /// The arguments of `keys show`.
@@ -229,7 +237,7 @@ pub struct DeleteArguments {
     pub change: ChangeArguments,
 }
 
-fn header(line: &str) -> Result<HeaderLine, String> {
+pub(super) fn header(line: &str) -> Result<HeaderLine, String> {
     match line.split_once(':') {
         Some((name, value)) if !name.trim().is_empty() => Ok(HeaderLine {
             name: name.trim().to_ascii_lowercase(),

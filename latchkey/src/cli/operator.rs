@@ -2,10 +2,11 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::audit::Action;
+use latchkey_api::clients::Language;
 use latchkey_api::statistics::By;
 
 use super::keys::KeysCommand;
-use super::shared::{AFTER, ServerArguments, named};
+use super::shared::{AFTER, ServerArguments, Watched, named};
 use super::store::StoreCommand;
 use super::token::TokenCommand;
 
@@ -28,6 +29,70 @@ pub struct StatsArguments {
     /// Only this client
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+/// The arguments of `conflicts` and `outages`.
+#[derive(Args, Debug)]
+pub struct WindowArguments {
+    /// Time range in minutes, 1 to 1440
+    #[arg(long, value_name = "N", default_value_t = 1440,
+        value_parser = clap::value_parser!(u64).range(1..=1440))]
+    pub minutes: u64,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+/// The arguments of `budgets`.
+#[derive(Args, Debug)]
+pub struct BudgetsArguments {
+    /// The page, with 1024 budgets each
+    #[arg(long, value_name = "N", conflicts_with = "raise")]
+    pub page: Option<usize>,
+
+    /// Raise this rule's budget, and that of each of its clients
+    #[arg(long, value_name = "RULE", requires_all = ["per_s", "reason"], conflicts_with = "watch")]
+    pub raise: Option<String>,
+
+    /// With --raise: how many more retries a second. 0 ends a raise
+    #[arg(long, value_name = "N", requires = "raise")]
+    pub per_s: Option<u32>,
+
+    /// With --raise: for how long
+    #[arg(long, value_name = "N", default_value_t = 15, requires = "raise")]
+    pub minutes: u32,
+
+    /// With --raise: why, for the audit log
+    #[arg(long, value_name = "TEXT", requires = "raise")]
+    pub reason: Option<String>,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+/// The arguments of `report`.
+#[derive(Args, Debug)]
+pub struct ReportArguments {
+    /// The client's name
+    pub client: String,
+
+    /// The language of the example
+    #[arg(long, value_name = "NAME", default_value = "python", value_parser = named::<Language>())]
+    pub language: Language,
+
+    /// Print a link instead, which needs no account and ends after a week
+    #[arg(long, requires = "reason")]
+    pub link: bool,
+
+    /// With --link: why, for the audit log
+    #[arg(long, value_name = "TEXT", requires = "link")]
+    pub reason: Option<String>,
 
     /// The server.
     #[command(flatten)]
@@ -73,21 +138,37 @@ pub struct AuditArguments {
 /// The commands for operators.
 #[derive(Debug, Subcommand)]
 pub enum OperatorCommand {
-    /// List, show, release, resolve and delete keys
+    /// List, show, release, resolve, settle and delete keys
     #[command(subcommand, after_long_help = AFTER)]
     Keys(KeysCommand),
 
     /// Show request outcomes and open keys
+    ///
+    /// FIRST and AGAIN ran. REFUSED are retries that were held, too early, out of attempts or over budget:
+    /// `latchkey conflicts` has each reason. FAILURES ended without a final result. UNKEYED had no key, and
+    /// STATE could not reach Latchkey. These three count under no rule.
     #[command(after_long_help = AFTER)]
     Stats(StatsArguments),
 
-    /// Show how much of the retry budgets is used
+    /// Show rejected requests by client and reason, and requests that may have run twice
     #[command(after_long_help = AFTER)]
-    Budgets(ServerArguments),
+    Conflicts(WindowArguments),
+
+    /// Show what was down, what the budgets did, and who still waits
+    #[command(after_long_help = AFTER)]
+    Outages(WindowArguments),
+
+    /// Print what a client got in 90 days and why, as Markdown for its developer
+    #[command(after_long_help = AFTER)]
+    Report(ReportArguments),
+
+    /// Show how much of the retry budgets is used, or raise them for a while
+    #[command(after_long_help = AFTER)]
+    Budgets(BudgetsArguments),
 
     /// List the gateways seen since the server started
     #[command(after_long_help = AFTER)]
-    Gateways(ServerArguments),
+    Gateways(Watched),
 
     /// Show the audit log, newest first
     #[command(after_long_help = AFTER)]

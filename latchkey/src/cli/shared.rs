@@ -32,6 +32,18 @@ pub struct ServerArguments {
     pub json: bool,
 }
 
+/// The same for commands that can repeat.
+#[derive(Args, Clone, Debug)]
+pub struct Watched {
+    /// Show it again every two seconds, until you press Ctrl-C
+    #[arg(long, short)]
+    pub watch: bool,
+
+    /// The server.
+    #[command(flatten)]
+    pub server: ServerArguments,
+}
+
 /// The end of the help of commands that call the server.
 pub(super) const AFTER: &str = "\
 Set the token in LATCHKEY_ADMIN_TOKEN or --token-file. `latchkey token create` creates one. Set the

@@ -150,9 +150,14 @@ fn report(results: &[Operated], as_json: bool) {
     } else if let [one] = results {
         print(&format!("{}: {}\n", one.outcome.name(), text::shown(&one.detail)));
     } else {
-        let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "DETAIL"]);
-        for Operated { identity, outcome, detail, .. } in results {
-            outcomes.add([short(identity), outcome.name().to_owned(), detail.clone()]);
+        let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "NAME", "DETAIL"]);
+        for Operated { identity, name, outcome, detail, .. } in results {
+            outcomes.add([
+                short(identity),
+                outcome.name().to_owned(),
+                name.clone(),
+                detail.clone(),
+            ]);
         }
         print(&outcomes.lines());
     }
@@ -186,7 +191,7 @@ fn unknown(failure: Failure) -> Failure {
     Failure::Unknown(format!("We don't know whether anything was changed: {why} {AFTER_UNKNOWN}"))
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+pub(super) fn read(path: &Path) -> Result<String, Failure> {
     let wrong = |why: String| Failure::Usage(format!("--body-file {}: {why}.", path.display()));
     let mut body = String::new();
     let read = File::open(path)

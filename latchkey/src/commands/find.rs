@@ -39,6 +39,11 @@ fn one(
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
     let found = client.post::<FoundKeys>("/keys/find", &query)?;
     match found.keys.as_slice() {
+        [] if found.more => Err(Failure::NotDone(format!(
+            "Key not found: {}. The store has more keys than a search looks at, so it may exist. Use its \
+             identity, or the client's whole key with --client.",
+            text::shown(name)
+        ))),
         [] => Err(not_found(name)),
         [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
         several => {
@@ -47,6 +52,9 @@ fn one(
             let needs_identity = found.exact && clients.len() < several.len();
             crate::say_aside(&key_table::table(several, found.now_us, needs_identity).lines());
             let why = match (several.len(), found.exact) {
+                (_, false) if found.more => {
+                    "More keys than these match. Use a whole name.".to_owned()
+                }
                 (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
                 (number, true) if needs_identity => {
                     format!("{number} keys have this name. Use the identity of one instead.")
@@ -59,7 +67,7 @@ fn one(
     }
 }
 
-/// Up to 10,000 keys that match: as many as the server looks at.
+/// Up to 10,000 keys that match.
 pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPage>, Failure> {
     client.get("/keys", &KeyQuery { limit: Some(PAGE_MAX), ..query })
 }
@@ -78,9 +86,9 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary
         }
         (true, false) => {
             let page = all(client, KeyQuery { stuck: Some(true), ..query(filters) })?.body;
-            if page.more {
+            if page.more || page.total > page.keys.len() {
                 crate::say_aside(
-                    "More than 10,000 keys are open. Repeat the command for the others.\n",
+                    "These are not all keys that match. Repeat the command for the others.\n",
                 );
             }
             return Ok((page.keys, page.now_us));
@@ -116,9 +124,9 @@ pub(super) fn query(filters: &Filters) -> KeyQuery {
 
 fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
-        "Key not found: {}. It never existed, expired or was deleted. To find a completed key, use the \
-         client's whole key, with --client if the client was not active today. For an event, use its \
-         whole id.",
+        "Key not found: {}. It never existed, expired or was deleted. For a completed key, use a whole name: \
+         its label, key, event id, the upstream's key, or the id of the request that ran. \
+         `latchkey report CLIENT` has requests that were rejected.",
         text::shown(name)
     ))
 }

@@ -97,14 +97,24 @@ impl Client {
         query: &impl Serialize,
         mut each: impl FnMut(&str),
     ) -> Result<(), Failure> {
+        for line in BufReader::new(self.download(path, query)?.into_reader()).lines() {
+            each(&line.map_err(|why| self.unreachable(&why.to_string()))?);
+        }
+        Ok(())
+    }
+
+    /// Gets the text at `path` as it is.
+    pub(super) fn text(&self, path: &str) -> Result<String, Failure> {
+        std::io::read_to_string(self.download(path, &())?.into_reader())
+            .map_err(|why| self.unreachable(&why.to_string()))
+    }
+
+    fn download(&self, path: &str, query: &impl Serialize) -> Result<Body, Failure> {
         let response = self.send_get(path, query)?;
         if response.status() != 200 {
             return Err(self.read::<Value>(response).err().unwrap_or_else(|| self.another("")));
         }
-        for line in BufReader::new(response.into_body().into_reader()).lines() {
-            each(&line.map_err(|why| self.unreachable(&why.to_string()))?);
-        }
-        Ok(())
+        Ok(response.into_body())
     }
 
     /// Sends `body` to `path`.

@@ -18,12 +18,14 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     if wide {
         head.extend(["NAMESPACE", "REQUEST", "REQUEST ID", "UPSTREAM KEY", "CHANGED"]);
     }
+    let has_labels = keys.iter().any(|key| !key.label.is_empty());
+    head.extend(has_labels.then_some("LABEL"));
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
         let identity = if wide { key.identity.clone() } else { short(&key.identity) };
         let cause = match (key.cause, key.last_status) {
-            (Some(Cause::ErrorStatus), Some(status)) => format!("Status {status}"),
+            (Some(Cause::ErrorStatus) | None, Some(status)) => format!("Status {status}"),
             (cause, _) => cause.map_or("", Cause::label).to_owned(),
         };
         let mut cells = vec![
@@ -42,6 +44,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             let (request, id) = (key.request.clone(), key.request_id.clone());
             cells.extend([key.namespace.clone(), request, id, key.upstream_key.clone(), changed]);
         }
+        cells.extend(has_labels.then(|| name(&key.label)));
         table.add(cells);
     }
     table

@@ -1,5 +1,6 @@
 //! `keys list` and `keys show`.
 
+use latchkey_api::keys::KeyState;
 use latchkey_api::list::{KeyPage, KeyQuery};
 
 use super::failure::Failure;
@@ -13,7 +14,7 @@ const LIMIT: usize = 50;
 
 /// `keys list`.
 pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
-    let client = Client::new(&arguments.server)?;
+    let client = Client::new(&arguments.watched.server)?;
     let filters = find::query(&arguments.filters);
     let query = KeyQuery {
         stuck: arguments.stuck.then_some(true),
@@ -28,12 +29,14 @@ pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
     };
     let ApiResponse { text, body: page } =
         if arguments.all { find::all(&client, query)? } else { client.get("/keys", &query)? };
-    if arguments.server.json {
+    if arguments.watched.server.json {
         print_json(&text);
     } else {
         table(&page.keys, page.now_us, arguments.wide).print("");
     }
-    if arguments.deprecated.cursor.is_none() {
+    if arguments.filters.state == Some(KeyState::Completed) {
+        crate::say_aside("Completed keys are not listed. Find one with `latchkey keys show`.\n");
+    } else if arguments.deprecated.cursor.is_none() {
         let (number, limit) = (arguments.page.unwrap_or(1), arguments.limit.unwrap_or(LIMIT));
         crate::say_aside(&more(&page, number, limit));
     } else if let Some(next) = &page.next {
@@ -58,7 +61,7 @@ pub(super) fn show(arguments: &ShowArguments) -> Result<(), Failure> {
 
 /// How many keys match, and how to get the next page.
 fn more(page: &KeyPage, number: usize, limit: usize) -> String {
-    let open = if page.more { " The server looks at the first 10,000 open keys." } else { "" };
+    let open = if page.more { " The server looks at 50,000 open keys." } else { "" };
     match (page.total, page.keys.len()) {
         (0, _) => "No matching keys.\n".to_owned(),
         (1, 1) => "1 key.\n".to_owned(),

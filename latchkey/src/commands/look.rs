@@ -17,6 +17,9 @@ use crate::cli::shared::ServerArguments;
 /// The longest reason in lists, in characters.
 const REASON_SHOWN: usize = 60;
 
+/// The API's default for the entries of a page.
+const ENTRIES: usize = 100;
+
 const MICROSECONDS: u64 = 1_000_000;
 
 /// `gateways`.
@@ -60,18 +63,28 @@ pub(super) fn audit(arguments: &AuditArguments) -> Result<(), Failure> {
         actor: arguments.actor.clone(),
         action: arguments.action,
         subject: arguments.subject.clone(),
+        grouped: None,
         before: arguments.before,
         limit: arguments.limit,
     };
     if arguments.export {
         return client.lines("/audit/export", &query, print_json);
     }
-    let response = client.get::<AuditPage>("/audit", &query)?;
-    let AuditPage { entries, next } = response.body;
+    // The server looks at a limited number of entries for each page, so a page can be empty.
+    let mut page = client.get::<AuditPage>("/audit", &query)?.body;
+    let wanted = query.limit.unwrap_or(ENTRIES);
+    while page.next.is_some() && page.entries.len() < wanted {
+        let limit = Some(wanted - page.entries.len());
+        let rest = AuditQuery { before: page.next, limit, ..query.clone() };
+        let older = client.get::<AuditPage>("/audit", &rest)?.body;
+        page.entries.extend(older.entries);
+        page.next = older.next;
+    }
+    let AuditPage { entries, next } = &page;
     if arguments.server.json {
-        print_json(&response.text);
+        print_json(&serde_json::to_string(&page).unwrap_or_default());
     } else if !entries.is_empty() {
-        print(&log(&entries, arguments.wide));
+        print(&log(entries, arguments.wide));
     }
     let count = entries.len();
     let entries = if count == 1 { "entry" } else { "entries" };
@@ -85,7 +98,8 @@ pub(super) fn audit(arguments: &AuditArguments) -> Result<(), Failure> {
 }
 
 fn log(entries: &[AuditEntry], wide: bool) -> String {
-    let mut head = vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "OUTCOME", "REASON"];
+    let mut head =
+        vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "LABEL", "OUTCOME", "REASON"];
     if wide {
         head.extend(["INTENT", "REQUEST"]);
     }
@@ -102,6 +116,7 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
             entry.address.clone(),
             format!("{}{force}", entry.action.name()),
             subject,
+            entry.label.clone().unwrap_or_default(),
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
         ];
@@ -129,7 +144,10 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::SignIn
             | Action::SignOut
             | Action::AcknowledgeLoss
-            | Action::Restore,
+            | Action::Restore
+            | Action::Settle
+            | Action::RaiseBudget
+            | Action::ShareReport,
         ) => "done",
     }
 }

@@ -38,8 +38,12 @@ fn facts(detail: &KeyDetail) -> String {
         name => name.to_owned(),
     };
     let status = key.last_status.map(|status| status.to_string()).unwrap_or_default();
+    let rejected = detail.last_rejected_at_us.filter(|_| detail.rejected_retries > 0);
+    let rejected =
+        rejected.map(|at_us| format!("{}, the last at {}", detail.rejected_retries, ago(at_us)));
     fields(&[
         ("key", name),
+        ("label", key.label.clone()),
         ("state", format!("{}{too_long}: {}", key.state.label(), meaning(key))),
         ("why", key.why().unwrap_or_default()),
         ("request", key.request.clone()),
@@ -50,6 +54,15 @@ fn facts(detail: &KeyDetail) -> String {
         ("gateway", key.gateway.clone()),
         ("last status", status),
         ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
+        ("rejected retries", rejected.unwrap_or_default()),
+        (
+            "rejected other requests",
+            if detail.mismatches > 0 {
+                format!("{}, which did not run", detail.mismatches)
+            } else {
+                String::new()
+            },
+        ),
         ("first used", ago(key.created_at_us)),
         ("changed", ago(key.changed_at_us)),
         ("expires", format!("{} (in {left})", text::time(expires))),

@@ -1,21 +1,19 @@
-//! `stats` and `budgets`.
+//! `stats`.
 
-use latchkey_api::budgets::BudgetList;
 use latchkey_api::keys::KeyState;
-use latchkey_api::statistics::{By, Statistics, StatisticsQuery, Sums, Whole};
+use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, Whole};
 
 use super::failure::Failure;
 use super::http::Client;
 use super::print;
 use super::table::{Table, fields};
 use crate::cli::operator::StatsArguments;
-use crate::cli::shared::ServerArguments;
 
 /// Stands for all rules or clients.
-const ALL: &str = "(all)";
+pub(super) const ALL: &str = "(all)";
 
 /// Stands for requests that are counted under no rule.
-const NO_RULE: &str = "(no rule)";
+pub(super) const NO_RULE: &str = "(no rule)";
 
 /// `stats`.
 pub(super) fn stats(arguments: &StatsArguments) -> Result<(), Failure> {
@@ -23,17 +21,51 @@ pub(super) fn stats(arguments: &StatsArguments) -> Result<(), Failure> {
         minutes: Some(arguments.minutes),
         by: Some(arguments.by),
         // JSON output has everything.
-        spans: Some(arguments.server.json),
+        spans: Some(arguments.watched.server.json),
         spans_from_s: None,
         rule: arguments.rule.clone(),
         client: arguments.client.clone(),
     };
-    Client::new(&arguments.server)?.show("/statistics", &query, |statistics: Statistics| {
+    let client = Client::new(&arguments.watched.server)?;
+    client.show("/statistics", &query, |statistics: Statistics| {
         let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
         let none = format!("No requests in the last {} minutes.\n", arguments.minutes);
         sums(&statistics.wholes, unnamed).print(&none);
+        observed(&statistics.wholes);
         print(&format!("\n{}", now(&statistics)));
-    })
+    })?;
+    // Older servers do not count them.
+    if !arguments.watched.server.json
+        && let Ok(savings) = client.get::<Savings>("/savings", &())
+        && let Some((saved, trend)) = savings.body.sentences()
+    {
+        print(&format!("\n{saved} {trend}\n"));
+    }
+    Ok(())
+}
+
+/// What rules in observe mode would have done, if there are any.
+fn observed(wholes: &[Whole]) {
+    let heads = [
+        "RULE",
+        "CLIENT",
+        "OBSERVED",
+        "RAN TWICE",
+        "PREVENTABLE",
+        "LIKE RETRIES",
+        "WOULD REJECT",
+        "WOULD BLOCK",
+    ];
+    let mut table = Table::new(&heads);
+    let observing: Vec<_> = wholes.iter().filter(|it| it.sums.observed.requests > 0).collect();
+    for Whole { rule, client, sums: Sums { observed: it, .. }, .. } in &observing {
+        let numbers =
+            [it.requests, it.ran_twice(), it.prevented, it.alike, it.would_reject(), it.blocked];
+        table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
+    }
+    if !observing.is_empty() {
+        print(&format!("\nObserve mode\n{}", table.lines()));
+    }
 }
 
 /// Request outcomes, a line for each rule or client.
@@ -53,8 +85,13 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "STATE",
         "CLAIM P50",
         "CLAIM P99",
+        "UPSTREAM ERRORS",
     ]);
-    for whole in wholes {
+    // Failures count under no rule, but their rule's line has them as upstream errors.
+    let has_more = |it: &&Whole| {
+        !it.rule.is_empty() || it.requests + it.sums.unkeyed + it.sums.state_failures > 0
+    };
+    for whole in wholes.iter().filter(has_more) {
         let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
         table.add([
             if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
@@ -71,6 +108,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
             whole.sums.state_failures.to_string(),
             bound(whole, whole.claim_p50_ms),
             bound(whole, whole.claim_p99_ms),
+            whole.sums.failed().to_string(),
         ]);
     }
     table
@@ -109,35 +147,4 @@ fn now(statistics: &Statistics) -> String {
         ("restored, ever", ever.restored.to_string()),
         ("expired unresolved, ever", ever.expired_unresolved.to_string()),
     ])
-}
-
-/// `budgets`.
-pub(super) fn budgets(server: &ServerArguments) -> Result<(), Failure> {
-    Client::new(server)?.show("/budgets", &(), |BudgetList { budgets }| {
-        let mut table = Table::new(&[
-            "RULE",
-            "CLIENT",
-            "USED",
-            "LIMIT",
-            "LEFT",
-            "REJECTED/MIN",
-            "FIRST",
-            "RATIO",
-            "WINDOW",
-        ]);
-        for budget in budgets {
-            table.add([
-                budget.rule,
-                budget.client.unwrap_or_else(|| ALL.to_owned()),
-                budget.spent.to_string(),
-                budget.quota.to_string(),
-                budget.left.to_string(),
-                budget.shed_in_a_minute.to_string(),
-                budget.first_executions.to_string(),
-                format!("{} + {}/s", budget.ratio, budget.min_per_s),
-                format!("{}s", budget.window_s),
-            ]);
-        }
-        table.print("No retry budget activity in the last hour.\n");
-    })
 }

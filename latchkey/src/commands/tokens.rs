@@ -63,7 +63,7 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     ));
     if matches!(secrets, GatewaySecrets::None) && *role == Role::Operator {
         crate::say_aside(
-            "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or secret_file \
+            "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE \
              before you create a token.\n",
         );
     }

@@ -1,4 +1,4 @@
-//! HTTP/1.1 connections, with or without TLS.
+//! Connections, with or without TLS.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -23,8 +23,10 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 use webpki::EndEntityCert;
 
+use super::http2;
+
 /// The time limit for the first request, with the TLS handshake.
-const FIRST_REQUEST: Duration = Duration::from_secs(10);
+pub(super) const FIRST_REQUEST: Duration = Duration::from_secs(10);
 
 /// The time limit for later requests. Gateways should close idle connections earlier, so that they never
 /// use one that is closing.
@@ -84,6 +86,11 @@ async fn greet(
         Ok(stream) => {
             let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
             caller.identify(certificates.first().map(names).unwrap_or_default());
+            if stream.get_ref().1.alpn_protocol() == Some(http2::ALPN) {
+                // It has its own limit for strangers.
+                has_asked.store(true, Ordering::Relaxed);
+                return http2::answer(stream, caller, served, stop).await;
+            }
             answer(stream, caller, served, stop, has_asked).await;
         }
         Err(error) => debug!(%error, "TLS handshake failed"),

@@ -7,15 +7,16 @@ use std::time::Duration;
 
 use axum::{Extension, Router};
 use latchkey_state::endpoint::Caller;
+use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tracing::warn;
 
-use super::ServeError;
 use super::connection::{Served, converse, stopped};
 use super::connections::{Connections, Strangers};
 use super::files::Certificate;
+use super::{ServeError, http2};
 use latchkey_admin_api::Peer;
 
 /// The length of the kernel's queue.
@@ -42,7 +43,7 @@ pub(super) struct Door {
     listener: TcpListener,
     address: SocketAddr,
     connections: Connections,
-    head_bytes: usize,
+    is_admin: bool,
     certificate: Option<Certificate>,
 }
 
@@ -76,9 +77,7 @@ impl Socket {
         let (listener, address) = listen().map_err(|why| refused(field, address, why))?;
         let is_admin = field == "admin_listen";
         let connections = Connections::none(connections, is_admin);
-        // Only browsers bring cookies.
-        let head_bytes = if is_admin { 64 << 10 } else { 16 << 10 };
-        Ok(Door { listener, address, connections, head_bytes, certificate })
+        Ok(Door { listener, address, connections, is_admin, certificate })
     }
 }
 
@@ -118,7 +117,9 @@ impl Door {
 
     /// Serves `routes` until `stop` is true, then finishes accepted requests.
     pub(super) async fn serve(self, routes: Router, mut stop: watch::Receiver<bool>) {
-        let Self { listener, connections, head_bytes, certificate, .. } = self;
+        let Self { listener, connections, is_admin, certificate, .. } = self;
+        // Only browsers bring cookies.
+        let head_bytes = if is_admin { 64 << 10 } else { 16 << 10 };
         let mut strangers = Strangers::default();
         loop {
             let accept = async {
@@ -131,7 +132,7 @@ impl Door {
             };
             let peer = Peer(stream.peer_addr().ok().map(|peer| peer.ip()));
             let served = Served { routes: routes.clone().layer(Extension(peer)), head_bytes };
-            let tls = certificate.as_ref().map(|it| TlsAcceptor::from(it.borrow().config.clone()));
+            let tls = certificate.as_ref().map(|it| acceptor(&it.borrow().config, is_admin));
             let caller = Arc::new(Caller::default());
             let serving = converse(stream, tls, caller.clone(), served, stop.clone(), permit);
             strangers.add(caller, tokio::spawn(serving).abort_handle(), connections.count());
@@ -139,6 +140,15 @@ impl Door {
         drop(listener);
         connections.gone().await;
     }
+}
+
+/// Browsers open only six connections with HTTP/1.1, so they get HTTP/2.
+fn acceptor(config: &Arc<ServerConfig>, is_admin: bool) -> TlsAcceptor {
+    let mut config = Arc::clone(config);
+    if is_admin {
+        Arc::make_mut(&mut config).alpn_protocols.insert(0, http2::ALPN.to_vec());
+    }
+    config.into()
 }
 
 async fn accept(listener: &TcpListener) -> TcpStream {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_state::budgets::DEPOSIT_INTERVAL;
+use latchkey_state::budgets::{self, DEPOSIT_INTERVAL};
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Endpoint;
 use latchkey_state::statistics::{self, FLUSH_INTERVAL};
@@ -23,6 +23,12 @@ const SWEEP_RECORDS: usize = 500;
 
 /// The pause between steps, for batches.
 const SWEEP_PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause while there is more to delete. Keys must go as fast as they can come.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
+
+/// How many of the index's 256 pages a sweep looks at.
+const SWEPT_PAGES: u8 = 8;
 
 /// Slow stores get probes too, so they must be rare. The next one comes before a failure is [`READY`] old.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -102,12 +108,12 @@ pub(super) async fn deposit(endpoint: Endpoint) {
     }
 }
 
-/// Writes the statistics to the store. After an error, the next flush writes them.
-pub(super) async fn statistics(endpoint: Endpoint, driver: Arc<Driver>) {
+/// Writes statistics and other evidence to the store. After an error, the next flush writes them.
+pub(super) async fn flush(endpoint: Endpoint) {
     let mut due = every(FLUSH_INTERVAL);
     loop {
         due.tick().await;
-        report(endpoint.statistics().flush(&driver).await);
+        report(endpoint.flush(false).await);
     }
 }
 
@@ -117,15 +123,6 @@ pub(super) async fn namespaces(endpoint: Endpoint, driver: Arc<Driver>) {
     loop {
         due.tick().await;
         report(namespaces::add(&driver, endpoint.gateways(), &mut known).await);
-    }
-}
-
-/// Writes the aliases of completed keys to the store.
-pub(super) async fn aliases(driver: Arc<Driver>) {
-    let mut due = every(FLUSH_INTERVAL);
-    loop {
-        due.tick().await;
-        report(driver.flush_aliases().await);
     }
 }
 
@@ -177,7 +174,7 @@ async fn sweep_all(driver: &Driver, audit_retention: Duration) -> Result<usize, 
         if after.is_none() && step.dropped < SWEEP_RECORDS {
             break;
         }
-        sleep(SWEEP_PAUSE).await;
+        sleep(if step.dropped < SWEEP_RECORDS { SWEEP_PAUSE } else { BUSY_PAUSE }).await;
     }
     // Entries have their time as their number.
     let oldest = driver.moment().now.0.saturating_sub(audit_retention.as_secs() * 1_000_000);
@@ -186,5 +183,7 @@ async fn sweep_all(driver: &Driver, audit_retention: Duration) -> Result<usize, 
     }
     // More than one server adds between two sweeps.
     statistics::sweep(driver, 8).await?;
+    budgets::sweep(driver).await?;
+    driver.sweep_index((0..SWEPT_PAGES).map(|_| getrandom::u32().unwrap_or(0) as u8)).await?;
     Ok(dropped)
 }

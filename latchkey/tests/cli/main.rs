@@ -1,7 +1,9 @@
 //! The commands for operators, against a server with a SQLite store.
 
 mod deprecated;
+mod night;
 mod refusals;
+mod settle;
 mod tokens;
 mod world;
 

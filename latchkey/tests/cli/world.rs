@@ -86,6 +86,14 @@ impl World {
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }
 
+    /// Another attempt with `key`.
+    pub(crate) fn retry(&self, key: &str) {
+        self.filter(
+            key,
+            FilterEvent::Claim(Claim { execution: ExecutionId([99; 16]), ..claim(key) }),
+        );
+    }
+
     fn filter(&self, key: &str, event: FilterEvent) -> Reply {
         let event = Event::Filter { void_after: StoreTime(1 << 53), event };
         let identity = Identity::from_hex(&identity(key)).unwrap();
@@ -135,6 +143,7 @@ fn claim(key: &str) -> Claim {
             request_id: format!("request-of-{key}"),
             scope: None,
             host: String::new(),
+            label: String::new(),
         },
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),

@@ -1,6 +1,7 @@
 //! The server as a process: its messages, its errors, and how it ends.
 
 mod full;
+mod http2;
 mod metrics;
 mod output;
 mod parts;

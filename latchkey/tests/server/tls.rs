@@ -9,13 +9,14 @@ use latchkey_harness::latchkey::{Home, Server};
 use latchkey_harness::wait::eventually;
 use latchkey_state::tls::{authorities, certificates, private_key, provider};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rustls::client::WantsClientCert;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use rustls::{ClientConfig, ClientConnection, ConfigBuilder, StreamOwned};
 
-const NAME: &str = "latchkey.internal";
+pub(crate) const NAME: &str = "latchkey.internal";
 
 /// An authority, which also issues the certificates of a server and of callers.
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate and its key, PEM.
 struct Identity {
@@ -26,7 +27,7 @@ struct Identity {
 // === impl Authority ===
 
 impl Authority {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, "authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -46,10 +47,17 @@ impl Authority {
     }
 
     /// The flags of a server in `home` with a new certificate.
-    fn flags(&self, home: &Home) -> Vec<String> {
+    pub(crate) fn flags(&self, home: &Home) -> Vec<String> {
         replace(home, &self.issue());
         let flag = |flag: &str, file| format!("{flag}={}", home.path(file).display());
         vec![flag("--tls-cert-file", "cert.pem"), flag("--tls-key-file", "key.pem")]
+    }
+
+    /// A client that trusts it.
+    pub(crate) fn client(&self) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+        let config = ClientConfig::builder_with_provider(provider());
+        let config = config.with_safe_default_protocol_versions().unwrap();
+        config.with_root_certificates(authorities(self.0.pem().as_bytes()).unwrap())
     }
 
     /// The certificate that a server shows, and what it responds to a GET.
@@ -59,10 +67,7 @@ impl Authority {
         path: &str,
         identity: Option<&Identity>,
     ) -> std::io::Result<(CertificateDer<'static>, String)> {
-        let roots = authorities(self.0.pem().as_bytes()).unwrap();
-        let config = ClientConfig::builder_with_provider(provider());
-        let config = config.with_safe_default_protocol_versions().unwrap();
-        let config = config.with_root_certificates(roots);
+        let config = self.client();
         let config = match identity {
             None => config.with_no_client_auth(),
             Some(Identity { certificate, key }) => {
@@ -87,7 +92,7 @@ fn replace(home: &Home, identity: &Identity) {
     std::fs::write(home.path("key.pem"), &identity.key).unwrap();
 }
 
-fn serve(home: &Home, flags: &[String]) -> Server {
+pub(crate) fn serve(home: &Home, flags: &[String]) -> Server {
     home.serve(&flags.iter().map(String::as_str).collect::<Vec<_>>(), &[])
 }
 

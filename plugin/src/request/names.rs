@@ -43,6 +43,7 @@ impl Plan {
         let namings: Vec<_> = [present].into_iter().chain(previous).collect();
         let with_one_part: Vec<_> =
             namings.iter().filter_map(|(key, rest)| Some((key.with_one_part()?, *rest))).collect();
+        let label = request.label(&rule.label);
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
         for (key, (namespace, client, scope, recipes)) in namings.into_iter().chain(with_one_part) {
             let Some(client) = client.clone() else { continue };
@@ -54,6 +55,7 @@ impl Plan {
                 host: self.unusual_host(),
                 request: evidence::request(rule, &self.headers, &key.other_parts),
                 request_id: evidence::request_id(rule, &self.headers),
+                label: label.clone(),
                 client,
             };
             match names.iter_mut().find(|(it, _)| *it == subject) {

@@ -43,7 +43,7 @@ impl Driver {
     }
 
     /// The same for several entries at once. `decide` also gets the place of the name in `names`.
-    pub(super) async fn update_all<T>(
+    pub(crate) async fn update_all<T>(
         &self,
         collection: Collection,
         names: &[Name],

@@ -228,7 +228,7 @@ impl Driver {
 }
 
 fn repeated(name: Name, record: Record) -> Incident {
-    let Subject { rule, client, request_id, .. } = record.subject;
+    let Subject { rule, client, request_id, label, .. } = record.subject;
     let upstream_key = record.candidate.derived_key;
     tracing::error!(identity = ?name, rule, client, request_id, upstream_key, "a request ran again, because the store had lost its key");
     Incident {
@@ -236,6 +236,7 @@ fn repeated(name: Name, record: Record) -> Incident {
         rule,
         client,
         request_id,
+        label,
         kind: IncidentKind::SuspectedDuplicate,
     }
 }

@@ -13,7 +13,7 @@ use latchkey_core::transition::{self, Env, Step};
 use latchkey_core::wire::encode_record;
 use tracing::warn;
 
-use super::aliases;
+use super::index::Names;
 use super::recent::Written;
 use super::stored::{kept, read};
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
@@ -47,8 +47,8 @@ struct Turn<'o> {
     clock: Option<StoreTime>,
     replies: Vec<Reply>,
     incidents: Vec<Incident>,
-    /// The alias of a completed key, and when the key expires.
-    alias: Option<(Name, StoreTime)>,
+    /// The names of a key that has just been completed.
+    names: Option<Names>,
     /// Set when the replies are final, or an error replaces them.
     ended: Option<Result<(), StoreError>>,
 }
@@ -92,8 +92,8 @@ impl Driver {
             let ended = turn.ended.unwrap_or_else(|| Err(busy()));
             if ended.is_ok() {
                 incidents.extend(turn.incidents.into_iter().inspect(log));
-                if let Some((alias, expires_at)) = turn.alias {
-                    self.aliases.add(alias, Identity(turn.name.0), expires_at);
+                if let Some(names) = turn.names {
+                    self.index.add(names);
                 }
             }
             let mut replies = turn.replies.into_iter();
@@ -234,7 +234,7 @@ impl<'o> Turn<'o> {
             clock,
             replies,
             incidents,
-            alias: None,
+            names: None,
             ended,
         }
     }
@@ -311,7 +311,7 @@ impl<'o> Turn<'o> {
         self.replies.clear();
         self.incidents.clear();
         // A completed record no longer has its key.
-        let mut alias = record.as_ref().and_then(|it| aliases::name_of(&it.subject));
+        let mut key = record.as_ref().map(|it| it.subject.key.clone()).unwrap_or_default();
         for (_, operation) in self.operations {
             if self.is_void(operation) {
                 self.replies.push(Reply::Void);
@@ -324,14 +324,16 @@ impl<'o> Turn<'o> {
                 Some(_) | None => transition::apply(record, &operation.event, &env),
             };
             self.incidents.extend(incidents(operation, &step));
-            alias = alias.or_else(|| subject(operation).and_then(aliases::name_of));
+            if let Some(subject) = subject(operation).filter(|_| key.is_empty()) {
+                key.clone_from(&subject.key);
+            }
             record = step.record;
             changed |= step.changed;
             counts.add_all(&step.counts);
             self.replies.push(step.reply);
         }
-        self.alias =
-            alias.zip(record.as_ref().filter(|it| !it.unresolved()).map(Record::expires_at));
+        let completed = record.as_ref().filter(|it| changed && !it.unresolved());
+        self.names = completed.map(|record| Names::of(self.name, record, &key));
         (record, changed, counts)
     }
 
@@ -434,8 +436,8 @@ fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Inciden
     let incident = |(happened, kind): (bool, IncidentKind)| {
         let subject = subject.filter(|_| happened)?;
         let (rule, client) = (subject.rule.clone(), subject.client.clone());
-        let request_id = subject.request_id.clone();
-        Some(Incident { identity: operation.identity, rule, client, request_id, kind })
+        let (request_id, label) = (subject.request_id.clone(), subject.label.clone());
+        Some(Incident { identity: operation.identity, rule, client, request_id, label, kind })
     };
     kinds.map(incident).into_iter().flatten()
 }

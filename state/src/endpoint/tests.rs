@@ -498,8 +498,8 @@ async fn request_outcomes_are_counted_by_rule_and_client() {
     assert_eq!(others.map(|it| n(&[it])), [1, 1, 1]);
     let times = [Statistic::ClaimTime, Statistic::CompleteTime];
     assert_eq!(times.map(|time| (0..BUCKETS).map(|at| n(&[time(at)])).sum::<u64>()), [4, 1]);
-    let clashes = bench.endpoint.statistics().clashes(StoreTime(0));
-    let known: Vec<_> = clashes.iter().map(|it| (&*it.client, it.conflicts)).collect();
+    let clashes = bench.endpoint.statistics().rejections().clashes(&bench.driver).await.unwrap();
+    let known: Vec<_> = clashes.iter().map(|(_, it)| (&*it.client, it.conflicts)).collect();
     assert_eq!(known, [("acme", 1)], "which key it was that two requests came with");
 }
 

@@ -1,20 +1,27 @@
-//! What a server has found last, for operators.
+//! What servers have found last, for operators.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeMap;
 
+use latchkey_core::hex;
+use latchkey_core::identity::framed_digest;
 use latchkey_core::observe::Finding;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
+use serde::{Deserialize, Serialize};
 
-use crate::statistics::Statistic;
+use crate::pending::Evidence;
+use crate::statistics::{Statistic, Width};
+
+/// A finding stays as long as the statistics that count it.
+const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
 
 /// The most findings: a few screens of them. The oldest makes room.
 pub const LISTED_MAX: usize = 512;
 
 /// What a rule would have done with a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum What {
     /// It ran twice. The rule would have prevented that.
     Prevented,
@@ -31,7 +38,7 @@ pub enum What {
 }
 
 /// A finding.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
     /// What the rule would have done.
     pub what: What,
@@ -49,15 +56,13 @@ pub struct Listed {
     pub rejected: String,
     /// How often it was found.
     pub count: u64,
-    /// When it was found last.
-    pub last: StoreTime,
+    /// When it was found last, in µs.
+    pub last_at_us: u64,
 }
 
-/// A request by its name, or all rejected requests of a client with the same path and reason.
-type Key = (What, String, String, Vec<u8>);
-
-#[derive(Debug, Default)]
-pub(super) struct List(Mutex<HashMap<Key, Listed>>);
+/// An entry for each request, or for all rejected requests of a client with the same path and reason.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct List(BTreeMap<String, Listed>);
 
 // === impl What ===
 
@@ -90,7 +95,7 @@ impl From<Finding> for What {
 
 impl List {
     pub(super) fn add(
-        &self,
+        &mut self,
         now: StoreTime,
         what: What,
         observation: &Observation,
@@ -100,15 +105,8 @@ impl List {
         let rejected = if what == What::Rejected { rejected.as_str() } else { "" };
         let name =
             if rejected.is_empty() { name.clone() } else { (rejected.to_owned() + request).into() };
-        let mut found = self.lock();
-        let key = (what, rule.clone(), client.clone(), name);
-        if !found.contains_key(&key) && found.len() >= LISTED_MAX {
-            // Clients can make up any number of paths, but no duplicates.
-            let rank = |(_, it): &(&Key, &Listed)| (it.what != What::Rejected, it.last);
-            let oldest = found.iter().min_by_key(rank).map(|(key, _)| key.clone());
-            oldest.map(|key| found.remove(&key));
-        }
-        let count = found.get(&key).map_or(0, |it| it.count) + 1;
+        let kind = [what.statistic().position() as u8];
+        let key = framed_digest([&kind, rule.as_bytes(), client.as_bytes(), &name]);
         let listed = Listed {
             what,
             rule: rule.clone(),
@@ -117,20 +115,43 @@ impl List {
             request_id: request_id.to_owned(),
             other_request_id: other_request_id.to_owned(),
             rejected: rejected.to_owned(),
-            count,
-            last: now,
+            count: 1,
+            last_at_us: now.0,
         };
-        found.insert(key, listed);
+        self.put(hex::encode(&key[..12]), listed);
     }
 
-    pub(super) fn list(&self) -> Vec<Listed> {
-        let mut list: Vec<_> = self.lock().values().cloned().collect();
-        list.sort_by_key(|it| Reverse(it.last));
+    fn put(&mut self, key: String, mut listed: Listed) {
+        listed.count += self.0.get(&key).map_or(0, |it| it.count);
+        self.0.insert(key, listed);
+        if self.0.len() > LISTED_MAX {
+            // Clients can make up any number of paths, but no duplicates.
+            let oldest =
+                self.0.iter().min_by_key(|(_, it)| (it.what != What::Rejected, it.last_at_us));
+            oldest.map(|(key, _)| key.clone()).map(|key| self.0.remove(&key));
+        }
+    }
+
+    pub(super) fn list(self) -> Vec<Listed> {
+        let mut list: Vec<_> = self.0.into_values().collect();
+        list.sort_by_key(|it| Reverse(it.last_at_us));
         list
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Listed>> {
-        // Entries are independent, so a poisoned lock is safe to use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl Evidence for List {
+    const KIND: &str = "observations";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        self.0.retain(|_, it| now.since(StoreTime(it.last_at_us)) <= KEPT_US);
+        later.0.iter().for_each(|(key, listed)| self.put(key.clone(), listed.clone()));
+    }
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(KEPT_US)
+    }
+
+    fn delay_s(&self) -> u64 {
+        2
     }
 }

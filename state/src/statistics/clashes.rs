@@ -1,184 +1,133 @@
-//! Keys that were rejected because another request has them, and how often.
+//! Keys that were rejected because another request has them, or whose request may have run twice.
 //!
-//! This shows which key a client sends again and again, or with another body. It is a hint to look
-//! at a key. Each server has its own list in memory. It has a limit: the key that was rejected
-//! longest ago makes room.
-//!
-//! The list has identities only, not the keys of clients.
+//! This shows which key a client sends again and again, or with another body. The list has identities and
+//! labels, not the keys of clients. The key that was rejected longest ago makes room.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::collections::BTreeMap;
 
 use latchkey_core::identity::Identity;
 use latchkey_core::time::StoreTime;
+use serde::{Deserialize, Serialize};
 
-use super::note::CountedOperation;
-use super::{Note, Statistic};
-use crate::{Incident, IncidentKind};
+use super::Width;
+use crate::pending::Evidence;
 
 /// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
-pub const CLASHES_MAX: usize = 512;
+const CLASHES_MAX: usize = 512;
 
-/// How long a key stays after its last rejection, in s.
-pub const CLASH_KEPT_S: u64 = 3_600;
+/// A key stays as long as the statistics that count its rejections.
+const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
 
 /// A key that was rejected recently.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Clash {
-    /// The key.
-    pub identity: Identity,
     /// The rule of the last rejected request.
     pub rule: String,
-    /// The client of the last rejected request.
+    /// Its client.
     pub client: String,
-    /// How often another request with it was running.
+    /// Its label, unless it was a different request.
+    pub label: String,
+    /// How often another request with the key was running.
     pub conflicts: u64,
     /// How often it belonged to another request.
     pub mismatches: u64,
     /// How often its request may have run twice.
     pub duplicates: u64,
-    /// When it was last rejected, by the store's clock.
-    pub last: StoreTime,
+    /// When it was last rejected, in µs.
+    pub last_at_us: u64,
 }
 
-/// The keys that were rejected recently.
-#[derive(Debug, Default)]
-pub(super) struct Clashes(Mutex<HashMap<Identity, Clash>>);
-
-// === impl Clashes ===
+/// The keys that were rejected recently, by identity.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Clashes(BTreeMap<String, Clash>);
 
 impl Clashes {
-    /// Adds the conflicts and mismatches among `notes`.
-    pub(super) fn note(&self, now: StoreTime, notes: &[Note]) {
-        for note in notes {
-            let (conflicts, mismatches) = match note.what {
-                Some(Statistic::Conflicts) => (1, 0),
-                Some(Statistic::Mismatches) => (0, 1),
-                Some(_) | None => continue,
-            };
-            let CountedOperation::Claim(who) = &note.counted else { continue };
-            self.add(now, who.identity, (&who.rule, &who.client), |clash| {
-                clash.conflicts += conflicts;
-                clash.mismatches += mismatches;
-            });
+    pub(super) fn add(&mut self, identity: Identity, clash: Clash) {
+        self.put(identity.to_hex(), clash);
+    }
+
+    fn put(&mut self, identity: String, mut clash: Clash) {
+        if let Some(earlier) = self.0.get(&identity) {
+            clash.conflicts += earlier.conflicts;
+            clash.mismatches += earlier.mismatches;
+            clash.duplicates += earlier.duplicates;
+            clash.last_at_us = clash.last_at_us.max(earlier.last_at_us);
+        }
+        self.0.insert(identity, clash);
+        if self.0.len() > CLASHES_MAX {
+            // Suspected duplicates matter more than conflicts.
+            let oldest = self.0.iter().min_by_key(|(_, it)| (it.duplicates > 0, it.last_at_us));
+            oldest.map(|(identity, _)| identity.clone()).map(|it| self.0.remove(&it));
         }
     }
 
-    /// Notes a key whose request may have run twice.
-    pub(super) fn note_incident(&self, now: StoreTime, incident: &Incident) {
-        if incident.kind == IncidentKind::SuspectedDuplicate {
-            let whose = (incident.rule.as_str(), incident.client.as_str());
-            self.add(now, incident.identity, whose, |clash| clash.duplicates += 1);
-        }
-    }
-
-    fn add(
-        &self,
-        now: StoreTime,
-        identity: Identity,
-        (rule, client): (&str, &str),
-        count: impl FnOnce(&mut Clash),
-    ) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if !keys.contains_key(&identity) {
-            make_room(&mut keys);
-        }
-        let clash = keys.entry(identity).or_insert_with(|| Clash {
-            identity,
-            rule: String::new(),
-            client: String::new(),
-            conflicts: 0,
-            mismatches: 0,
-            duplicates: 0,
-            last: now,
+    /// Suspected duplicates first, then the most frequent.
+    pub(super) fn list(self) -> Vec<(String, Clash)> {
+        let mut list: Vec<_> = self.0.into_iter().collect();
+        list.sort_by_key(|(_, it)| {
+            Reverse((it.duplicates, it.conflicts + it.mismatches, it.last_at_us))
         });
-        rule.clone_into(&mut clash.rule);
-        client.clone_into(&mut clash.client);
-        clash.last = now;
-        count(clash);
-    }
-
-    /// The keys rejected within [`CLASH_KEPT_S`] before `now`, the most frequent first.
-    pub(super) fn list(&self, now: StoreTime) -> Vec<Clash> {
-        let from = now.0.saturating_sub(CLASH_KEPT_S * 1_000_000);
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.retain(|_, clash| clash.last.0 >= from);
-        let mut list: Vec<_> = keys.values().cloned().collect();
-        drop(keys);
-        let order = |it: &Clash| {
-            let refused = it.conflicts + it.mismatches;
-            (Reverse(it.duplicates), Reverse(refused), Reverse(it.last), it.identity)
-        };
-        list.sort_by_key(order);
         list
     }
 }
 
-fn make_room(keys: &mut HashMap<Identity, Clash>) {
-    if keys.len() < CLASHES_MAX {
-        return;
+impl Evidence for Clashes {
+    const KIND: &str = "clashes";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        self.0.retain(|_, it| now.since(StoreTime(it.last_at_us)) <= KEPT_US);
+        later.0.iter().for_each(|(identity, clash)| self.put(identity.clone(), clash.clone()));
     }
-    // Suspected duplicates matter more than conflicts.
-    let order = |clash: &&Clash| (clash.duplicates > 0, clash.last, clash.identity);
-    let oldest = keys.values().min_by_key(order);
-    if let Some(identity) = oldest.map(|clash| clash.identity) {
-        keys.remove(&identity);
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(KEPT_US)
+    }
+
+    fn delay_s(&self) -> u64 {
+        if self.0.values().any(|it| it.duplicates > 0) { 0 } else { 5 }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::note::Who;
     use super::*;
 
-    fn refused(number: u16, what: Statistic) -> Note {
+    fn identity(number: u16) -> Identity {
         let mut identity = [0; 32];
         identity[..2].copy_from_slice(&number.to_be_bytes());
-        let who = Who {
-            identity: Identity(identity),
-            rule: "payments".to_owned(),
-            client: "anna".to_owned(),
-        };
-        Note { counted: CountedOperation::Claim(who), what: Some(what) }
+        Identity(identity)
     }
 
-    const fn at(seconds: u64) -> StoreTime {
-        StoreTime(seconds * 1_000_000)
+    fn conflict(last_at_us: u64) -> Clash {
+        Clash { conflicts: 1, last_at_us, ..Clash::default() }
     }
 
     #[test]
     fn the_key_that_is_rejected_most_comes_first() {
-        let clashes = Clashes::default();
-        let notes = [
-            refused(1, Statistic::Conflicts),
-            refused(2, Statistic::Conflicts),
-            refused(2, Statistic::Mismatches),
-            refused(3, Statistic::Replays),
-        ];
-        clashes.note(at(10), &notes);
-        let list = clashes.list(at(11));
-        let found: Vec<_> =
-            list.iter().map(|it| (it.identity.0[1], it.conflicts, it.mismatches)).collect();
-        assert_eq!(found, [(2, 1, 1), (1, 1, 0)], "a replay is no refusal");
+        let mut clashes = Clashes::default();
+        [1, 2, 2].into_iter().for_each(|number| clashes.add(identity(number), conflict(10)));
+        let found: Vec<_> = clashes.list().into_iter().map(|(it, n)| (it, n.conflicts)).collect();
+        assert_eq!(found, [(identity(2).to_hex(), 2), (identity(1).to_hex(), 1)]);
     }
 
     #[test]
-    fn the_key_that_was_rejected_longest_ago_makes_room() {
-        let clashes = Clashes::default();
-        for number in 0..=u16::try_from(CLASHES_MAX).unwrap() {
-            clashes.note(at(u64::from(number)), &[refused(number, Statistic::Conflicts)]);
-        }
-        let list = clashes.list(at(600));
-        assert_eq!(list.len(), CLASHES_MAX);
-        assert!(list.iter().all(|clash| clash.identity.0[..2] != [0, 0]));
+    fn the_oldest_key_makes_room_unless_it_may_have_run_twice() {
+        let mut clashes = Clashes::default();
+        clashes.add(identity(0), Clash { duplicates: 1, ..Clash::default() });
+        (1..=512).for_each(|number| clashes.add(identity(number), conflict(number.into())));
+        let has = |number| clashes.0.contains_key(&identity(number).to_hex());
+        assert_eq!((clashes.0.len(), has(0), has(1), has(2)), (CLASHES_MAX, true, false, true));
     }
 
     #[test]
     fn old_rejections_expire() {
-        let clashes = Clashes::default();
-        clashes.note(at(10), &[refused(1, Statistic::Conflicts)]);
-        assert_eq!(clashes.list(at(10 + CLASH_KEPT_S)).len(), 1);
-        assert_eq!(clashes.list(at(11 + CLASH_KEPT_S)), []);
+        let mut clashes = Clashes::default();
+        clashes.add(identity(1), conflict(10));
+        for (now, left) in [(10 + KEPT_US, 1), (11 + KEPT_US, 0)] {
+            clashes.merge(&Clashes::default(), StoreTime(now));
+            assert_eq!(clashes.0.len(), left);
+        }
     }
 }

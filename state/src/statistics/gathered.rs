@@ -11,13 +11,13 @@ use std::time::Duration;
 use latchkey_core::time::StoreTime;
 use latchkey_statistics::latency::bucket;
 
-use super::clashes::{Clash, Clashes};
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
-use super::{NO_RULE, Note, OTHERS, Statistic, Width, kept, seconds};
+use super::{NO_RULE, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
-/// The most pairs of rule and client that are counted separately in a minute.
+/// The most pairs of rule and client that are counted separately in a minute. As many again are if they
+/// have a rejection.
 pub const PAIRS_MAX: usize = 512;
 
 /// How many of them are named clients. The rest is for each rule's [`OTHERS`].
@@ -42,7 +42,7 @@ type Tally = [[u64; Statistic::COUNT]; PARTS];
 #[derive(Debug)]
 pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
-    clashes: Clashes,
+    rejections: Rejections,
     incidents: Incidents,
     /// Separates this server's entries from those of others, and from its own before a restart.
     server: u64,
@@ -53,6 +53,8 @@ pub struct Statistics {
 struct Span {
     rules: HashMap<Arc<str>, HashMap<Arc<str>, Box<Tally>>>,
     pairs: usize,
+    /// Further pairs, which are named because they had a rejection.
+    rejected: usize,
     /// Whether it has changed since the last write.
     changed: bool,
 }
@@ -63,7 +65,7 @@ impl Default for Statistics {
     fn default() -> Self {
         Self {
             spans: Mutex::default(),
-            clashes: Clashes::default(),
+            rejections: Rejections::default(),
             incidents: Incidents::default(),
             server: fastrand::u64(..),
         }
@@ -101,7 +103,7 @@ impl Statistics {
         if notes.is_empty() {
             return;
         }
-        self.clashes.note(now, notes);
+        self.rejections.note(now, notes);
         let at_s = seconds(now);
         let mut spans = self.lock();
         let span = open(&mut spans, at_s);
@@ -111,14 +113,20 @@ impl Statistics {
                     self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
                     (&*who.rule, &*who.client, Some(Statistic::ClaimTime(bucket(took))))
                 }
-                CountedOperation::Complete(who) => {
+                CountedOperation::Complete(who, _) => {
                     (&*who.rule, &*who.client, Some(Statistic::CompleteTime(bucket(took))))
                 }
-                CountedOperation::Fail => (NO_RULE, OTHERS, None),
+                CountedOperation::Fail(..) => (NO_RULE, OTHERS, None),
                 CountedOperation::Other => continue,
             };
             for what in [*what, time].into_iter().flatten() {
                 span.add(at_s, rule, client, what, 1);
+            }
+            if let CountedOperation::Complete(who, Some(failure))
+            | CountedOperation::Fail(who, Some(failure)) = counted
+                && what.is_some()
+            {
+                span.add(at_s, &who.rule, &who.client, *failure, 1);
             }
         }
     }
@@ -131,7 +139,9 @@ impl Statistics {
                 IncidentKind::SuspectedDuplicate => Statistic::Duplicates,
             };
             self.add(seconds(now), &incident.rule, &incident.client, what, 1);
-            self.clashes.note_incident(now, incident);
+            if what == Statistic::Duplicates {
+                self.rejections.note_duplicate(now, incident);
+            }
             self.incidents.add(incident);
         }
     }
@@ -157,10 +167,10 @@ impl Statistics {
         self.add(at_s, NO_RULE, OTHERS, Statistic::StateFailures, counted(state_failures));
     }
 
-    /// The keys with recent conflicts or mismatches, the most frequent first.
+    /// Which keys and clients were rejected.
     #[must_use]
-    pub fn clashes(&self, now: StoreTime) -> Vec<Clash> {
-        self.clashes.list(now)
+    pub const fn rejections(&self) -> &Rejections {
+        &self.rejections
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Span>> {
@@ -186,9 +196,12 @@ impl Span {
             return;
         }
         let part = usize::try_from(at_s % SPAN.seconds() / PART.seconds()).unwrap_or(0);
-        let (rule, client) = self.place(rule, client);
+        let is_further = self.pairs >= NAMED_MAX
+            && self.rejected < PAIRS_MAX
+            && Statistic::REJECTIONS.contains(&what);
+        let (rule, client) = if is_further { (rule, client) } else { self.place(rule, client) };
         if !self.has(rule, client) {
-            self.pairs += 1;
+            *if is_further { &mut self.rejected } else { &mut self.pairs } += 1;
             let clients = self.rules.entry(Arc::from(rule)).or_default();
             clients.insert(Arc::from(client), Box::new([[0; Statistic::COUNT]; PARTS]));
         }

@@ -1,6 +1,7 @@
 //! Statistics as the store keeps them: an entry for each server and minute.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +63,57 @@ fn start_of(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |start_s| u64::from_be_bytes(*start_s))
 }
 
+/// What one server counted for a rule and a client within ten seconds.
+#[derive(Clone, Copy, Debug)]
+pub struct Counted<'a> {
+    /// When they begin, in s.
+    pub at_s: u64,
+    /// The rule.
+    pub rule: &'a str,
+    /// The client.
+    pub client: &'a str,
+    counts: &'a [(u8, u8, u64)],
+}
+
+impl Counted<'_> {
+    /// What happened, and how often. A newer version may count more.
+    pub fn numbers(&self) -> impl Iterator<Item = (Statistic, u64)> {
+        self.counts.iter().filter_map(|(_, what, n)| Some((Statistic::at((*what).into())?, *n)))
+    }
+}
+
+/// Calls `visit` with all that was counted within `range`, in s, minute by minute.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn each(
+    driver: &Driver,
+    range: Range<u64>,
+    mut visit: impl FnMut(Counted<'_>),
+) -> Result<(), StoreError> {
+    let range = range.start.max(Width::Minute.oldest(driver.moment().now))..range.end;
+    // The name before the first one of the minute that the range begins in.
+    let mut after = Some(name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
+    while let Some(left_s) = after.and_then(|after| range.end.checked_sub(start_of(&after) + 1)) {
+        let chunk = usize::try_from(left_s / 60 + 2).map_or(CHUNK, |it| it.min(CHUNK));
+        let listed = driver.texts(Collection::Statistics, after, chunk).await?;
+        after = listed.get(chunk - 1).map(|(name, _)| *name);
+        for (name, text) in listed.iter().filter(|(name, _)| start_of(name) < range.end) {
+            let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
+            for Pair(rule, client, counts) in &pairs {
+                for counts in counts.chunk_by(|a, b| a.0 == b.0) {
+                    let part = counts.first().map_or(0, |(part, ..)| u64::from(*part));
+                    let at_s = start_of(name) + part * Width::TenSeconds.seconds();
+                    if range.contains(&at_s) {
+                        visit(Counted { at_s, rule, client, counts });
+                    }
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The sums of all servers by spans of `width`, from `from_s` on and before `to_s`, in their order.
 /// Spans past their retention are left out.
 ///
@@ -73,41 +125,16 @@ pub async fn read(
     from_s: u64,
     to_s: u64,
 ) -> Result<Vec<Row>, StoreError> {
-    let range = from_s.max(width.oldest(driver.moment().now))..to_s;
-    let mut sums = BTreeMap::<_, BTreeMap<_, u64>>::new();
-    // The name before the first one of the minute that the range begins in.
-    let mut after = Some(name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
-    while after.is_some_and(|after| start_of(&after) < range.end) {
-        let listed = driver.texts(Collection::Statistics, after, CHUNK).await?;
-        after = listed.last().filter(|_| listed.len() == CHUNK).map(|(name, _)| *name);
-        for (name, text) in &listed {
-            let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
-            for Pair(rule, client, counts) in pairs {
-                let sums = sums.entry((rule, client)).or_default();
-                for (part, what, n) in counts {
-                    let at_s = start_of(name) + u64::from(part) * Width::TenSeconds.seconds();
-                    let start_s = width.start(at_s);
-                    // A newer version may count more.
-                    let what = Statistic::at(usize::from(what));
-                    if let Some(what) = what.filter(|_| range.contains(&start_s)) {
-                        *sums.entry((start_s, what)).or_default() += n;
-                    }
-                }
-            }
+    let mut sums = BTreeMap::<_, u64>::new();
+    let add = |it: Counted<'_>| {
+        for (what, n) in it.numbers() {
+            let key = (width.start(it.at_s), it.rule.to_owned(), it.client.to_owned(), what);
+            *sums.entry(key).or_default() += n;
         }
-    }
-    let rows = sums.into_iter().flat_map(|((rule, client), sums)| {
-        sums.into_iter().map(move |((start_s, what), n)| Row {
-            start_s,
-            rule: rule.clone(),
-            client: client.clone(),
-            what,
-            n,
-        })
-    });
-    let mut rows: Vec<_> = rows.collect();
-    rows.sort_unstable();
-    Ok(rows)
+    };
+    each(driver, from_s.max(width.oldest(driver.moment().now))..to_s, add).await?;
+    let row = |((start_s, rule, client, what), n)| Row { start_s, rule, client, what, n };
+    Ok(sums.into_iter().map(row).collect())
 }
 
 /// Drops up to `limit` entries past their retention.

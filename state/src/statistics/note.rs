@@ -1,10 +1,13 @@
 //! How an operation and its reply are counted.
 
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::{Claimed, Event, FilterEvent, Operation, Reply, Verdict};
+use latchkey_core::operation::{
+    Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Verdict,
+};
 use latchkey_core::record::Subject;
 
 use super::Statistic;
+use super::history::key_start;
 
 /// What a granted claim counts as.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
@@ -14,20 +17,26 @@ pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statisti
 pub(crate) enum CountedOperation {
     /// A claim.
     Claim(Who),
-    /// A final outcome.
-    Complete(Who),
-    /// A failure. It has no rule or client.
-    Fail,
+    /// A final outcome, and how the upstream failed if it did.
+    Complete(Who, Option<Statistic>),
+    /// An end without a final outcome, and the same.
+    Fail(Who, Option<Statistic>),
     /// An operation that is not counted.
     Other,
 }
 
-/// The key, rule and client of an operation.
+/// The key, rule and client of an operation. Only claims have the rest.
 #[derive(Debug)]
 pub(crate) struct Who {
     pub(super) identity: Identity,
     pub(super) rule: String,
     pub(super) client: String,
+    pub(super) key_start: String,
+    pub(super) label: String,
+    pub(super) request: String,
+    pub(super) request_id: String,
+    pub(super) ttl_us: u64,
+    pub(super) held_ttl_us: u64,
 }
 
 /// An operation and its result.
@@ -45,12 +54,26 @@ impl CountedOperation {
         match &operation.event {
             Event::Filter { event, .. } => match event {
                 FilterEvent::Claim(claim) => {
-                    Self::Claim(Who::of(operation.identity, &claim.subject))
+                    let Subject { key, label, request, request_id, .. } = &claim.subject;
+                    // Without `store.request`, a rule stores nothing of requests.
+                    let key = if request.is_empty() { "" } else { key };
+                    Self::Claim(Who {
+                        key_start: key_start(key).to_owned(),
+                        label: label.clone(),
+                        request: request.clone(),
+                        request_id: request_id.clone(),
+                        ttl_us: claim.terms.ttl_us,
+                        held_ttl_us: claim.terms.held_ttl_us,
+                        ..Who::of(operation.identity, &claim.subject)
+                    })
                 }
-                FilterEvent::Complete { ticket, .. } => {
-                    Self::Complete(Who::of(operation.identity, &ticket.subject))
+                FilterEvent::Complete { ticket, outcome } => {
+                    let who = Who::of(operation.identity, &ticket.subject);
+                    Self::Complete(who, upstream_error(Some(outcome.status)))
                 }
-                FilterEvent::Fail(_) => Self::Fail,
+                FilterEvent::Fail(fail) => {
+                    Self::Fail(Who::of(operation.identity, &fail.subject), failure(fail))
+                }
                 FilterEvent::Renew(_) => Self::Other,
             },
             Event::Operator { .. } => Self::Other,
@@ -62,11 +85,11 @@ impl CountedOperation {
         match (self, reply) {
             (Self::Claim(_), Reply::Claimed(claimed)) => granted(claimed),
             (Self::Claim(_), Reply::Refused(verdict)) => refused(verdict),
-            (Self::Complete(_), Reply::Settled) => Some(Statistic::Completions),
-            (Self::Fail, Reply::Settled) => Some(Statistic::Failures),
-            (Self::Complete(_) | Self::Fail, Reply::Fenced(_)) => Some(Statistic::Fenced),
+            (Self::Complete(..), Reply::Settled) => Some(Statistic::Completions),
+            (Self::Fail(..), Reply::Settled) => Some(Statistic::Failures),
+            (Self::Complete(..) | Self::Fail(..), Reply::Fenced(_)) => Some(Statistic::Fenced),
             (
-                Self::Claim(_) | Self::Complete(_) | Self::Fail | Self::Other,
+                Self::Claim(_) | Self::Complete(..) | Self::Fail(..) | Self::Other,
                 Reply::Claimed(_)
                 | Reply::Refused(_)
                 | Reply::Unpaid
@@ -87,7 +110,17 @@ impl CountedOperation {
 
 impl Who {
     fn of(identity: Identity, subject: &Subject) -> Self {
-        Self { identity, rule: subject.rule.clone(), client: subject.client.clone() }
+        Self {
+            identity,
+            rule: subject.rule.clone(),
+            client: subject.client.clone(),
+            key_start: String::new(),
+            label: String::new(),
+            request: String::new(),
+            request_id: String::new(),
+            ttl_us: 0,
+            held_ttl_us: 0,
+        }
     }
 }
 
@@ -104,6 +137,18 @@ impl Note {
     /// now, because it is no longer new the second time.
     pub(crate) fn unanswered(self) -> Self {
         Self { what: self.what.filter(|what| GRANTED.contains(what)), ..self }
+    }
+}
+
+fn upstream_error(status: Option<u16>) -> Option<Statistic> {
+    matches!(status, None | Some(429 | 500..)).then_some(Statistic::UpstreamErrors)
+}
+
+fn failure(fail: &Fail) -> Option<Statistic> {
+    match fail.kind {
+        // Without a fence, the gateway gave up its claim before it tried the upstream.
+        FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
+        FailKind::Retryable | FailKind::Ambiguous => upstream_error(fail.status),
     }
 }
 

@@ -3,7 +3,6 @@
 //! The store is the one in memory, with a clock that tests move, and with pauses in which other
 //! servers come first. That the other stores do the same is shown by their own suite.
 
-mod aliases;
 mod batches;
 mod budgets;
 mod claims;
@@ -11,6 +10,7 @@ mod concurrency;
 mod entries;
 mod formats;
 mod histories;
+mod index;
 mod listing;
 mod losses;
 mod names;

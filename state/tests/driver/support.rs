@@ -213,6 +213,7 @@ pub(crate) fn subject() -> Subject {
         key: "8e03978e 40d5-43dd".to_owned(),
         request: "POST /payments".to_owned(),
         request_id: "4f961c32".to_owned(),
+        label: String::new(),
         scope: Some([5; 32]),
     }
 }

@@ -47,6 +47,10 @@ async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         }
         return Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
+    let options = Options {
+        flags: &["--admin-links", "Ledger={ledger}/executions?reference={label}"],
+        ..options
+    };
     let stage = Stage::start_with(options, for_the_shop).await?;
     println!("\n{}", savings::compare(&stage).await?);
     traffic::leave_one_stuck(stage.gateway()).await?;
@@ -54,9 +58,10 @@ async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     traffic::go_on(stage.gateway()).await
 }
 
-/// Lets a browser open the shop, and pay without a key.
+/// Lets a browser open the shop, and pay without a key. Keys get the label that the ledger knows.
 fn for_the_shop(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["key"]["required"] = false.into();
+    setup.rule("payments")["label"] = "reference".into();
     setup.ingress.insert_before(
         "- match: { prefix:",
         r#"- match: { path: "/" }

@@ -1,11 +1,13 @@
 //! Typing into dialogs and forms, with real key presses.
 
 use anyhow::ensure;
+use latchkey_tests::bench::Filler;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{check_problem, check_status};
 use serde_json::json;
 
-use super::stand::{Seat, held_once, prove};
+use super::looks::is_readable;
+use super::stand::{Seat, held_once, prove, prove_patiently};
 
 /// A reason that has spaces, and letters that are shortcuts outside of text fields.
 const REASON: &str = "provider has no next record";
@@ -109,6 +111,82 @@ async fn resolving_never_replays_an_empty_body_that_claims_to_be_json() {
         check_status(&retry, 200)?;
         ensure!(retry.json() == json!({ "paid": true }), "{}", retry.json());
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_key_fits_into_the_dialog_and_its_reason_outlasts_the_session() {
+    prove(&[], async |act, visit| {
+        let name = "k".repeat(255);
+        let request = held_once("payments", "long").without_key().key(&name);
+        check_status(&act.send(&request).await?, 500)?;
+        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
+        anna.opens(act, visit, &name, "release").await?;
+        anna.size(390, 800).await?;
+        let fits =
+            "(it => it.scrollWidth <= it.clientWidth)(document.querySelector('dialog[open]'))";
+        ensure!(anna.evaluate(fits).await? == true);
+        let kept =
+            format!("document.querySelector('dialog[open] [list=reasons]')?.value === '{REASON}'");
+        anna.type_keys(REASON).await?;
+        // The second time, the page loads again, as it does with single sign-on.
+        for reloads in [false, true] {
+            anna.evaluate("fetch('/api/v1/session', { method: 'DELETE' }).then(() => 1)").await?;
+            anna.press("Enter").await?;
+            anna.sees("form input[name=token]").await?;
+            if reloads {
+                anna.reload().await?;
+            }
+            anna.sign_in().await?;
+            if reloads {
+                anna.click("button[data-act=release]").await?;
+            }
+            anna.until("the reason is back", &kept).await?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bulk_change_is_stopped_and_continued_and_its_results_are_saved_by_name() {
+    prove_patiently(async |act, visit| {
+        Filler::new(act.stage.server.address()).leave_stuck(450).await?;
+        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
+        anna.click("#keys thead input[type=checkbox]").await?;
+        anna.click_named(".selection-bar button", "Select all 450 that match").await?;
+        anna.sees_named(".selection-bar p", "450 keys selected").await?;
+        anna.click_named(".selection-bar button", "Release\u{2026}").await?;
+        let warns = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))";
+        act.stage.server.freeze()?;
+        anna.submit("not in the ledger", "Release 450 keys").await?;
+        ensure!(anna.evaluate(warns).await? == true, "a reload gets no warning");
+        anna.press("Escape").await?;
+        anna.press("Escape").await?;
+        act.stage.server.thaw()?;
+        anna.sees_named("dialog[open] [role=status]", "200 released.").await?;
+
+        act.stage.server.freeze()?;
+        anna.click_named("dialog[open] button", "Continue").await?;
+        anna.click_named("dialog[open] button", "Cancel").await?;
+        act.stage.server.thaw()?;
+        anna.sees_named("dialog[open] [role=status]", "400 released.").await?;
+        let saved = "decodeURIComponent(document.querySelector('dialog[open] a[download]').href)";
+        let saved = anna.evaluate(saved).await?.to_string();
+        ensure!(
+            saved.contains(&format!("{:036},", 449)) && saved.matches(",no_result,").count() == 50
+        );
+        anna.click_named("dialog[open] button", "Continue").await?;
+        anna.sees_named("dialog[open] [role=status]", "450 released.").await?;
+        ensure!(anna.evaluate(warns).await? == false);
+        anna.close().await?;
+
+        anna.click("#keys thead input[type=checkbox]").await?;
+        anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
+        anna.sees("dialog[open] button.danger").await?;
+        ensure!(anna.text("dialog[open] .risky").await?.contains("may never have been paid"));
+        is_readable(&anna, "dialog-unpaid").await
     })
     .await;
 }

@@ -69,6 +69,7 @@ async fn every_page_is_accessible_on_every_screen() {
             ("in-flight", "/in-flight"),
             ("in-flight-no-match", "/in-flight?rule=none"),
             ("conflicts", "/conflicts"),
+            ("clients", "/clients"),
             ("budgets", "/budgets"),
             ("gateways", "/gateways"),
             ("audit", "/audit"),

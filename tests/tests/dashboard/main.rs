@@ -7,9 +7,11 @@ mod dialogs;
 mod events;
 mod load;
 mod looks;
+mod night;
 mod outages;
 mod pictures;
 mod rights;
+mod settle;
 mod sign_in;
 mod stand;
 #[path = "../gateway/client_libraries/tools.rs"]

@@ -122,11 +122,11 @@ async fn lost_data_is_on_every_page_until_an_operator_acknowledges_it() {
 
 /// Chromium opens six connections to a server. All these tabs are visible, like windows next to each other.
 #[tokio::test(flavor = "multi_thread")]
-async fn more_tabs_than_connections_are_no_outage() {
+async fn twenty_tabs_are_no_outage() {
     prove(&[], async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "one-of-many").await?;
         let first = visit.sign_in(act, "operator", "/in-flight").await?;
-        for _ in 0..7 {
+        for _ in 1..20 {
             visit.tab(&first, "/gateways").await?.is_live().await?;
         }
         is_well(act, visit, &first, "another").await?;

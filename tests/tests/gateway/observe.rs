@@ -20,7 +20,7 @@ fn observe(setup: &mut Setup) -> anyhow::Result<()> {
 }
 
 /// What the dashboard says after [`a_day`].
-const TWICE: &str = "26 requests ran twice in the last 24 hours. Latchkey would have prevented 25.";
+const TWICE: &str = r"/26 of \d+ requests ran twice in the last 24 hours\.\s+Latchkey would have prevented 25 of them/";
 
 /// The traffic of a day, and what is wrong with it.
 struct Day<'a> {
@@ -140,10 +140,10 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
         let duplicate = duplicate.context("no duplicate is listed")?;
         let ids = [&duplicate["other_request_id"], &duplicate["request_id"]];
         ensure!(ids[0] != ids[1] && ids.iter().all(|id| id.as_str() != Some("")), "{ids:?}");
-        let says =
-            format!("document.querySelector('#observed p')?.innerText.startsWith('{TWICE}')");
+        let says = format!("{TWICE}.test(document.querySelector('#observed')?.innerText)");
         page.until("the first page says it", &says).await?;
-        let advises = "document.querySelector('#observed p').innerText.includes('a new key after each final')";
+        let advises =
+            "document.querySelector('#observed').innerText.includes('a new key after each final')";
         page.until("it says when to make a key", advises).await?;
         ensure!(page.count(".verdict").await? == 0, "it says that all is clear");
         page.click("#observed summary").await?;

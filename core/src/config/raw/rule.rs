@@ -42,6 +42,12 @@ pub(in crate::config) struct Rule {
     /// How the key is read.
     #[serde(default)]
     pub(in crate::config) key: Key,
+    /// Where your own number for the operation is, by which operators find its key. `reference` is that header,
+    /// or else that field of a JSON or form body. `body:order.id` is only the field. The first 128 bytes are
+    /// stored, unencrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) label: Option<String>,
     /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
     /// 512 bytes of UTF-8 without control characters.
     pub(in crate::config) client: Client,

@@ -19,7 +19,7 @@ use crate::config::{
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::record::Terms;
-use key::key;
+use key::{key, label};
 use matching::matches;
 use retry::retry;
 
@@ -61,6 +61,7 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         mode: raw.mode.unwrap_or(mode),
         matches: matches(&path, raw.matches)?,
         key,
+        label: raw.label.map_or(Ok(Vec::new()), |it| label(&path("label"), &it))?,
         client: client(&path, raw.client)?,
         fingerprints,
         previous: previous(&path, raw.previous, namespace)?,

@@ -6,7 +6,11 @@ use serde_json::{Value, json};
 use super::*;
 use crate::config::Config;
 
-fn rule(mut rule: Value) -> KeyRule {
+fn rule(rule: Value) -> KeyRule {
+    whole_rule(rule).unwrap().key
+}
+
+fn whole_rule(mut rule: Value) -> Option<crate::config::Rule> {
     let common = json!({
         "name": "events", "client": { "fixed": "all" }, "execute": { "direct": true },
         "on_ambiguous": "reexecute",
@@ -16,11 +20,33 @@ fn rule(mut rule: Value) -> KeyRule {
         "namespace": "test", "secrets": [{ "id": "1", "env": "SECRET" }],
         "state": { "cluster": "latchkey" }, "rules": [rule],
     });
-    Config::from_json(config.to_string().as_bytes()).unwrap().rules.remove(0).key
+    Config::from_json(config.to_string().as_bytes()).ok()?.rules.pop()
 }
 
 fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Found>, KeyError> {
     Request { headers, body: body.as_bytes() }.key(&rule(json!({ "key": key })))
+}
+
+#[test]
+fn a_label_is_a_header_or_a_field_and_never_an_error() {
+    let label = |name: &str, headers: &[(&str, &str)], body: &str| {
+        let parts = whole_rule(json!({ "label": name })).unwrap().label;
+        Request { headers, body: body.as_bytes() }.label(&parts)
+    };
+    let (header, form) =
+        ([("ref", " h ")], [("content-type", "application/x-www-form-urlencoded")]);
+    assert_eq!(label("Ref", &header, r#"{"Ref": "b"}"#), "h");
+    assert_eq!(
+        label("body:ref", &header, r#"{"ref": 12345678901234567890}"#),
+        "12345678901234567890"
+    );
+    assert_eq!(label("order.id", &[], r#"{"order": {"id": "a\nb"}}"#), "a b");
+    assert_eq!(label("metadata[order]", &form, "metadata%5Border%5D=B%C3%BCro"), "Büro");
+    assert_eq!(label("ref", &[], &json!({ "ref": "€".repeat(200) }).to_string()), "€".repeat(42));
+    for body in ["", "{", "[1]", r#"{"ref": {}}"#, r#"{"ref": null}"#] {
+        assert_eq!(label("ref", &[], body), "", "{body}");
+    }
+    assert_eq!(whole_rule(json!({ "label": "Authorization" })), None);
 }
 
 #[test]

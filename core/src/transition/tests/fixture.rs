@@ -63,6 +63,7 @@ pub(super) fn subject() -> Subject {
         key: "k1".to_owned(),
         request: "POST /payments".to_owned(),
         request_id: String::new(),
+        label: String::new(),
         scope: None,
         host: String::new(),
     }

@@ -8,25 +8,32 @@ use super::super::location::href;
 use super::super::parts::{self, badge};
 use super::super::{dom, icons};
 use super::Form;
-use crate::logic::route::{Route, start};
+use crate::logic::actions::results_file;
+use crate::logic::route::Route;
 use crate::logic::words;
 
 /// Each key with its result.
-pub(super) fn ended(form: Form, results: &[Operated]) -> AnyView {
+pub(super) fn ended(form: Form) -> AnyView {
     let it = form.app.acting;
+    let (results, keys) = (&it.results.get(), it.keys.get());
+    let left = keys.get(results.len()..).unwrap_or_default();
     let rows = results.iter().map(row).collect_view();
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
-    let failed = form.wrong.get_untracked().map(|failure| {
-        let left = it.keys.with_untracked(Vec::len) - results.len();
-        let text = format!("{} have no result. Select them again to continue.", words::keys(left));
-        view! { {parts::change_failed(&failure)}<p>{text}</p> }
+    let failed = it.wrong.get().map(|failure| parts::change_failed(&failure));
+    let rest = (!left.is_empty()).then(|| {
+        let text = format!("Stopped with {} left.", words::keys(left.len()));
+        view! {
+            <p id="dialog-left">{text}" Continue now, or select them again later."</p>
+            <div class="buttons start"><button type="button" on:click=move |_| form.submit()>"Continue"</button></div>
+        }
     });
     view! {
         <p role="status">{sentence(results)}</p>
-        {failed}
+        {failed}{rest}
         <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
         <div class="buttons">
+            <a class="button" download="latchkey-results.csv" href=results_file(results, left)>"Save as CSV"</a>
             <button type="button" class="primary" id="dialog-close"
                 on:click=move |_| it.open.set(false)>"Close"</button>
         </div>
@@ -37,7 +44,7 @@ pub(super) fn ended(form: Form, results: &[Operated]) -> AnyView {
 fn row(result: &Operated) -> AnyView {
     let (outcome, tone) = words::outcome(result.outcome);
     let link = href(&Route::Key(result.identity.clone()), "");
-    let name = result.key.as_ref().map_or(start(&result.identity), |key| key.name()).to_owned();
+    let name = result.shown_name().to_owned();
     let now = result.key.as_ref().map(|key| {
         view! { <span class="faint">" now: "{key.state.label()}</span> }
     });

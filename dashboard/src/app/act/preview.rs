@@ -38,6 +38,7 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
 
 fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
     let (class, text) = match action.effect(state) {
+        Effect::Does(text) if action.may_record_unpaid(state) => ("risky", text),
         Effect::Does(text) => ("fits", text),
         Effect::DoesByForce(text) => ("forced", text),
         Effect::Impossible(text) => ("unfit", text),

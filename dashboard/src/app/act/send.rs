@@ -4,11 +4,11 @@ use latchkey_api::actions::KeyAction;
 use latchkey_api::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Selected, SuppliedResponse,
 };
+use leptos::ev;
 use leptos::prelude::*;
 
 use super::super::{dom, fetch};
 use super::{Form, ended};
-use crate::logic::failure::Failure;
 
 /// How often a part of many keys is sent, and the pause in between.
 const TRIES: u32 = 5;
@@ -26,13 +26,27 @@ struct Change {
 // === impl Form ===
 
 impl Form {
-    /// Changes the keys, and shows the results.
+    /// Changes the keys that have no result yet, and shows the results.
     pub(super) fn submit(self) {
         let (app, it) = (self.app, self.app.acting);
+        let mut results = it.results.get_untracked();
+        it.results.set(Vec::new());
+        it.progress.set(results.len());
+        it.stopping.set(false);
         it.busy.set(true);
-        self.wrong.set(None);
+        it.wrong.set(None);
+        let leaving = window_event_listener(ev::beforeunload, |event| event.prevent_default());
+        let escape = window_event_listener(ev::keydown, move |event| {
+            if event.key() == "Escape" {
+                // Browsers close a dialog on the second Esc, whatever the dialog says.
+                event.prevent_default();
+                it.stopping.set(true);
+            }
+        });
         leptos::task::spawn_local(async move {
-            let (results, failure) = self.send().await;
+            let failure = self.send(&mut results).await.err();
+            leaving.remove();
+            escape.remove();
             it.busy.set(false);
             if !results.is_empty() || failure.as_ref().is_some_and(|it| it.leaves_change_unknown())
             {
@@ -41,34 +55,33 @@ impl Form {
             if let Some(failure) = &failure {
                 app.note(failure);
             }
-            self.wrong.set(failure);
+            it.wrong.set(failure.filter(|it| !it.is_signed_out()));
             if !results.is_empty() {
                 app.say(ended::sentence(&results));
-                self.results.set(Some(results));
+                it.results.set(results);
             }
         });
     }
 
-    /// The results of the keys up to the first failure.
-    async fn send(self) -> (Vec<Operated>, Option<Failure>) {
+    /// Adds to `results` until a part fails, or you stop it.
+    async fn send(self, results: &mut Vec<Operated>) -> fetch::ApiResult<()> {
         let it = self.app.acting;
         let change = Change {
             action: it.action.get_untracked(),
-            reason: self.reason.get_untracked().trim().to_owned(),
-            force: self.force.get_untracked(),
-            result: self.supplied.result(),
+            reason: it.reason.get_untracked().trim().to_owned(),
+            force: it.force.get_untracked(),
+            result: it.supplied.result(),
         };
         let keys: Vec<_> = it.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
         let tries = if keys.len() > BULK_MAX { TRIES } else { 1 };
-        let mut results = Vec::with_capacity(keys.len());
-        for part in keys.chunks(BULK_MAX) {
-            match change.send_until_certain(part, tries).await {
-                Ok(part) => results.extend(part),
-                Err(failure) => return (results, Some(failure)),
+        for part in keys.get(results.len()..).unwrap_or_default().chunks(BULK_MAX) {
+            results.extend(change.send_until_certain(part, tries).await?);
+            it.progress.set(results.len());
+            if it.stopping.get_untracked() || !it.open.get_untracked() {
+                break;
             }
-            self.progress.set(results.len());
         }
-        (results, None)
+        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use leptos::prelude::*;
 
 /// What is in the fields.
 #[derive(Clone, Copy)]
-pub(super) struct Supplied {
+pub(crate) struct Supplied {
     status: RwSignal<String>,
     /// Whether there is a response to replay.
     replays: RwSignal<bool>,
@@ -18,13 +18,18 @@ pub(super) struct Supplied {
 // === impl Supplied ===
 
 impl Supplied {
-    pub(super) fn new() -> Self {
-        Self {
-            status: RwSignal::new("200".to_owned()),
-            replays: RwSignal::new(false),
-            kind: RwSignal::new("application/json".to_owned()),
-            body: RwSignal::new(String::new()),
-        }
+    pub(crate) fn new(status: &str) -> Self {
+        let (replays, kind, body) = Default::default();
+        let it = Self { status: RwSignal::default(), replays, kind, body };
+        it.reset(status);
+        it
+    }
+
+    pub(super) fn reset(self, status: &str) {
+        self.status.set(status.to_owned());
+        self.replays.set(false);
+        self.kind.set("application/json".to_owned());
+        self.body.set(String::new());
     }
 
     fn number(self) -> Option<u16> {
@@ -39,20 +44,20 @@ impl Supplied {
     }
 
     /// The status, and the response if there is one.
-    pub(super) fn result(self) -> (u16, Option<SuppliedResponse>) {
+    pub(crate) fn result(self) -> (u16, Option<SuppliedResponse>) {
         let kind = self.kind.get_untracked().trim().to_owned();
         let header = |value| HeaderLine { name: "content-type".to_owned(), value };
         let response = self.replays.get_untracked().then(|| SuppliedResponse {
             headers: Some(kind).filter(|kind| !kind.is_empty()).map(header).into_iter().collect(),
             body: self.body.get_untracked(),
         });
-        // The button is disabled while the status is invalid.
-        (self.number().unwrap_or(200), response)
+        // The server rejects an invalid status.
+        (self.status.get_untracked().trim().parse().unwrap_or(0), response)
     }
 }
 
 /// The fields.
-pub(super) fn fields(it: Supplied) -> AnyView {
+pub(crate) fn fields(it: Supplied, title: &'static str) -> AnyView {
     let choice = move |replays: bool, text: &'static str| {
         view! {
             <label class="check">
@@ -79,7 +84,7 @@ pub(super) fn fields(it: Supplied) -> AnyView {
     };
     view! {
         <fieldset>
-            <legend>"Result"</legend>
+            <legend>{title}</legend>
             <label class="field">
                 <span>"Status, 200 to 599"</span>
                 <input type="number" name="status" min="200" max="599" required

@@ -6,9 +6,9 @@ use latchkey_api::statistics::{KeyConflicts, Sums, Whole};
 use leptos::prelude::*;
 
 use super::super::location::href;
-use super::super::{App, chart, icons, parts};
+use super::super::{App, chart, clients, icons, parts};
 use super::Data;
-use crate::logic::chart::ChartQuery;
+use crate::logic::chart::{ChartQuery, REJECTIONS};
 use crate::logic::filters::write;
 use crate::logic::route::{Route, start};
 use crate::logic::series::{by_rule, most_first, percent, rate};
@@ -23,64 +23,59 @@ pub(super) fn tables(app: App, data: &Data) -> AnyView {
     let rules = by_rule(&data.whole.wholes);
     let rules = rules.iter().filter(|(rule, _)| !rule.is_empty());
     let rules = rules.map(|(rule, sums)| line(app, rule, None, sums)).collect();
-    let refused = |whole: &&Whole| whole.sums.conflicts + whole.sums.mismatches;
-    let clients = data.whole.wholes.iter().filter(|it| !it.rule.is_empty() && refused(it) > 0);
-    let clients = most_first(clients.collect(), refused);
-    let clients = clients.iter().take(LINES_MAX);
+    let rejected = |whole: &&Whole| whole.sums.rejected();
+    let clients = data.whole.wholes.iter().filter(|it| !it.rule.is_empty() && rejected(it) > 0);
+    let clients = most_first(clients.collect(), rejected);
+    let (total, clients) = (clients.len(), clients.iter().take(LINES_MAX));
     let clients = clients.map(|it| line(app, &it.rule, Some(&it.client), &it.sums)).collect();
-    let keys = |number: fn(&KeyConflicts) -> u64| {
+    let keys = |id, title, number: fn(&KeyConflicts) -> u64| {
         let keys = data.keys.keys.iter().filter(|key| number(key) > 0).collect();
         let keys = most_first(keys, |key: &&KeyConflicts| number(key));
-        keys.into_iter().take(LINES_MAX).map(|key| key_line(app, key)).collect::<Vec<_>>()
+        let rows = keys.iter().take(LINES_MAX).map(|key| key_line(app, key)).collect();
+        let heads = ["Key", "Twice", "409", "422", "Rule", "Client", "Last"];
+        (!keys.is_empty()).then(|| table((id, title), &heads, 1..4, (rows, keys.len())))
     };
-    let duplicates = keys(|key| key.duplicates);
-    let refused_keys = keys(|key| key.conflicts + key.mismatches);
-    let heads = ["Key", "Twice", "409", "422", "Rule", "Client", "Last"];
-    let none = "No rejected requests in this window";
+    let heads = |name| {
+        [name].into_iter().chain(REJECTIONS.map(|it| it.0)).chain(["Rate"]).collect::<Vec<_>>()
+    };
     view! {
-        {(!duplicates.is_empty()).then(|| {
-            table("duplicates", "Requests that may have run twice (last hour)", &heads, 1..4, duplicates, none)
-        })}
-        <div class="columns">
-            {table("conflicts-by-rule", "Rules", &["Rule", "409", "422", "409 rate", "422 rate"], 1..5, rules, "No requests in this window")}
-            {table("conflicts-by-client", "Clients with the most rejections", &["Rule, client", "409", "422", "409 rate", "422 rate"], 1..5, clients, none)}
-        </div>
-        {table("conflicts-by-key", "Keys with the most rejections (last hour)", &heads, 1..4, refused_keys, "No rejected keys")}
+        {keys("duplicates", "Requests that may have run twice", |key| key.duplicates)}
+        {table(("conflicts-by-client", "Clients with the most rejections"), &heads("Rule, client"), 1..8, (clients, total))}
+        {table(("conflicts-by-rule", "Rules"), &heads("Rule"), 1..8, (rules, 0))}
+        {keys("conflicts-by-key", "Keys with the most conflicts and mismatches", |key| key.conflicts + key.mismatches)}
     }
     .into_any()
 }
 
 fn table(
-    id: &'static str,
-    title: &'static str,
+    (id, title): (&'static str, &'static str),
     heads: &[&'static str],
     numbers: Range<usize>,
-    rows: Vec<AnyView>,
-    none: &'static str,
+    (rows, total): (Vec<AnyView>, usize),
 ) -> AnyView {
     let content = if rows.is_empty() {
-        parts::empty(icons::CHECK, none, "", None)
+        parts::empty(icons::CHECK, "No rejected requests in this window", "", None)
     } else {
         parts::table(id, title, heads, numbers, rows.into_any())
     };
-    view! { <section class="card flush"><h2>{title}</h2>{content}</section> }.into_any()
+    view! { <section class="card flush"><h2>{title}</h2>{parts::shown_of(LINES_MAX, total)}{content}</section> }.into_any()
 }
 
 fn line(app: App, rule: &str, client: Option<&String>, sums: &Sums) -> AnyView {
     let name = match client {
-        Some(client) => format!("{rule}, {}", words::client(client)),
+        Some(client) => format!("{rule}, {}", words::counted_client(client)),
         None => rule.to_owned(),
     };
+    let report = client
+        .map(|it| view! { " "<a class="button small" href=clients::address(it)>"Report"</a> });
     let (rule, client) = (Some(rule.to_owned()), client.cloned());
     let query = ChartQuery { rule, client, ..chart::query(app) };
-    let address = href(&Route::Conflicts, &write(&query));
+    let numbers =
+        REJECTIONS.map(|(name, _, number)| parts::cell(name, count(number(sums).unwrap_or(0))));
     view! {
         <tr>
-            <th scope="row"><a href=address>{name}</a></th>
-            <td class="number">{count(sums.conflicts)}</td>
-            <td class="number">{count(sums.mismatches)}</td>
-            <td class="number">{percent(rate(sums.conflicts, sums.requests()))}</td>
-            <td class="number">{percent(rate(sums.mismatches, sums.requests()))}</td>
+            <th scope="row"><a href=href(&Route::Conflicts, &write(&query))>{name}</a>{report}</th>
+            {numbers.collect_view()}{parts::cell("Rate", percent(rate(sums.rejected(), sums.requests())))}
         </tr>
     }
     .into_any()
@@ -88,15 +83,16 @@ fn line(app: App, rule: &str, client: Option<&String>, sums: &Sums) -> AnyView {
 
 fn key_line(app: App, key: &KeyConflicts) -> AnyView {
     let address = href(&Route::Key(key.identity.clone()), "");
+    let name = if key.label.is_empty() { start(&key.identity) } else { &key.label };
     view! {
         <tr data-identity=key.identity.clone()>
-            <th scope="row"><a href=address><code>{start(&key.identity).to_owned()}</code></a></th>
-            <td class="number">{count(key.duplicates)}</td>
-            <td class="number">{count(key.conflicts)}</td>
-            <td class="number">{count(key.mismatches)}</td>
-            <td>{key.rule.clone()}</td>
-            <td>{words::client(&key.client).to_owned()}</td>
-            <td>{parts::ago(app, key.last_at_us)}</td>
+            <th scope="row"><a href=address><code>{name.to_owned()}</code></a></th>
+            {parts::cell("Twice", count(key.duplicates))}
+            {parts::cell("409", count(key.conflicts))}
+            {parts::cell("422", count(key.mismatches))}
+            <td data-label="Rule">{key.rule.clone()}</td>
+            <td data-label="Client">{words::client(&key.client).to_owned()}</td>
+            <td data-label="Last">{parts::ago(app, key.last_at_us)}</td>
         </tr>
     }
     .into_any()

@@ -30,7 +30,10 @@ pub(super) fn row(it: Page, row: Row) -> AnyView {
     let is_selected = Memo::new(move |_| it.selection.with(|all| all.has(&here)));
     let state = key.clone();
     let state = Memo::new(move |_| state.with(|key| (key.state, key.stuck)));
-    let (name, request) = key.with_untracked(|key| (key.key.clone(), key.request.clone()));
+    let (name, request) = key.with_untracked(|it| {
+        let key = if it.label.is_empty() { String::new() } else { format!(" \u{b7} {}", it.key) };
+        (it.name().to_owned(), format!("{}{key}", it.request))
+    });
     let toggle = toggled(it, identity.clone());
     let label = format!("Select {name}");
     let link = href(&Route::Key(identity.clone()), "");

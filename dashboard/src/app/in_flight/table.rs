@@ -145,7 +145,7 @@ fn pages(it: Page) -> AnyView {
     };
     let more = move || {
         it.listed.with(|listed| listed.as_ref().is_some_and(|it| it.more)).then_some(
-            "More than 10,000 keys are open. Some of them are not listed: filter, or decide these first.",
+            "More than 50,000 keys are open. The list and its filters have the oldest stuck ones: decide these first.",
         )
     };
     view! {

@@ -17,7 +17,12 @@ use crate::logic::words;
 pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
     let ago = parts::ago(it.app, key.changed_at_us);
-    let why = key.why().map(|why| view! { <p class="why">{why}" "{ago}</p> });
+    let done = key.last_status.filter(|_| key.state == KeyState::Completed);
+    let done = done.map(|status| format!("Finished with status {status},"));
+    let why = key.why().or(done).map(|why| view! { <p class="why">{why}" "{ago}</p> });
+    let reused = (detail.mismatches > 0).then(|| {
+        view! { <p class="why">"The client also sent different requests with this key. They were rejected, and did not run."</p> }
+    });
     let duplicate = key.suspected_duplicate.then(|| {
         view! { <p class="why">"The request may have run twice: compare with the upstream."</p> }
     });
@@ -26,7 +31,7 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
             {parts::state_badge(key.state, key.stuck)}
             <p>{words::meaning(key.state)}</p>
         </div>
-        {why}{duplicate}
+        {why}{duplicate}{reused}
         <p class="request">
             <strong>{key.request.clone()}</strong>" "
             {words::client(&key.client).to_owned()}" \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}
@@ -84,7 +89,8 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     let state = key.state;
     let why = Memo::new(move |_| it.app.me().and_then(|me| hindrance(action, state, &me)));
     let id = format!("why-{}", action.name());
-    let described = id.clone();
+    // Deleting can make a payment run twice, and is the only thing that a completed key offers.
+    let (described, is_rare) = (id.clone(), action == KeyAction::Delete);
     let says = move || match (why.get(), action.effect(state)) {
         (Some(why), _) => why,
         (None, Effect::Does(text) | Effect::DoesByForce(text) | Effect::Impossible(text)) => {
@@ -93,7 +99,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     };
     view! {
         <div class="action">
-            <button type="button" data-act=action.name() aria-describedby=described
+            <button type="button" class:small=is_rare class:quiet=is_rare data-act=action.name() aria-describedby=described
                 disabled=move || why.get().is_some() on:click=move |_| ask(it, action)>
                 {button(action, state)}
             </button>

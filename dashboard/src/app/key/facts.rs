@@ -32,6 +32,8 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
     };
     view! {
         <dl class="facts">
+            {(!key.label.is_empty()).then(|| fact("Label", copied(it, "the label", &key.label)))}
+            {(!key.key.is_empty()).then(|| fact("Client's key", copied(it, "the client's key", &key.key)))}
             {fact("Request ID", copied(it, "the request ID", &key.request_id))}
             {fact("Client", text(words::client(&key.client)))}
             {fact("Rule", text(&key.rule))}

@@ -7,12 +7,25 @@ use leptos::prelude::*;
 use super::super::icons::{self, icon};
 use super::super::parts;
 use super::Page;
+use crate::logic::time::count;
 use crate::logic::words;
 
 /// The events, oldest first.
 pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
-    let rows = detail.timeline.iter().map(|happening| row(it, happening)).collect_view();
-    view! { <ol class="timeline">{rows}</ol> }.into_any()
+    let earlier =
+        detail.timeline.partition_point(|it| Some(it.at_us) <= detail.last_rejected_at_us);
+    let rows = |part: &[Happening]| part.iter().map(|happening| row(it, happening)).collect_view();
+    let (before, after) = detail.timeline.split_at(earlier);
+    let rejected = detail.last_rejected_at_us.map(|at_us| {
+        let text = format!("Retries: {}. Different requests with this key: {}. None of them ran.", count(detail.rejected_retries), count(detail.mismatches));
+        view! {
+            <li class="calm" data-what="rejected">
+                {icon(icons::CONFLICT)}
+                <div><p><strong>"Last rejected request"</strong>" "{parts::ago(it.app, at_us)}</p><p>{text}</p></div>
+            </li>
+        }
+    });
+    view! { <ol class="timeline">{rows(before)}{rejected}{rows(after)}</ol> }.into_any()
 }
 
 fn row(it: Page, happening: &Happening) -> AnyView {

@@ -12,9 +12,10 @@ use crate::logic::series::{percent, rate, total};
 use crate::logic::time::{count, span};
 
 /// Each number's name in the page, its label and its link.
-const FIGURES: [(&str, &str, Route, &str); 7] = [
-    ("in_flight", "In flight", Route::InFlight, ""),
+const FIGURES: [(&str, &str, Route, &str); 8] = [
+    ("in_flight", "In flight", Route::InFlight, "?state=in_progress"),
     ("stuck", "Stuck", Route::InFlight, "?stuck=true"),
+    ("waiting", "Waiting for retry", Route::InFlight, "?state=retryable"),
     ("conflict_rate", "Conflict rate", Route::Conflicts, ""),
     ("replay_rate", "Replay rate", Route::Conflicts, ""),
     ("re_executions", "Re-executions", Route::Budgets, ""),
@@ -37,6 +38,7 @@ fn values(Statistics { open, ever, .. }: &Statistics, sums: &Sums, failures: u64
     [
         (more(open.in_progress), oldest.unwrap_or_else(|| "none running".to_owned()), false),
         (more(open.stuck), stuck.to_owned(), open.stuck > 0),
+        (more(open.retryable), "until clients retry".to_owned(), false),
         share(sums.conflicts),
         share(sums.replays),
         (count(sums.re_executions), over_budget, sums.over_budget > 0),
@@ -48,7 +50,7 @@ fn values(Statistics { open, ever, .. }: &Statistics, sums: &Sums, failures: u64
 }
 
 /// All of them. Rates and re-executions are those of the chosen rule.
-pub(super) fn figures(data: page::Data<Data>, rule: Memo<Option<String>>) -> AnyView {
+pub(super) fn figures(data: page::Data<Data>, rule: Memo<Option<String>>, window: &str) -> AnyView {
     let values = Memo::new(move |_| {
         let of = |Data { statistics, .. }: &Data| {
             // Failures count under no rule.
@@ -59,6 +61,7 @@ pub(super) fn figures(data: page::Data<Data>, rule: Memo<Option<String>>) -> Any
     });
     let figures = FIGURES.into_iter().enumerate().map(|(at, (name, label, route, query))| {
         let value = move || values.with(|values| values.get(at).cloned().unwrap_or_default());
+        let query = if route == Route::InFlight { query } else { window };
         view! {
             <a class="figure" data-figure=name href=href(&route, query) class:warn=move || value().2>
                 <span class="figure-label">{label}</span>

@@ -10,9 +10,7 @@ use crate::logic::chart::{ChartQuery, Unit};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::quantile_ms;
-use crate::logic::tally::fleet;
 use crate::logic::time::count;
-use crate::logic::verdict::is_spent;
 use crate::logic::words;
 
 /// The choice of window and rule.
@@ -47,14 +45,19 @@ fn rules(app: App, data: &Data) -> AnyView {
 /// Gateways, budgets and rules.
 pub(super) fn summaries(data: page::Data<Data>) -> AnyView {
     let gateways = |data: &Data| {
-        let sums = fleet(&data.gateways);
+        let sums = &data.gateways;
         let workers = words::many(sums.workers as u64, "worker");
         let executions = words::many(sums.executions, "request");
         format!("{} live, {workers}, {executions} running", sums.gateways)
     };
-    let budgets = |data: &Data| match data.budgets.budgets.as_slice() {
-        [] => "none in use".to_owned(),
-        all => format!("{} of {} used up", all.iter().filter(|it| is_spent(it)).count(), all.len()),
+    let budgets = |data: &Data| match data.budgets.total {
+        0 => "none in use".to_owned(),
+        total => {
+            format!(
+                "{} of {total} budgets rejected a retry in the last minute",
+                data.budgets.rejecting
+            )
+        }
     };
     view! {
         <div class="columns">
@@ -67,7 +70,10 @@ pub(super) fn summaries(data: page::Data<Data>) -> AnyView {
 }
 
 fn by_rule(data: &Data) -> AnyView {
-    let known = data.statistics.wholes.iter().filter(|whole| !whole.rule.is_empty());
+    let known = data.statistics.wholes.iter().filter(|it| !it.rule.is_empty() && it.requests > 0);
+    if known.clone().next().is_none() {
+        return ().into_any();
+    }
     let rows = known.map(|whole| {
         let sums = &whole.sums;
         let time = quantile_ms(&sums.claim_ms, 99);
@@ -76,14 +82,22 @@ fn by_rule(data: &Data) -> AnyView {
             count(sums.first_executions),
             count(sums.replays),
             count(sums.re_executions),
-            count(sums.conflicts),
-            count(sums.mismatches),
+            count(sums.rejected()),
+            count(sums.failed()),
             time.map_or_else(|| "\u{2013}".to_owned(), |ms| Unit::Ms.text(ms)),
         ];
         let cells = numbers.map(|text| view! { <td class="number">{text}</td> }).collect_view();
         view! { <tr><th scope="row">{whole.rule.clone()}</th>{cells}</tr> }
     });
-    let heads =
-        ["Rule", "Requests", "First", "Replays", "Re-executions", "409", "422", "Claim p99"];
+    let heads = [
+        "Rule",
+        "Requests",
+        "First",
+        "Replays",
+        "Re-executions",
+        "Rejected",
+        "Upstream errors",
+        "Claim p99",
+    ];
     parts::table("by-rule", "By rule", &heads, 1..8, rows.collect_view().into_any())
 }

@@ -1,29 +1,56 @@
 //! What rules that only observe would have done.
 
-use latchkey_api::observations::{ObservationList, ObservedRequest};
+use latchkey_api::observations::{ObservationList, ObservedClient, ObservedRequest};
 use leptos::prelude::*;
 
 use super::super::page;
 use super::super::{App, parts};
-use super::Data;
+use super::{Data, saved};
+use crate::logic::series::{percent, rate};
 use crate::logic::time::count;
 use crate::logic::words;
 
-/// How many lines the table has.
-const LINES_MAX: usize = 50;
+const HEADS: [&str; 7] = [
+    "Rule, client",
+    "Requests",
+    "Ran twice",
+    "Share",
+    "Preventable",
+    "Would reject",
+    "Would block",
+];
 
 /// A sentence, and the requests behind it. Nothing if no rule observes.
 pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
     let observations = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|data| data.observations.clone())).unwrap_or_default()
     });
-    let summary = Memo::new(move |_| observations.with(|it| it.day.summary()));
+    let is_observed = Memo::new(move |_| observations.with(|it| it.day.requests > 0));
+    let sentence = move || {
+        observations.with(|it| {
+            let summary = it.day.summary().unwrap_or_default();
+            let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
+            saved::sentence("", first.to_owned(), rest.to_owned(), &it.hours)
+        })
+    };
+    let clients = move || {
+        let list = observations.with(|it| it.clients.clone());
+        let row = |it: &ObservedClient| {
+            let [name, numbers @ ..] = cells(it);
+            let cells =
+                numbers.into_iter().zip(&HEADS[1..]).map(|(text, label)| parts::cell(label, text));
+            view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }
+        };
+        let rows = list.iter().map(row).collect_view().into_any();
+        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..7, rows))
+    };
     parts::live(move || {
-        summary.get().map(|summary| {
+        is_observed.get().then(|| {
             view! {
                 <section class="card" id="observed">
                     <h2>"Observe mode"</h2>
-                    <p>{summary}</p>
+                    {parts::live(sentence)}{parts::live(clients)}
+                    <div>{parts::copy_button(app, "Copy as Markdown", "the findings", move || observations.with_untracked(markdown))}</div>
                     <details><summary>"Requests"</summary>{part_of(app, observations)}</details>
                 </section>
             }
@@ -31,13 +58,35 @@ pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
     })
 }
 
+fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 7] {
+    let (name, twice) = (format!("{rule}, {}", words::counted_client(client)), day.ran_twice());
+    [
+        name,
+        count(day.requests),
+        count(twice),
+        percent(rate(twice, day.requests)),
+        count(day.prevented),
+        count(day.would_reject()),
+        count(day.blocked),
+    ]
+}
+
+fn markdown(list: &ObservationList) -> String {
+    let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
+    let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
+    format!(
+        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|\n{}",
+        HEADS.join(" | "),
+        rows.collect::<String>()
+    )
+}
+
 fn part_of(app: App, observations: Memo<ObservationList>) -> AnyView {
     parts::live(move || {
         let heads =
             ["Latchkey would have", "Request", "Rule", "Client", "Count", "Request IDs", "Last"];
-        let rows = observations.with(|it| {
-            it.requests.iter().take(LINES_MAX).map(|request| line(app, request)).collect_view()
-        });
+        let rows = observations
+            .with(|it| it.requests.iter().map(|request| line(app, request)).collect_view());
         parts::table("observed-requests", "Observed requests", &heads, 4..5, rows.into_any())
     })
 }
@@ -47,12 +96,12 @@ fn line(app: App, request: &ObservedRequest) -> AnyView {
     let ids: Vec<_> = ids.into_iter().filter(|id| !id.is_empty()).cloned().collect();
     view! {
         <tr>
-            <th scope="row">{words::observed_as(request)}</th>
+            <th scope="row" class="wraps">{words::observed_as(request)}</th>
             <td>{request.request.clone()}</td>
             <td>{request.rule.clone()}</td>
             <td>{words::client(&request.client).to_owned()}</td>
             <td class="number">{count(request.count)}</td>
-            <td><code>{ids.join(", ")}</code></td>
+            <td class="reason"><code>{ids.join(", ")}</code></td>
             <td>{parts::ago(app, request.last_at_us)}</td>
         </tr>
     }

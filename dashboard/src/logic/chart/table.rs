@@ -41,7 +41,7 @@ mod tests {
         let table = table(&conflicts(&points()), |at_s| at_s);
         assert_eq!(table.matches("<tr><th scope=\"row\">").count(), 1, "{table}");
         assert!(table.contains(
-            "<tr><th scope=\"row\">08:00:00</th><td class=\"number\">1</td><td class=\"number\">0</td></tr>"
+            "<tr><th scope=\"row\">08:00:00</th><td class=\"number\">1</td><td class=\"number\">0</td>"
         ), "{table}");
     }
 }

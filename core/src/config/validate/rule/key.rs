@@ -37,6 +37,17 @@ pub(super) fn key(path: At<'_>, raw: &raw::Key, source: Option<Source>) -> Check
     })
 }
 
+pub(super) fn label(path: &str, text: &str) -> Checked<Vec<Part>> {
+    if ["authorization", "proxy-authorization", "cookie"].contains(&&*text.to_ascii_lowercase()) {
+        return error(path, "is a secret, and all operators see labels. Use an order number");
+    }
+    if text.starts_with("body:") {
+        return Ok(vec![part(path, text)?]);
+    }
+    let header = header(path, text).ok().map(Part::Header);
+    Ok(header.into_iter().chain([part(path, &format!("body:{text}"))?]).collect())
+}
+
 fn headers(path: At<'_>, raw: &raw::Key) -> Checked<Vec<String>> {
     at_most(&path("key.also"), raw.also.len(), HEADERS_MAX)?;
     let preferred = raw.header.as_deref().unwrap_or(KEY_HEADER);

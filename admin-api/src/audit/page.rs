@@ -1,0 +1,59 @@
+//! A page of the audit log, on which the entries of a bulk change can count as one.
+
+use std::collections::HashSet;
+
+use latchkey_api::audit::{AuditEntry, Phase};
+use latchkey_api::operations::OperationOutcome;
+
+/// A longer pause begins another bulk change, in µs.
+const PAUSE_US: u64 = 60_000_000;
+
+#[derive(Default)]
+pub(super) struct Page {
+    pub(super) entries: Vec<AuditEntry>,
+    groups: Vec<Group>,
+}
+
+struct Group {
+    /// The place of its latest entry, which stands for it.
+    at: usize,
+    oldest_us: u64,
+    keys: HashSet<Option<String>>,
+}
+
+impl Page {
+    /// The group that `entry` belongs to, if the page has it.
+    pub(super) fn group_of(&self, entry: &AuditEntry) -> Option<usize> {
+        self.groups.iter().position(|group| {
+            let it = &self.entries[group.at];
+            entry.bulk
+                && (&it.actor, it.action, &it.reason) == (&entry.actor, entry.action, &entry.reason)
+                && (it.force, it.status) == (entry.force, entry.status)
+                && group.oldest_us.saturating_sub(entry.at_us) < PAUSE_US
+        })
+    }
+
+    /// Adds an entry that is older than all others.
+    pub(super) fn add(&mut self, entry: AuditEntry, is_grouped: bool) {
+        if !(is_grouped && entry.bulk) {
+            return self.entries.push(entry);
+        }
+        let group = self.group_of(&entry).unwrap_or_else(|| {
+            self.groups.push(Group { at: self.entries.len(), oldest_us: 0, keys: HashSet::new() });
+            self.entries.push(entry.clone());
+            self.groups.len() - 1
+        });
+        let group = &mut self.groups[group];
+        group.oldest_us = entry.at_us;
+        // A key's latest entry is its outcome, unless that is missing.
+        if group.keys.insert(entry.subject) {
+            let outcome = entry.outcome.filter(|_| entry.phase == Phase::Outcome);
+            let outcome = outcome.unwrap_or(OperationOutcome::Unknown);
+            let counts = &mut self.entries[group.at].outcomes;
+            match counts.iter_mut().find(|(known, _)| *known == outcome) {
+                Some((_, keys)) => *keys += 1,
+                None => counts.push((outcome, 1)),
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! An outage in sentences.
+
+use latchkey_api::outages::Outage;
+use latchkey_api::text::{count, many, span};
+
+/// `pace` is how many retries of the rule ran in the last minute.
+pub(super) fn sentences(outage: &Outage, pace: u64) -> Vec<String> {
+    if outage.rule.is_empty() {
+        let requests = many(outage.not_sent, "request");
+        return vec![format!(
+            "{requests} could not claim a key, because gateways could not reach the server or its \
+             store. Their logs say why."
+        )];
+    }
+    [failures(outage), budgets(outage), waiting(outage, pace), stuck(outage)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn failures(Outage { upstream_errors, not_sent, .. }: &Outage) -> Option<String> {
+    let errors = format!("The service failed {}.", many(*upstream_errors, "request"));
+    let unsent = format!("{} did not reach the service.", many(*not_sent, "request"));
+    let parts = [(*upstream_errors, errors), (*not_sent, unsent)];
+    let parts: Vec<_> = parts.into_iter().filter(|(n, _)| *n > 0).map(|(_, text)| text).collect();
+    (!parts.is_empty()).then(|| parts.join(" "))
+}
+
+fn budgets(Outage { first_executions, re_executions, over_budget, .. }: &Outage) -> Option<String> {
+    let (ran, rejected) = (count(*re_executions), count(*over_budget));
+    let load = |retries: u64| (first_executions + retries) as f64 / *first_executions as f64;
+    let effect = format!(
+        " That kept its load at {:.1} times the new requests, instead of {:.1}.",
+        load(*re_executions),
+        load(re_executions + over_budget)
+    );
+    let effect = if *first_executions > 0 { &effect } else { "" };
+    (*over_budget > 0)
+        .then(|| format!("Budgets let {ran} of the retries run, and rejected {rejected}.{effect}"))
+}
+
+fn waiting(outage: &Outage, pace: u64) -> Option<String> {
+    let wait = if outage.waiting == 1 { "waits" } else { "wait" };
+    let then = if outage.ongoing {
+        String::new()
+    } else if outage.is_limited && pace > 0 {
+        let minutes = outage.waiting.div_ceil(pace);
+        format!(" At the pace that budgets allow, that takes {}.", span(minutes * 60_000_000))
+    } else if outage.clients.iter().any(|it| it.is_retrying) {
+        String::new()
+    } else {
+        " The clients have stopped retrying, so these requests may never be served.".to_owned()
+    };
+    (outage.waiting > 0)
+        .then(|| format!("{} still {wait} for a retry.{then}", many(outage.waiting, "key")))
+}
+
+fn stuck(Outage { stuck, .. }: &Outage) -> Option<String> {
+    let need = if *stuck == 1 { "needs" } else { "need" };
+    (*stuck > 0).then(|| format!("{} {need} a decision.", many(*stuck, "key")))
+}

@@ -1,0 +1,258 @@
+//! Settling stuck keys from a provider's file.
+//!
+//! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
+//! with these digests. So any server can take either request.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use latchkey_api::audit::Action;
+use latchkey_api::problem::Code;
+use latchkey_api::settle::{
+    PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
+    SettlementState, StartSettlement,
+};
+use tokio::sync::{Mutex, Notify};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::access::Actor;
+use super::extract::{Operator, OperatorRole, Viewer};
+use super::json::Body;
+use super::problem::{ApiResult, Refusal};
+use super::{Admin, audit, operate};
+
+mod doubts;
+mod file;
+mod guess;
+mod keys;
+mod number;
+mod parts;
+mod plan;
+mod preview;
+mod progress;
+mod response;
+mod template;
+mod verdict;
+mod worker;
+
+use plan::Plan;
+use progress::Progress;
+pub(super) use worker::work;
+
+/// The longest request, in bytes: the largest file in Base64, and the digests of its changes.
+const REQUEST_BYTES_MAX: u32 = 12 << 20;
+
+/// The longest name of a file that is kept, in characters.
+const NAME_MAX: usize = 100;
+
+/// What the settlements of one server share.
+#[derive(Default)]
+pub(super) struct Settlements {
+    /// Files cost memory, so the server holds one at a time.
+    turn: Arc<Mutex<()>>,
+    started: Notify,
+}
+
+pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
+    OpenApiRouter::new()
+        .routes(routes!(list, start))
+        .routes(routes!(show_preview))
+        .routes(routes!(stop))
+        .routes(routes!(resume))
+        .routes(routes!(result))
+}
+
+/// A file as requests carry it.
+#[must_use]
+pub fn encode_file(bytes: &[u8]) -> String {
+    data_encoding::BASE64.encode(bytes)
+}
+
+fn invalid(why: impl Into<String>) -> Refusal {
+    Refusal::new(Code::Unprocessable, why)
+}
+
+/// Matches the file with all open keys, and gives the plan to `finish`.
+async fn planned<T: Send + 'static>(
+    admin: &Admin,
+    file: String,
+    choices: SettleChoices,
+    finish: impl FnOnce(Plan) -> T + Send + 'static,
+) -> ApiResult<T> {
+    let turn = Arc::clone(&admin.settlements.turn).lock_owned().await;
+    let mut keys = keys::open(admin, &choices.rule).await?;
+    if !choices.unpaid.is_empty() {
+        doubts::find(admin, &mut keys).await?;
+    }
+    let planning = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        Plan::new(file::read(&file)?, keys, choices).map(finish)
+    });
+    // The readers of spreadsheets can panic.
+    planning
+        .await
+        .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
+        .map_err(invalid)
+}
+
+/// Preview a settlement
+///
+/// Matches the lines of a file with all open keys, and changes nothing. Only keys that are held,
+/// lost or out of attempts are settled. A line that matches several keys changes none of them, and
+/// neither do lines that contradict each other. A key is not released if it ran again after a release,
+/// or if its client has since completed another key with its label.
+#[utoipa::path(
+    post, path = "/settlements/preview", operation_id = "preview_settlement", tag = "operations",
+    request_body = PreviewSettlement, responses((status = 200, body = SettlementPreview), Refusal),
+)]
+async fn show_preview(
+    State(admin): State<Arc<Admin>>,
+    _operator: Operator,
+    Body(PreviewSettlement { file, choices }, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
+) -> ApiResult<Json<SettlementPreview>> {
+    planned(&admin, file, choices, preview::of).await.map(Json)
+}
+
+/// Start a settlement
+///
+/// The server makes the changes of your preview in the background, also after a restart. It skips
+/// keys that have changed since the preview. It keeps the file for 7 days, encrypted if it has the
+/// gateways' secret.
+#[utoipa::path(
+    post, path = "/settlements", operation_id = "start_settlement", tag = "operations",
+    request_body = StartSettlement, responses((status = 200, body = Settlement), Refusal),
+)]
+async fn start(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(start, _room): Body<StartSettlement, REQUEST_BYTES_MAX>,
+) -> ApiResult<Json<Settlement>> {
+    let StartSettlement { name, file, choices, seen, reason } = start;
+    let reason = audit::reason(&reason)?;
+    let name = name.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
+    let finish = move |mut plan: Plan| {
+        preview::keep_seen(&mut plan, &seen);
+        (plan.tally(), parts::split(plan))
+    };
+    let (tally, parts) = planned(&admin, file, choices, finish).await?;
+    let steps = || parts.iter().flat_map(parts::Part::steps);
+    if steps().next().is_none() {
+        return Err(invalid(format!(
+            "No key would change. {} Preview the file again.",
+            tally.text()
+        )));
+    }
+    // The worker has no token, so this is where the right to record responses is checked.
+    if let Some(step) = steps().find(|step| step.paid.is_some()) {
+        operate::check_secret(&admin, &actor, step.identity()?).await?;
+    }
+    let progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    let saving = async {
+        progress::make_room(&admin, &progress).await?;
+        for (number, part) in parts.iter().enumerate() {
+            parts::write(&admin, &progress, number, part, actor.is_signed).await?;
+        }
+        progress::add(&admin, &progress).await
+    };
+    audited(&admin, &actor, &progress, reason, saving).await?;
+    Ok(Json(progress.shown()))
+}
+
+/// Makes `change` between its intent and its outcome in the audit log.
+async fn audited<T>(
+    admin: &Admin,
+    actor: &Actor,
+    progress: &Progress,
+    reason: &str,
+    change: impl Future<Output = ApiResult<T>>,
+) -> ApiResult<T> {
+    let about = (Action::Settle, progress.id.clone(), Some(progress.name.clone()));
+    let changed = super::audited::audited(admin, (actor, reason), about, change).await?;
+    admin.settlements.started.notify_one();
+    Ok(changed)
+}
+
+/// List the settlements, with their progress
+#[utoipa::path(
+    get, path = "/settlements", operation_id = "list_settlements", tag = "operations",
+    responses((status = 200, body = SettlementList), Refusal),
+)]
+async fn list(State(admin): State<Arc<Admin>>, _viewer: Viewer) -> ApiResult<Json<SettlementList>> {
+    let settlements = progress::all(&admin).await?.iter().rev().map(Progress::shown).collect();
+    Ok(Json(SettlementList { settlements }))
+}
+
+/// Stop a settlement
+///
+/// Up to 200 keys that the server has begun to change are still changed.
+#[utoipa::path(
+    post, path = "/settlements/{id}/stop", operation_id = "stop_settlement", tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn stop(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    switch(&admin, &actor, &id, SettlementState::Stopped, "Stopped").await
+}
+
+/// Continue a stopped settlement
+#[utoipa::path(
+    post, path = "/settlements/{id}/continue", operation_id = "continue_settlement",
+    tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn resume(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    switch(&admin, &actor, &id, SettlementState::Running, "Continued").await
+}
+
+async fn switch(
+    admin: &Admin,
+    actor: &Actor,
+    id: &str,
+    state: SettlementState,
+    reason: &str,
+) -> ApiResult<Json<Settlement>> {
+    let applies = |it: &Progress| ![state, SettlementState::Done].contains(&it.state);
+    let before = progress::get(admin, id).await?;
+    if !applies(&before) {
+        return Ok(Json(before.shown()));
+    }
+    let change = progress::update(admin, id, |it, _| {
+        applies(it).then(|| (it.state, it.problem) = (state, None))
+    });
+    Ok(Json(audited(admin, actor, &before, reason, change).await?.0.shown()))
+}
+
+/// Get the file with a result in each line
+///
+/// It is a CSV file with the columns `latchkey_result` and `latchkey_detail` at the end. Cells that
+/// a spreadsheet would run as formulas begin with `'`. You need the role `operator`.
+#[utoipa::path(
+    get, path = "/settlements/{id}/result", operation_id = "settlement_result", tag = "operations",
+    params(("id" = String, Path)),
+    responses((status = 200, content_type = "text/csv", body = String), Refusal),
+)]
+async fn result(
+    State(admin): State<Arc<Admin>>,
+    _operator: OperatorRole,
+    Path(id): Path<String>,
+) -> ApiResult<impl IntoResponse> {
+    let progress = progress::get(&admin, &id).await?;
+    let _turn = admin.settlements.turn.lock().await;
+    // Without the mark, Excel does not read it as UTF-8.
+    let mut text = "\u{feff}".to_owned();
+    for number in 0..progress.parts {
+        parts::read(&admin, &progress, number).await?.0.print(&mut text);
+    }
+    Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], text))
+}

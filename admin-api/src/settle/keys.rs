@@ -1,0 +1,79 @@
+//! All open keys, with only what a settlement needs of them.
+
+use latchkey_api::keys::KeyState;
+use latchkey_api::operations::SeenKey;
+use latchkey_api::settle::MatchBy;
+use latchkey_core::time::StoreTime;
+
+use crate::problem::ApiResult;
+use crate::{Admin, OPEN_READ_MAX};
+
+/// How many are read from the store at once. Claims get their turn in between.
+const CHUNK: usize = 500;
+
+pub(super) struct OpenKey {
+    pub(super) identity: String,
+    pub(super) seen: SeenKey,
+    pub(super) state: KeyState,
+    pub(super) client: String,
+    pub(super) rule: String,
+    pub(super) label: String,
+    pub(super) created_at: StoreTime,
+    pub(super) ttl_us: u64,
+    /// Whether some attempts do not count, as after a release.
+    pub(super) may_be_released: bool,
+    /// Why a file must not release it.
+    pub(super) doubt: Option<&'static str>,
+    key: String,
+    upstream_key: String,
+}
+
+/// The open keys of `rule`, or of all rules if it is empty.
+pub(super) async fn open(admin: &Admin, rule: &str) -> ApiResult<Vec<OpenKey>> {
+    let (mut keys, mut after) = (Vec::new(), None);
+    loop {
+        let (records, next) = admin.driver.open(after, CHUNK).await?;
+        let view = admin.view();
+        let wanted =
+            records.into_iter().filter(|(_, it)| rule.is_empty() || it.subject.rule == rule);
+        keys.extend(wanted.map(|(identity, record)| OpenKey {
+            identity: identity.to_hex(),
+            seen: SeenKey { fence: record.fence.0, revision: record.revision },
+            state: view.state(&record),
+            created_at: record.created_at,
+            ttl_us: record.terms.ttl_us,
+            may_be_released: record.sent < record.attempt,
+            doubt: None,
+            client: record.subject.client,
+            rule: record.subject.rule,
+            label: record.subject.label,
+            key: record.subject.key,
+            upstream_key: record.candidate.derived_key,
+        }));
+        after = next;
+        if after.is_none() {
+            return Ok(keys);
+        }
+        if keys.len() >= OPEN_READ_MAX {
+            let why = format!(
+                "More than {OPEN_READ_MAX} keys are open. Choose a rule, or decide some in the list."
+            );
+            return Err(super::invalid(why));
+        }
+    }
+}
+
+impl OpenKey {
+    pub(super) fn name(&self, by: MatchBy) -> &str {
+        match by {
+            MatchBy::Label => &self.label,
+            MatchBy::Key => &self.key,
+            MatchBy::UpstreamKey => &self.upstream_key,
+        }
+    }
+
+    /// Whether it waits for a decision. A request that runs for too long can still end.
+    pub(super) const fn is_stuck(&self) -> bool {
+        matches!(self.state, KeyState::Held | KeyState::Lost | KeyState::Exhausted)
+    }
+}

@@ -1,0 +1,79 @@
+//! Numbers as people and spreadsheets write them.
+
+/// What may stand between thousands, besides a point or a comma.
+const SPACES: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
+
+/// Whether `text` is like `1.23457E+15`, which has lost digits.
+pub(super) fn is_rounded(text: &str) -> bool {
+    let is_number = |it: &str| {
+        it.starts_with(|c: char| c.is_ascii_digit())
+            && it.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    };
+    let parts = text.split_once("E+").or_else(|| text.split_once("e+"));
+    parts.is_some_and(|(digits, exponent)| is_number(digits) && is_number(exponent))
+}
+
+/// The decimal mark of a column, if its cells show one and agree.
+pub(super) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<char> {
+    let mut marks = cells.filter_map(|cell| match (read(cell, '.'), read(cell, ',')) {
+        (Some(_), None) => Some('.'),
+        (None, Some(_)) => Some(','),
+        _ => None,
+    });
+    let first = marks.next()?;
+    marks.all(|it| it == first).then_some(first)
+}
+
+/// `cell` as JSON has it outside of quotes. The digits stay as they are.
+pub(super) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
+    match (read(cell, '.'), read(cell, ','), mark) {
+        (Some(point), Some(comma), None) if point != comma => Err(format!(
+            "{cell} can mean {point} or {comma}. Remove the separators of thousands, or write \
+             another number of decimals."
+        )),
+        (_, Some(number), Some(',')) | (Some(number), _, _) | (None, Some(number), _) => Ok(number),
+        (None, None, _) if ["true", "false"].contains(&&*cell.to_lowercase()) => {
+            Ok(cell.to_lowercase())
+        }
+        (None, None, _) => Err(format!(
+            "{cell:?} is not a number. Correct it, or put its column in quotes in the response."
+        )),
+    }
+}
+
+/// The digits of a whole number in any format, such as `7,012` or `7012.0`, unless it is ambiguous.
+pub(super) fn whole(cell: &str) -> Option<String> {
+    let digits = |mark| {
+        let number = read(cell, mark)?;
+        let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
+        decimals.bytes().all(|it| it == b'0').then(|| whole.to_owned())
+    };
+    if !cell.starts_with(|it: char| it.is_ascii_digit()) {
+        return None;
+    }
+    match (digits('.'), digits(',')) {
+        (Some(point), Some(comma)) => (point == comma).then_some(point),
+        (point, comma) => point.or(comma),
+    }
+}
+
+/// The number, if `text` is valid with this decimal mark.
+fn read(text: &str, mark: char) -> Option<String> {
+    let is_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
+    let (sign, text) = match text.strip_prefix(['-', '\u{2212}']) {
+        Some(text) => ("-", text),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    };
+    let (whole, decimals) = text.split_once(mark).map_or((text, None), |(a, b)| (a, Some(b)));
+    let groups: Vec<_> = whole.split(|it| ".,".contains(it) || SPACES.contains(&it)).collect();
+    let (first, others) = groups.split_first()?;
+    let is_grouped =
+        first.len() <= 3 && !first.starts_with('0') && others.iter().all(|it| it.len() == 3);
+    if !groups.iter().copied().chain(decimals).all(is_digits) || !(others.is_empty() || is_grouped)
+    {
+        return None;
+    }
+    let whole = groups.concat();
+    let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
+    Some(format!("{sign}{whole}{}", decimals.map(|it| format!(".{it}")).unwrap_or_default()))
+}

@@ -1,0 +1,217 @@
+//! A settlement's lines in the store, in parts that are changed one after the other.
+//!
+//! They are encrypted like responses. A file can have clients' keys, and the store's administrators
+//! must not be able to record responses by writing a part.
+
+use data_encoding::BASE64;
+use latchkey_api::operations::{BULK_MAX, SeenKey};
+use latchkey_api::problem::Code;
+use latchkey_api::settle::csv_line;
+use latchkey_core::fingerprint::{Fingerprint, Secret};
+use latchkey_core::identity::Identity;
+use latchkey_core::record::{Outcome, Response};
+use latchkey_core::seal::{Lock, Sealed};
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Name};
+use serde::{Deserialize, Serialize};
+
+use super::plan::Plan;
+use super::progress::{Progress, name};
+use super::response::Paid;
+use super::verdict::Verdict;
+use crate::Admin;
+use crate::access::tokens::random;
+use crate::problem::{ApiResult, Refusal};
+
+/// A part ends after this many bytes, so that no claim waits long behind it.
+const PART_BYTES: usize = 128 << 10;
+
+/// How a part begins that has keys to change.
+const OPEN: &str = "open ";
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Part {
+    separator: char,
+    /// The file's header, in the first part.
+    header: Option<String>,
+    pub(super) lines: Vec<SavedLine>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct SavedLine {
+    /// Its cells, as CSV.
+    text: String,
+    pub(super) verdict: Verdict,
+    pub(super) detail: String,
+    /// Its change, until that has a result.
+    pub(super) step: Option<Step>,
+    /// From then on, the verdict that it had before.
+    pub(super) planned: Option<Verdict>,
+}
+
+/// A change to a key, as the preview saw it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Step {
+    identity: String,
+    pub(super) seen: SeenKey,
+    /// Without it, the key is released.
+    pub(super) paid: Option<Paid>,
+}
+
+pub(super) fn split(plan: Plan) -> Vec<Part> {
+    let Plan { table, keys, rulings, .. } = plan;
+    let separator = table.separator;
+    let width = table.lines.iter().map(|it| it.cells.len()).fold(table.columns.len(), usize::max);
+    let text = |cells: &[String]| {
+        let cells: Vec<_> = (0..width).map(|at| cells.get(at).map_or("", String::as_str)).collect();
+        csv_line(&cells, separator)
+    };
+    let mut parts = Vec::new();
+    let mut part = Part { separator, header: Some(text(&table.columns)), lines: Vec::new() };
+    let (mut bytes, mut steps) = (0, 0);
+    for (line, ruling) in table.lines.iter().zip(rulings) {
+        if bytes >= PART_BYTES || steps == BULK_MAX {
+            parts.push(std::mem::replace(
+                &mut part,
+                Part { separator, header: None, lines: Vec::new() },
+            ));
+            (bytes, steps) = (0, 0);
+        }
+        let key = ruling.key.filter(|_| ruling.is_change()).map(|at| &keys[at]);
+        let step = key.map(|key| Step {
+            identity: key.identity.clone(),
+            seen: key.seen,
+            paid: ruling.paid,
+        });
+        let line = SavedLine {
+            text: text(&line.cells),
+            verdict: ruling.verdict,
+            detail: ruling.detail,
+            step,
+            planned: None,
+        };
+        bytes += serde_json::to_string(&line).map_or(0, |it| it.len());
+        steps += usize::from(key.is_some());
+        part.lines.push(line);
+    }
+    parts.push(part);
+    parts
+}
+
+impl Part {
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.lines.iter().filter_map(|line| line.step.as_ref())
+    }
+
+    /// Appends its lines with their results.
+    pub(super) fn print(&self, file: &mut String) {
+        let mut print = |text: &str, result: &str, detail: &str| {
+            file.extend([text, &csv_line(&["", result, detail], self.separator), "\r\n"]);
+        };
+        if let Some(header) = &self.header {
+            print(header, "latchkey_result", "latchkey_detail");
+        }
+        for line in &self.lines {
+            print(&line.text, &line.verdict.name(), &line.detail);
+        }
+    }
+}
+
+impl Step {
+    pub(super) fn identity(&self) -> ApiResult<Identity> {
+        crate::extract::identity(&self.identity)
+    }
+}
+
+/// Encrypts with the gateways' secrets, for one entry of the store.
+struct Cipher {
+    secrets: Vec<Secret>,
+    identity: Identity,
+    fingerprint: Fingerprint,
+}
+
+impl Cipher {
+    async fn new(admin: &Admin, name: Name) -> ApiResult<Self> {
+        let text = admin.settings.secrets.read().await.map_err(|error| {
+            Refusal::new(
+                Code::NoSecret,
+                format!("The server cannot read its secret_file: {error}."),
+            )
+        })?;
+        let secrets = text.split_whitespace().map(|it| Secret::new(String::new(), it.as_bytes()));
+        let fingerprint = Fingerprint { version: 0, secret: String::new(), digest: [0; 32] };
+        Ok(Self { secrets: secrets.collect(), identity: Identity(name.0), fingerprint })
+    }
+
+    /// Only a part of a token with the gateways' secret may record responses.
+    const fn lock(&self, is_signed: bool) -> Lock<'_> {
+        let key = if is_signed { "signed settlement" } else { "settlement" };
+        Lock { identity: &self.identity, key, fingerprint: &self.fingerprint }
+    }
+
+    fn seal(&self, text: &str, is_signed: bool) -> Option<String> {
+        let response = Response { status: 200, headers: Vec::new(), body: text.into() };
+        let sealed =
+            self.lock(is_signed).seal(&self.secrets, random(), Outcome::Response(response))?;
+        Some(BASE64.encode(&[&sealed.salt[..], &sealed.text].concat()))
+    }
+
+    fn open(&self, text: &str) -> Option<(Vec<u8>, bool)> {
+        let bytes = BASE64.decode(text.as_bytes()).ok()?;
+        let (salt, text) = bytes.split_first_chunk()?;
+        let sealed = Sealed { status: 200, salt: *salt, text: text.to_vec(), ..Sealed::default() };
+        let mut ways = self.secrets.chunks(1).flat_map(|secret| [(secret, true), (secret, false)]);
+        ways.find_map(|(secret, is_signed)| match self.lock(is_signed).open(secret, &sealed)? {
+            Outcome::Response(response) => Some((response.body, is_signed)),
+            Outcome::Tombstone { .. } => None,
+        })
+    }
+}
+
+/// Writes a part. With results, it replaces only a part that has none yet: the first server wins.
+pub(super) async fn write(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+    part: &Part,
+    is_signed: bool,
+) -> ApiResult<()> {
+    let name = name(&progress.id, Some(number));
+    let text = serde_json::to_string(part).unwrap_or_default();
+    let text = Cipher::new(admin, name).await?.seal(&text, is_signed).unwrap_or(text);
+    let mark = if part.steps().next().is_some() { OPEN } else { "" };
+    let write = |before: Option<&str>, _| {
+        let put = || Text::Put(format!("{mark}{text}"), Kept::Until(progress.expires_at()));
+        (before.is_none_or(|it| it.starts_with(OPEN)).then(put), ())
+    };
+    Ok(admin.driver.update(Collection::Settlements, name, write).await?)
+}
+
+/// A part, and whether it may record responses.
+pub(super) async fn read(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+) -> ApiResult<(Part, bool)> {
+    let name = name(&progress.id, Some(number));
+    let Some(text) = admin.driver.text(Collection::Settlements, name).await? else {
+        return Err(Refusal::new(Code::NotFound, "The store has lost the file. Settle it again."));
+    };
+    let text = text.strip_prefix(OPEN).unwrap_or(&text);
+    let (json, is_signed) =
+        Cipher::new(admin, name).await?.open(text).unwrap_or((text.into(), false));
+    let part = serde_json::from_slice(&json).map_err(|_| {
+        let why = "The file was stored with another secret than this server has. Correct \
+                   LATCHKEY_SECRET or secret_file, or settle the file again.";
+        Refusal::new(Code::NoSecret, why)
+    })?;
+    Ok((part, is_signed))
+}
+
+/// Deletes the parts before they expire.
+pub(super) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    for number in 0..progress.parts {
+        admin.driver.delete(Collection::Settlements, name(&progress.id, Some(number))).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,185 @@
+//! How far each settlement is, and which server runs it. Only these entries are listed.
+
+use latchkey_api::problem::Code;
+use latchkey_api::settle::{Settlement, SettlementState};
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Moment, Name};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::parts;
+use super::verdict::{Tally, Verdict};
+use crate::Admin;
+use crate::access::Actor;
+use crate::access::tokens::random_hex;
+use crate::problem::{ApiResult, Refusal};
+
+const SETTLEMENTS_MAX: usize = 20;
+
+/// The parts of all settlements, which is about 200 MB.
+const PARTS_MAX: usize = 1_024;
+
+const RETENTION_US: u64 = 7 * 86_400_000_000;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub(super) id: String,
+    pub(super) name: String,
+    /// Who started it, from where, and with which request.
+    pub(super) actor: (String, String, String),
+    pub(super) reason: String,
+    started_at_us: u64,
+    pub(super) state: SettlementState,
+    /// Why a server has stopped it.
+    pub(super) problem: Option<String>,
+    changes: usize,
+    pub(super) tally: Tally,
+    pub(super) parts: usize,
+    /// The first part without results.
+    pub(super) next: usize,
+    /// How often a server has begun that part, and when first, in µs.
+    pub(super) tries: u32,
+    pub(super) begun_at_us: u64,
+    /// The server that runs it. Others take over after the lease's end, in µs.
+    pub(super) runner: String,
+    pub(super) lease_until_us: u64,
+}
+
+impl Progress {
+    pub(super) fn new(
+        admin: &Admin,
+        actor: &Actor,
+        name: String,
+        reason: &str,
+        tally: Tally,
+        parts: usize,
+    ) -> Self {
+        Self {
+            id: random_hex::<8>(),
+            name,
+            actor: (actor.name.clone(), actor.address.clone(), actor.request.clone()),
+            reason: reason.to_owned(),
+            started_at_us: admin.driver.moment().now.0,
+            state: SettlementState::Running,
+            problem: None,
+            changes: tally.left(),
+            tally,
+            parts,
+            next: 0,
+            tries: 0,
+            begun_at_us: 0,
+            runner: String::new(),
+            lease_until_us: 0,
+        }
+    }
+
+    pub(super) fn expires_at(&self) -> StoreTime {
+        StoreTime(self.started_at_us).plus(RETENTION_US)
+    }
+
+    pub(super) fn shown(&self) -> Settlement {
+        let problem = self.problem.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+        Settlement {
+            id: self.id.clone(),
+            name: self.name.clone(),
+            actor: self.actor.0.clone(),
+            reason: self.reason.clone(),
+            started_at_us: self.started_at_us,
+            state: self.state,
+            changes: self.changes,
+            done: self.changes.saturating_sub(self.tally.left()),
+            failed: self.tally.count(Verdict::is_problem),
+            unknown: self.tally.count(|it| it == Verdict::Unknown),
+            summary: self.tally.text() + &problem,
+        }
+    }
+
+    fn text(&self) -> String {
+        // Texts and numbers, which serialise.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+/// The name of a settlement's progress, or of one of its parts.
+pub(super) fn name(id: &str, part: Option<usize>) -> Name {
+    let part = part.map(|it| it.to_string()).unwrap_or_default();
+    Name(Sha256::digest(format!("{id}/{part}")).into())
+}
+
+fn not_found() -> Refusal {
+    let why = "Settlement not found. The server keeps up to 20, for 7 days.";
+    Refusal::new(Code::NotFound, why)
+}
+
+/// All settlements, oldest first.
+pub(super) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
+    // Servers that add one at the same moment can exceed the limit.
+    let texts = admin.driver.texts(Collection::Settlements, None, 4 * SETTLEMENTS_MAX).await?;
+    let mut all: Vec<Progress> =
+        texts.iter().filter_map(|(_, it)| serde_json::from_str(it).ok()).collect();
+    all.sort_by_key(|it| it.started_at_us);
+    Ok(all)
+}
+
+pub(super) async fn get(admin: &Admin, id: &str) -> ApiResult<Progress> {
+    Ok(update(admin, id, |_, _| None).await?.0)
+}
+
+pub(super) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    let name = name(&progress.id, None);
+    let added =
+        admin.driver.add(Collection::Settlements, name, progress.text(), Kept::Listed).await;
+    added.map(drop).map_err(|error| {
+        let why =
+            format!("The settlement may have started: {error}. Check the list of settlements.");
+        Refusal::new(Code::Internal, why)
+    })
+}
+
+/// Saves what `change` does, unless it returns `None`. Returns the result, and whether it is new.
+pub(super) async fn update(
+    admin: &Admin,
+    id: &str,
+    change: impl Fn(&mut Progress, StoreTime) -> Option<()>,
+) -> ApiResult<(Progress, bool)> {
+    let decide = |text: Option<&str>, moment: Moment| {
+        let Some(Ok(mut progress)) = text.map(serde_json::from_str::<Progress>) else {
+            return (None, None);
+        };
+        let put =
+            change(&mut progress, moment.now).map(|()| Text::Put(progress.text(), Kept::Listed));
+        let is_changed = put.is_some();
+        (put, Some((progress, is_changed)))
+    };
+    admin
+        .driver
+        .update(Collection::Settlements, name(id, None), decide)
+        .await?
+        .ok_or_else(not_found)
+}
+
+pub(super) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    admin.driver.delete(Collection::Settlements, name(&progress.id, None)).await?;
+    parts::delete(admin, progress).await
+}
+
+/// Deletes the oldest settlements until one more fits: finished ones first, then stopped ones.
+pub(super) async fn make_room(admin: &Admin, new: &Progress) -> ApiResult<()> {
+    let mut all = all(admin).await?;
+    all.sort_by_key(|it| {
+        (it.state == SettlementState::Running, it.state == SettlementState::Stopped)
+    });
+    for (at, oldest) in all.iter().enumerate() {
+        let parts = all[at..].iter().chain([new]).map(|it| it.parts).sum::<usize>();
+        if all.len() - at < SETTLEMENTS_MAX && parts <= PARTS_MAX {
+            break;
+        }
+        if oldest.state == SettlementState::Running {
+            let why = "Too many settlements are running. Wait until one ends.";
+            return Err(Refusal::new(Code::TooManyRequests, why));
+        }
+        delete(admin, oldest).await?;
+    }
+    Ok(())
+}

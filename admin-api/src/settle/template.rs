@@ -1,0 +1,77 @@
+//! Texts with a file's columns in braces, such as `order-{order}`.
+
+use super::file::{Line, Table};
+use super::number;
+
+/// The longest text for one line, in bytes.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+const BRACES_MAX: usize = 500;
+
+pub(super) struct Template {
+    /// Each column, with the text before it.
+    pub(super) slots: Vec<(String, Slot)>,
+    pub(super) end: String,
+}
+
+pub(super) struct Slot {
+    pub(super) column: usize,
+    /// If it is not 0, a whole number loses its format, and gets leading zeros up to this length.
+    digits: usize,
+}
+
+impl Template {
+    /// Braces with quotes or other braces in them are text, so JSON needs no escapes.
+    pub(super) fn parse(text: &str, table: &Table) -> Result<Self, String> {
+        if text.len() > TEXT_BYTES_MAX || text.matches('{').count() > BRACES_MAX {
+            return Err("A template has more than 64 KiB, or 500 braces. Shorten it.".into());
+        }
+        let (mut slots, mut before, mut rest) = (Vec::new(), String::new(), text);
+        while let Some((start, after)) = rest.split_once('{') {
+            before.push_str(start);
+            let is_name = |it: &str| !it.contains(['{', '"']) && !it.trim().is_empty();
+            let Some((name, after)) = after.split_once('}').filter(|(name, _)| is_name(name))
+            else {
+                before.push('{');
+                rest = after;
+                continue;
+            };
+            let padded =
+                name.rsplit_once(":0").and_then(|(name, it)| Some((name, it.parse().ok()?)));
+            let (name, digits): (_, u8) = padded.unwrap_or((name, 0));
+            let slot = Slot { column: table.column(name)?, digits: digits.into() };
+            slots.push((std::mem::take(&mut before), slot));
+            rest = after;
+        }
+        Ok(Self { slots, end: before + rest })
+    }
+
+    /// The text for `line`. `write` gets the place of each slot, and its cell.
+    pub(super) fn fill_with(
+        &self,
+        line: &Line,
+        write: impl Fn(usize, &str) -> Result<String, String>,
+    ) -> Result<String, String> {
+        let mut text = String::new();
+        for (at, (before, Slot { column, digits })) in self.slots.iter().enumerate() {
+            let cell = line.cell(*column);
+            if number::is_rounded(cell) {
+                return Err(format!(
+                    "A spreadsheet has rounded a long number to {cell}. Use the provider's original \
+                     file, or import the column as text."
+                ));
+            }
+            let whole = (*digits > 0).then(|| number::whole(cell)).flatten();
+            let padded = whole.map(|it| format!("{it:0>digits$}"));
+            text.extend([before.as_str(), &write(at, padded.as_deref().unwrap_or(cell))?]);
+            if text.len() > TEXT_BYTES_MAX {
+                return Err("The template gives more than 64 KiB for this line. Shorten it.".into());
+            }
+        }
+        Ok(text + &self.end)
+    }
+
+    pub(super) fn fill(&self, line: &Line) -> Result<String, String> {
+        self.fill_with(line, |_, cell| Ok(cell.to_owned()))
+    }
+}

@@ -1,0 +1,30 @@
+//! What the dashboard's first page shows.
+
+use serde::{Deserialize, Serialize};
+
+use crate::budgets::BudgetList;
+use crate::gateways::Fleet;
+use crate::observations::ObservationList;
+use crate::outages::OutageList;
+use crate::refusals::RefusedEventList;
+use crate::statistics::{Savings, Statistics};
+
+/// The responses of several endpoints.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Overview {
+    /// What the query asks for.
+    pub statistics: Statistics,
+    /// The sums of all gateways.
+    pub gateways: Fleet,
+    /// The budget that rejects the most, and the totals.
+    pub budgets: BudgetList,
+    /// With the latest 50 requests.
+    pub observations: ObservationList,
+    /// The refused events.
+    pub refused: RefusedEventList,
+    /// Those of the query's minutes, or of the last hour if that is longer.
+    pub outages: OutageList,
+    /// The retries that did not run again.
+    pub savings: Savings,
+}

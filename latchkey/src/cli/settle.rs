@@ -1,0 +1,116 @@
+//! The arguments of `latchkey keys settle`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+use latchkey_api::keys::HeaderLine;
+
+use super::keys::{ChangeArguments, header};
+
+/// The end of its help.
+pub(super) const AFTER: &str = "\
+Example:
+  latchkey keys settle provider.csv --key 'order-{order}' --paid captured --unpaid 'not found' \\
+    --body '{\"id\": \"{payment id}\", \"amount\": {amount}}' --output result.csv
+
+In a template, {order} is the line's cell in the column `order`. {order:06} is a whole number with
+6 or more digits: 7012 and 7,012 become 007012. In a JSON body, cells in quotes are escaped. Others must
+be numbers: 12,50 becomes 12.50.
+
+Only keys that are held, lost or out of attempts change, and only if they are still as in the preview.
+A line that matches several keys changes nothing, and neither do lines that contradict each other.
+
+The server does the work, so you can close the terminal. It keeps up to 20 files for 7 days.
+
+Exit codes:
+  0  done
+  1  nothing to change, stopped, or some lines failed: see --output
+  2  wrong usage, or the server rejected the file (4xx)
+  3  the server or its store is unavailable (5xx); nothing was changed
+  4  the result is unknown: see --list";
+
+/// The arguments of `keys settle`.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("task").required(true).args(["file", "list", "stop", "resume"])))]
+#[command(group(ArgGroup::new("name").args(["label", "key", "upstream_key"])))]
+pub struct SettleArguments {
+    /// CSV, xlsx, xls or ods, up to 8 MiB and 100,000 lines
+    pub file: Option<PathBuf>,
+
+    /// Find each line's key by its label, for example '{order}' [default: a guess, but not with --yes]
+    #[arg(long, value_name = "TEMPLATE")]
+    pub label: Option<String>,
+
+    /// Or by the key that the client sent, for example 'order-{order}'
+    #[arg(long, value_name = "TEMPLATE")]
+    pub key: Option<String>,
+
+    /// Or by the Idempotency-Key that the upstream got
+    #[arg(long, value_name = "TEMPLATE")]
+    pub upstream_key: Option<String>,
+
+    /// Only keys of this client, for example acme or '{merchant}'
+    #[arg(long, value_name = "TEMPLATE")]
+    pub client: Option<String>,
+
+    /// Only keys of this rule
+    #[arg(long, value_name = "NAME")]
+    pub rule: Option<String>,
+
+    /// The column with the result. With '', every line has the value 'all' [default: a guess]
+    #[arg(long, value_name = "NAME")]
+    pub column: Option<String>,
+
+    /// Resolve the keys of lines with this value; can be repeated
+    #[arg(long, value_name = "VALUE")]
+    pub paid: Vec<String>,
+
+    /// Release the keys of lines with this value; can be repeated
+    #[arg(long, value_name = "VALUE")]
+    pub unpaid: Vec<String>,
+
+    /// The status for paid keys, 200 to 599 [default: 201]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(200..=599))]
+    pub status: Option<u16>,
+
+    /// The body for paid keys, JSON unless --header names another type. Without it, retries get 409
+    #[arg(long, value_name = "TEMPLATE")]
+    pub body: Option<String>,
+
+    /// Read that template from a file
+    #[arg(long, value_name = "FILE", conflicts_with = "body")]
+    pub body_file: Option<PathBuf>,
+
+    /// A header line for paid keys, for example 'location: /payments/{id}'
+    #[arg(long = "header", value_name = "LINE", value_parser = header)]
+    pub headers: Vec<HeaderLine>,
+
+    /// Only show the preview
+    #[arg(long, conflicts_with_all = ["list", "stop", "resume"])]
+    pub dry_run: bool,
+
+    /// Write the file with a result in each line here, as CSV
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "stop"])]
+    pub output: Option<PathBuf>,
+
+    /// List the settlements
+    #[arg(long)]
+    pub list: bool,
+
+    /// Stop this settlement
+    #[arg(long, value_name = "ID", value_parser = id)]
+    pub stop: Option<String>,
+
+    /// Continue this settlement if it is stopped, and wait for its result
+    #[arg(long = "continue", value_name = "ID", value_parser = id)]
+    pub resume: Option<String>,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+fn id(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.len() == 16 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    is_valid.then(|| text.to_owned()).ok_or("use an id from `latchkey keys settle --list`")
+}

@@ -1,0 +1,106 @@
+//! `conflicts` and `report`.
+
+use std::cmp::Reverse;
+
+use latchkey_api::clients::{ClientReport, ReportLink, ReportQuery, ShareReport};
+use latchkey_api::statistics::{
+    By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole,
+};
+use serde_json::json;
+
+use super::failure::Failure;
+use super::http::Client;
+use super::key_table::short;
+use super::stats::NO_RULE;
+use super::table::Table;
+use super::{address, print, print_json, text};
+use crate::cli::operator::{ReportArguments, WindowArguments};
+
+/// The most keys in the table. JSON has all.
+const KEYS_MAX: usize = 20;
+
+pub(super) fn list(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
+    let (client, minutes) = (Client::new(&watched.server)?, Some(*minutes));
+    let query = StatisticsQuery {
+        minutes,
+        by: Some(By::Client),
+        spans: Some(false),
+        ..StatisticsQuery::default()
+    };
+    let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
+    clients.retain(|it| it.sums.rejected() + it.sums.state_failures > 0);
+    clients.sort_by_key(|it| Reverse(it.sums.rejected()));
+    let keys = client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes })?.body.keys;
+    if watched.server.json {
+        print_json(&json!({ "clients": clients, "keys": keys }).to_string());
+        return Ok(());
+    }
+    by_client(&clients).print("No rejected requests.\n");
+    let mut table =
+        Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
+    for key in keys.iter().take(KEYS_MAX).cloned() {
+        let numbers = [key.duplicates, key.conflicts, key.mismatches].map(|n| n.to_string());
+        let rest = [key.rule, key.client, text::time(key.last_at_us)];
+        table.add([short(&key.identity), key.label].into_iter().chain(numbers).chain(rest));
+    }
+    if !keys.is_empty() {
+        print(&format!("\n{}", table.lines()));
+    }
+    if keys.len() > KEYS_MAX {
+        crate::say_aside(&format!("{KEYS_MAX} of {} keys. --json has all.\n", keys.len()));
+    }
+    Ok(())
+}
+
+fn by_client(clients: &[Whole]) -> Table {
+    let mut table = Table::new(&[
+        "RULE",
+        "CLIENT",
+        "REQUESTS",
+        "RUNNING",
+        "REUSED",
+        "UNKNOWN",
+        "EXHAUSTED",
+        "TOO EARLY",
+        "OVER BUDGET",
+        "UNAVAILABLE",
+    ]);
+    for Whole { rule, client, sums: it, requests, .. } in clients {
+        let rule = if rule.is_empty() { NO_RULE } else { rule };
+        let numbers = [
+            *requests,
+            it.conflicts,
+            it.mismatches,
+            it.held,
+            it.exhausted,
+            it.retry_later,
+            it.over_budget,
+            it.state_failures,
+        ];
+        table.add(
+            [rule.to_owned(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())),
+        );
+    }
+    table
+}
+
+pub(super) fn report(arguments: &ReportArguments) -> Result<(), Failure> {
+    let ReportArguments { client, language, reason, server, .. } = arguments;
+    let (api, client, language) = (Client::new(server)?, client.clone(), *language);
+    let Some(reason) = reason.clone() else {
+        return api.show("/report", &ReportQuery { client, language }, |it: ClientReport| {
+            print(&it.markdown)
+        });
+    };
+    let link: ReportLink = api.post("/report/links", &ShareReport { client, language, reason })?;
+    if server.json {
+        print_json(&json!(link).to_string());
+    } else {
+        print(&format!("{}{}\n", address::base(&server.server)?, link.path));
+        crate::say_aside(&format!(
+            "The link needs no account. It ends at {}.\n",
+            text::time(link.expires_at_us)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! `outages`.
+
+use latchkey_api::outages::{Outage, OutageList, OutageQuery};
+
+use super::failure::Failure;
+use super::http::Client;
+use super::table::Table;
+use super::{print, text};
+use crate::cli::operator::WindowArguments;
+
+pub(super) fn list(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
+    let query = OutageQuery { minutes: Some(*minutes) };
+    Client::new(&watched.server)?.show("/outages", &query, |OutageList { outages, total }| {
+        print(&outages.iter().map(card).collect::<Vec<_>>().join("\n"));
+        if total == 0 {
+            crate::say_aside(&format!("No outages in the last {minutes} minutes.\n"));
+        } else if total > outages.len() {
+            crate::say_aside(&format!(
+                "These are the latest {} of {total} outages.\n",
+                outages.len()
+            ));
+        }
+    })
+}
+
+fn card(outage: &Outage) -> String {
+    let title = text::shown(&outage.title(|at_s| text::time(at_s * 1_000_000)));
+    let mut card = format!("{title}\n  {}\n", outage.summary.join("\n  "));
+    let mut table = Table::new(&["  CLIENT", "KEYS", "WAITS SINCE", "RETRYING"]);
+    for it in &outage.clients {
+        let retrying = if it.is_retrying { "yes" } else { "no" }.to_owned();
+        table.add([
+            format!("  {}", it.client),
+            it.keys.to_string(),
+            text::time(it.since_us),
+            retrying,
+        ]);
+    }
+    if !outage.clients.is_empty() {
+        card += &table.lines();
+    }
+    if outage.is_limited && outage.waiting > 0 && !outage.ongoing {
+        card += "  If the service can take more retries, use `latchkey budgets --raise`.\n";
+    }
+    card
+}

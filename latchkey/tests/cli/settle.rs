@@ -1,0 +1,85 @@
+//! `keys settle`, and what else changes many keys.
+
+use std::io::Write as _;
+
+use latchkey_harness::latchkey::http;
+
+use super::WHY;
+use super::world::{World, identity};
+
+#[test]
+fn a_file_settles_keys_and_comes_back_with_their_results() {
+    let world = World::start();
+    (1..=4).for_each(|number| world.hold(&format!("order-{number}")));
+    let (file, output) = (world.home.path("provider.csv"), world.home.path("result.csv"));
+    std::fs::write(
+        &file,
+        "Payments\n\norder;status;amount\n1;paid;12,50\n2;unknown;\n3;paid;a lot\n",
+    )
+    .unwrap();
+    let mut settle =
+        vec!["keys", "settle", file.to_str().unwrap(), "--paid", "paid", "--unpaid", "unknown"];
+    settle.extend(["--body", r#"{"amount": {amount}}"#, "--output", output.to_str().unwrap()]);
+
+    let preview = world.run(&[&settle[..], &["--dry-run"]].concat()).ok().out;
+    for part in ["1 paid: record 201", "1 not paid: release.", "Line 6: ", r#"{"amount": 12.50}"#] {
+        assert!(preview.contains(part), "{part}: {preview}");
+    }
+    settle.extend(WHY);
+    let guessed = world.run(&settle).code(2);
+    assert!(guessed.err.contains("Pass --key 'order-{order}'"), "{guessed:?}");
+    settle.extend(["--key", "order-{order}"]);
+    let viewer = world.home.token("vic", "viewer");
+    assert!(world.run_as(&viewer, &settle, "").code(2).err.contains("403"));
+
+    let done = world.run(&settle).code(1);
+    assert_eq!(done.out, "Done: 1 resolved. 1 released. 1 is invalid: no change.\n");
+    let result = std::fs::read_to_string(&output).unwrap();
+    let results: Vec<_> = result.lines().map(|line| line.split(';').nth(3).unwrap()).collect();
+    assert_eq!(results, ["latchkey_result", "resolved", "released", "invalid"]);
+    assert_eq!(world.json(&["keys", "show", &identity("order-1")])["response"]["status"], 201);
+
+    std::fs::write(&file, "order;status;amount\n1;paid;12,50\n3;paid;7\n").unwrap();
+    let id = world.json(&settle)["id"].as_str().unwrap().to_owned();
+    assert!(world.run(&settle).code(1).err.contains("Nothing to change"));
+    assert!(world.run(&["keys", "settle", "--list"]).ok().out.contains(&id));
+    for flag in ["--stop", "--continue"] {
+        assert!(
+            world.run(&["keys", "settle", flag, &id]).ok().out.starts_with("Done: 1 resolved.")
+        );
+    }
+}
+
+#[test]
+fn resolving_keys_that_wait_for_a_retry_warns_and_names_them() {
+    let world = World::start();
+    let names = ["order-1", "order-2"];
+    names.iter().for_each(|name| world.hold(name));
+    world.run(&[&["keys", "release"][..], &names, &WHY].concat()).ok();
+    let resolved =
+        world.run(&[&["keys", "resolve", "--status", "200"][..], &names, &WHY].concat()).ok();
+    assert!(resolved.err.contains("may never have been paid"), "{resolved:?}");
+    assert!(names.iter().all(|name| resolved.out.contains(name)), "{resolved:?}");
+}
+
+#[test]
+fn audit_finds_an_entry_behind_thousands_of_others() {
+    let world = World::start();
+    world.hold("order-1");
+    let seen = serde_json::json!({ "identity": identity("order-1"), "seen": { "fence": 1, "revision": 1 } });
+    let body = serde_json::json!({ "keys": vec![seen; 200], "reason": "a test" });
+    let (address, body) = (world.server.url().replace("http://", ""), body.to_string());
+    let request = format!(
+        "POST /api/v1/keys/release HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {}\r\n\
+         connection: close\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+        world.operator,
+        body.len()
+    );
+    for _ in 0..13 {
+        let mut stream = http::connect(address.parse().unwrap()).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        assert_eq!(http::answer(stream).status, 200);
+    }
+    let found = world.run(&["audit", "--action", "create_token"]).ok();
+    assert_eq!(found.err, "1 entry.\n");
+}

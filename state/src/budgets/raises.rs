@@ -1,0 +1,116 @@
+//! Budgets that operators have raised for a while.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::budget::Limits;
+use latchkey_core::time::StoreTime;
+use serde::{Deserialize, Serialize};
+
+use crate::driver::Text;
+use crate::statistics::RULES_MAX;
+use crate::{Collection, Driver, Kept, Name, StoreError};
+
+/// One entry has all raises.
+const NAME: Name = Name([0; 32]);
+
+/// How old a server's knowledge of them may be while it pays for retries.
+const FRESH_US: u64 = 1_000_000;
+
+/// What an operator has added to all budgets of a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Raise {
+    /// Retries a second.
+    pub per_s: u32,
+    /// When it ends, in µs.
+    pub until_us: u64,
+}
+
+/// The raises by rule.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Raises(BTreeMap<String, Raise>);
+
+/// What a server knows of them. Retries never wait for it.
+#[derive(Debug, Default)]
+pub(super) struct LastRaises(Mutex<Last>);
+
+#[derive(Debug, Default)]
+struct Last {
+    raises: Raises,
+    read_at_us: u64,
+    is_needed: bool,
+}
+
+impl Raises {
+    /// The raise of `rule` that holds at `now`.
+    #[must_use]
+    pub fn of(&self, rule: &str, now: StoreTime) -> Option<Raise> {
+        self.0.get(rule).copied().filter(|it| it.per_s > 0 && it.until_us > now.0)
+    }
+
+    /// The `limits` of `rule` with its raise.
+    #[must_use]
+    pub fn applied(&self, rule: &str, limits: Limits, now: StoreTime) -> Limits {
+        limits.raised(self.of(rule, now).map_or(0, |it| it.per_s))
+    }
+
+    fn parse(text: Option<&str>) -> Self {
+        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+}
+
+impl LastRaises {
+    pub(super) fn applied(&self, rule: &str, limits: Limits, now: StoreTime) -> Limits {
+        let mut last = self.lock();
+        last.is_needed = true;
+        last.raises.applied(rule, limits, now)
+    }
+
+    /// Reads them again if retries have needed them.
+    pub(super) async fn refresh(&self, driver: &Driver) -> Result<(), StoreError> {
+        let is_due = |it: &Last| driver.moment().now.0.abs_diff(it.read_at_us) >= FRESH_US;
+        if Some(self.lock()).is_some_and(|it| it.is_needed && is_due(&it)) {
+            self.read(driver).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
+        let raises = Raises::parse(driver.text(Collection::Budgets, NAME).await?.as_deref());
+        let read_at_us = driver.moment().now.0;
+        *self.lock() = Last { raises: raises.clone(), read_at_us, is_needed: false };
+        Ok(raises)
+    }
+
+    pub(super) async fn set(
+        &self,
+        driver: &Driver,
+        rule: &str,
+        raise: Raise,
+    ) -> Result<(), StoreError> {
+        let set = driver.update(Collection::Budgets, NAME, |text, moment| {
+            let Raises(mut all) = Raises::parse(text);
+            all.retain(|_, it| it.until_us > moment.now.0);
+            if all.len() >= RULES_MAX && !all.contains_key(rule) {
+                all.pop_first();
+            }
+            all.insert(rule.to_owned(), raise);
+            let until = StoreTime(all.values().map(|it| it.until_us).max().unwrap_or(0));
+            // Texts and numbers serialise.
+            (
+                Some(Text::Put(
+                    serde_json::to_string(&all).unwrap_or_default(),
+                    Kept::Until(until),
+                )),
+                (),
+            )
+        });
+        set.await?;
+        self.read(driver).await.map(drop)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Last> {
+        // The value is replaced as a whole, so a poisoned lock is safe to use.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,42 @@
+//! The requests with one key that were rejected. They show whether its client still waits.
+
+use latchkey_core::time::StoreTime;
+use serde::{Deserialize, Serialize};
+
+use crate::pending::Evidence;
+
+/// The rejected requests of a key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Blocked {
+    /// How many were different requests.
+    pub mismatches: u64,
+    /// How many were retries.
+    pub retries: u64,
+    /// When the last of all was, in µs.
+    pub last_at_us: u64,
+    /// When its key expires at the latest, in µs.
+    pub(super) until_us: u64,
+}
+
+impl Evidence for Blocked {
+    const KIND: &str = "blocked";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        if self.until_us < now.0 {
+            *self = Self::default();
+        }
+        self.mismatches += later.mismatches;
+        self.retries += later.retries;
+        self.last_at_us = self.last_at_us.max(later.last_at_us);
+        self.until_us = self.until_us.max(later.until_us);
+    }
+
+    fn until(&self, _: StoreTime) -> StoreTime {
+        StoreTime(self.until_us)
+    }
+
+    fn delay_s(&self) -> u64 {
+        5
+    }
+}

@@ -1,0 +1,125 @@
+//! What one client got, by day, with examples of its rejected requests.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use latchkey_core::time::StoreTime;
+use serde::{Deserialize, Serialize};
+
+use super::note::Who;
+use super::{Statistic, seconds};
+use crate::pending::Evidence;
+
+/// How many days are kept, with today.
+pub const HISTORY_DAYS: u64 = 90;
+
+const DAY_S: u64 = 24 * 60 * 60;
+
+/// The most examples for each reason.
+const EXAMPLES_MAX: usize = 5;
+
+/// A client's requests. Statistics are named by their [position](Statistic::position).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct History {
+    /// The numbers of each day since the Unix epoch, in UTC.
+    pub days: BTreeMap<u64, BTreeMap<usize, u64>>,
+    /// For each reason, the keys with the most rejections among the latest ones.
+    pub examples: BTreeMap<usize, Vec<Example>>,
+}
+
+/// A key, and the last of its requests that was rejected.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Example {
+    /// The key's identity.
+    pub identity: String,
+    /// The word with which the key begins, such as `customer-`. The whole key would open its response.
+    pub key_start: String,
+    /// The request's label.
+    pub label: String,
+    /// Its method and path.
+    pub request: String,
+    /// Its id in logs and traces.
+    pub request_id: String,
+    /// How many were rejected at least.
+    pub count: u64,
+    /// When, in µs.
+    pub last_at_us: u64,
+}
+
+impl History {
+    pub(super) fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
+        let day = self.days.entry(seconds(now) / DAY_S).or_default();
+        *day.entry(what.position()).or_default() += 1;
+        if Statistic::REJECTIONS.contains(&what) {
+            let example = Example {
+                identity: who.identity.to_hex(),
+                key_start: who.key_start.clone(),
+                label: who.label.clone(),
+                request: who.request.clone(),
+                request_id: who.request_id.clone(),
+                count: 1,
+                last_at_us: now.0,
+            };
+            self.show(what.position(), example);
+        }
+    }
+
+    fn show(&mut self, reason: usize, mut example: Example) {
+        let examples = self.examples.entry(reason).or_default();
+        let earlier = examples.extract_if(.., |it| it.identity == example.identity);
+        example.count += earlier.map(|it| it.count).sum::<u64>();
+        // The last place is for the newest key, so that it can earn a better one.
+        examples.truncate(EXAMPLES_MAX - 1);
+        examples.insert(0, example);
+        examples.sort_by_key(|it| Reverse((it.last_at_us / 1_000_000 / DAY_S, it.count)));
+    }
+}
+
+impl Evidence for History {
+    const KIND: &str = "history";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        for (day, numbers) in &later.days {
+            let sums = self.days.entry(*day).or_default();
+            numbers.iter().for_each(|(what, n)| *sums.entry(*what).or_default() += n);
+        }
+        for (reason, examples) in &later.examples {
+            examples.iter().rev().for_each(|it| self.show(*reason, it.clone()));
+        }
+        let is_kept = |day: u64| day + HISTORY_DAYS > seconds(now) / DAY_S;
+        self.days.retain(|day, _| is_kept(*day));
+        for examples in self.examples.values_mut() {
+            examples.retain(|it| is_kept(it.last_at_us / 1_000_000 / DAY_S));
+        }
+    }
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(HISTORY_DAYS * DAY_S * 1_000_000)
+    }
+
+    fn delay_s(&self) -> u64 {
+        if self.examples.is_empty() { 60 } else { 10 }
+    }
+}
+
+/// Up to 16 letters and the separator after them, unless they may be a part of a random key.
+pub(super) fn key_start(key: &str) -> &str {
+    let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
+    let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };
+    let is_word = letters <= 16 && start.bytes().take(letters).any(|it| !it.is_ascii_hexdigit());
+    if is_word && start.ends_with(['-', '_', ':', '.']) && !rest.is_empty() { start } else { "" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_word_before_a_key_is_stored() {
+        let keys =
+            ["customer-7", "pay_9f3", "abcdefab-0000-4000", "secret", "order-", "Zx9-a", "-1"];
+        assert_eq!(keys.map(key_start), ["customer-", "pay_", "", "", "", "", ""]);
+    }
+}

@@ -1,0 +1,73 @@
+//! Completed keys are found by each of their names.
+
+use latchkey_core::identity::Identity;
+use latchkey_core::operation::OperatorEvent;
+use latchkey_state::faulty::Fault;
+use latchkey_state::{Collection, Store as _};
+
+use crate::support::{TTL_US, World, claim, identity, response, subject};
+
+/// What another server finds.
+async fn found(world: &World, name: &str) -> Vec<Identity> {
+    world.another().await.indexed(&[name], world.now(), 50).await.unwrap().identities
+}
+
+async fn complete(world: &World, key: u8) {
+    let mut claim = claim(key);
+    claim.subject.label = format!("Bücher {key}");
+    let ticket = world.win_as(key, claim).await;
+    world.complete(key, &ticket, response(key)).await;
+}
+
+async fn entries(world: &World) -> usize {
+    world.store.list(Collection::Index, None, 10_000).await.unwrap().len()
+}
+
+#[tokio::test]
+async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_name() {
+    let world = World::start().await;
+    complete(&world, 1).await;
+    world.win(2, 2).await;
+    world.operate(2, OperatorEvent::Resolve { outcome: response(2), force: true }).await;
+    world.win(3, 3).await;
+    world.driver().flush_index().await.unwrap();
+    let upstream_key = world.record(1).await.unwrap().candidate.derived_key;
+    for name in [subject().key, subject().request_id, upstream_key] {
+        assert_eq!(found(&world, &name).await, [identity(1), identity(2)], "{name}");
+    }
+    assert_eq!(found(&world, "BÜCHER 1").await, [identity(1)]);
+    assert_eq!(found(&world, "Bücher 2").await, []);
+    assert_eq!(entries(&world).await, 1);
+}
+
+#[tokio::test]
+async fn names_outlast_an_outage_of_the_store() {
+    let world = World::start().await;
+    complete(&world, 1).await;
+    world.store.fail_all(Fault::Refuses);
+    world.driver().flush_index().await.unwrap_err();
+    world.store.recover();
+    world.driver().flush_index().await.unwrap();
+    assert_eq!(found(&world, "Bücher 1").await, [identity(1)]);
+}
+
+#[tokio::test]
+async fn names_move_to_pages_and_expire_with_their_keys() {
+    let world = World::start().await;
+    let driver = world.driver();
+    for key in 0..=255 {
+        complete(&world, key).await;
+        driver.flush_index().await.unwrap();
+    }
+    let sorted = entries(&world).await;
+    assert!((100..256).contains(&sorted), "{sorted} entries");
+    driver.sweep_index(0..=255).await.unwrap();
+    for key in 0..=255 {
+        assert_eq!(found(&world, &format!("Bücher {key}")).await, [identity(key)]);
+    }
+    assert!(driver.indexed(&[&subject().key], world.now(), 50).await.unwrap().more);
+    world.outage(TTL_US + 1);
+    driver.ping().await.unwrap();
+    driver.sweep_index(0..=255).await.unwrap();
+    assert_eq!(entries(&world).await, 0);
+}
