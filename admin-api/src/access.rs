@@ -23,7 +23,7 @@ use tokens::{Token, digest};
 
 use super::GatewaySecrets;
 use super::problem::Refusal;
-use super::settings::Rights;
+use super::settings::{AdminSettings, Rights};
 use super::visitor::Visitor;
 
 /// How old the copy of the tokens may be.
@@ -51,10 +51,15 @@ pub struct Actor {
 pub(super) enum Proof {
     /// With the token that has this id.
     Token(String),
-    /// With the link that the server with this id printed. It ends with that server.
+    /// With the link that the server with this id printed. It ends with that server, or the first token.
     Link(String),
-    /// With single sign-on. The provider gave the user and their groups.
-    Sso { name: String, rights: Rights },
+    /// With single sign-on. The provider gave the user and their groups. Only older servers go by `rights`.
+    Sso {
+        name: String,
+        rights: Rights,
+        #[serde(default)]
+        groups: Vec<String>,
+    },
 }
 
 /// Tokens, sessions, and the link.
@@ -69,12 +74,13 @@ pub(super) struct Access {
     /// This server's id.
     server: String,
     secrets: GatewaySecrets,
+    groups: Vec<(String, Rights)>,
 }
 
 // === impl Access ===
 
 impl Access {
-    pub(super) fn new(secrets: GatewaySecrets) -> Self {
+    pub(super) fn new(settings: &AdminSettings) -> Self {
         Self {
             tokens: Mutex::new(None),
             misses: AtomicU64::new(0),
@@ -82,7 +88,8 @@ impl Access {
             sessions: Sessions::default(),
             once: Mutex::new(None),
             server: tokens::random_hex::<8>(),
-            secrets,
+            secrets: settings.secrets.clone(),
+            groups: settings.sso.iter().flat_map(|it| it.groups.clone()).collect(),
         }
     }
 
@@ -133,16 +140,27 @@ impl Access {
         };
         let actor = match proof {
             // The link was only in this server's own output.
-            Proof::Link(server) => {
-                (server == self.server).then(|| Actor::without_token("local", ""))
+            Proof::Link(server) => (server == self.server
+                && self.all_tokens(driver).await?.is_empty())
+            .then(|| Actor::without_token("local", "")),
+            Proof::Sso { name, groups, .. } => {
+                self.rights(&groups).map(|it| Actor::by_sso(name, it))
             }
-            Proof::Sso { name, rights } => Some(Actor::by_sso(name, rights)),
             Proof::Token(id) => {
                 let tokens = self.tokens(driver).await?;
                 tokens.into_iter().find(|token| token.info.id == id).map(Actor::from)
             }
         };
         Ok(actor.map(|actor| Actor { is_signed: actor.is_signed && is_signed, ..actor }))
+    }
+
+    /// What members of `groups` may do together, if anything.
+    pub(super) fn rights(&self, groups: &[String]) -> Option<Rights> {
+        let all = self.groups.iter().filter(|(group, _)| groups.contains(group));
+        all.map(|(_, rights)| *rights).reduce(|one, other| Rights {
+            role: if one.role == Role::Operator { one.role } else { other.role },
+            may_see_bodies: one.may_see_bodies || other.may_see_bodies,
+        })
     }
 
     /// The proof for a user of the sign-in link.

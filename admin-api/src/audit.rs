@@ -52,6 +52,7 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         seen: None,
         force: false,
         status: None,
+        response: None,
         outcome: None,
         bulk: false,
         outcomes: Vec::new(),

@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::header::{AUTHORIZATION, HOST, ORIGIN, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
-use latchkey_api::PREFIX;
 use latchkey_api::problem::Code;
+use latchkey_api::{IDLE_HEADER, PREFIX};
 use latchkey_state::endpoint::{Caller, bearer};
 use tracing::{Instrument as _, debug, info_span};
 
@@ -94,6 +94,11 @@ async fn guard(State(admin): State<Arc<Admin>>, mut request: Request, next: Next
             }
             response = refusal.problem(&id);
         }
+        // It holds for all ports, and other programs on loopback need plain HTTP (RFC 6797, 8.3).
+        if visitor.is_secure && !LOOPBACK.contains(&without_port(&visitor.host)) {
+            let year = HeaderValue::from_static("max-age=31536000");
+            response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, year);
+        }
         debug!(status = response.status().as_u16(), "answered");
         finish(response, &id)
     }
@@ -109,7 +114,11 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     }
     let path = request.uri().path().strip_prefix(&admin.settings.base_path).unwrap_or_default();
     let Some(path) = path.strip_prefix(PREFIX).map(str::to_owned) else { return Ok(()) };
-    if let Some(actor) = who(admin, headers, visitor, Use::Request).await? {
+    // Browsers open event streams again on their own.
+    let is_idle = headers.contains_key(IDLE_HEADER) || path == "/events";
+    if let Some(actor) =
+        who(admin, headers, visitor, if is_idle { Use::Check } else { Use::Request }).await?
+    {
         request.extensions().get::<Arc<Caller>>().inspect(|it| it.accept());
         request.extensions_mut().insert(actor);
     } else if !PUBLIC.contains(&path.as_str()) {

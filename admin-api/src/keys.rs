@@ -7,6 +7,7 @@ use axum::extract::{Path, State};
 use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::{Happening, KeyDetail, OpenResponse, OpenedResponse, What};
+use latchkey_api::operations::OperationOutcome;
 use latchkey_api::problem::Code;
 use latchkey_core::identity::Identity;
 use latchkey_core::record::{Record, State as RecordState};
@@ -63,7 +64,7 @@ pub(super) async fn show(
 /// Open a stored response
 ///
 /// Responses are encrypted with the client's key, so you need that key, for example from the
-/// customer. You also need the permission to see bodies, and the audit log gets an entry. Fields that
+/// customer. You also need the permission to see bodies, and the audit log gets an entry, also for a wrong key. Fields that
 /// `admin_redact` names are redacted.
 #[utoipa::path(
     post, path = "/keys/{identity}/response", tag = "keys", request_body = OpenResponse,
@@ -91,15 +92,24 @@ pub(super) async fn open_response(
     let key = read_key(&key);
     let key = key.as_ref().map_or("", |key| key.as_str());
     let opened = admin.settings.secrets.open(&actor, &identity, &record, outcome, key).await?;
+    // The right key gets this too, or guessing would go on.
+    if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
+        return Err(Refusal::new(
+            Code::TooManyRequests,
+            "You have tried too many wrong keys. Wait a minute.",
+        ));
+    }
+    let entry = audit::entry(&admin.driver, &actor, Action::SeeBody);
+    let (subject, label) = (Some(identity.to_hex()), Some(record.subject.label));
+    let label = label.filter(|it| !it.is_empty());
+    let reason = if opened.is_none() { "wrong key" } else { "" }.to_owned();
+    let outcome = opened.is_none().then_some(OperationOutcome::Refused);
+    let entry = AuditEntry { phase: Phase::Outcome, subject, label, reason, outcome, ..entry };
+    audit::append(&admin.driver, &[entry]).await?;
     let Some(outcome) = opened else {
         let why = "key: this is not the client's key, or the response was changed.";
         return Err(Refusal::new(Code::Unprocessable, why));
     };
-    let entry = audit::entry(&admin.driver, &actor, Action::SeeBody);
-    let (subject, label) = (Some(identity.to_hex()), Some(record.subject.label));
-    let label = label.filter(|it| !it.is_empty());
-    let entry = AuditEntry { phase: Phase::Outcome, subject, label, ..entry };
-    audit::append(&admin.driver, &[entry]).await?;
     Ok(Json(body::opened(outcome, &admin.settings.redact)))
 }
 

@@ -144,7 +144,7 @@ impl AdminPlane {
     pub fn new(driver: Arc<Driver>, endpoint: Endpoint, settings: AdminSettings) -> Self {
         #[cfg(feature = "sso")]
         let sso = settings.sso.clone().map(Provider::new);
-        let access = Access::new(settings.secrets.clone());
+        let access = Access::new(&settings);
         Self(Arc::new(Admin {
             driver,
             endpoint,

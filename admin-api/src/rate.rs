@@ -13,6 +13,12 @@ const FAILED_SIGN_INS: Limit = Limit { every: Duration::from_secs(1), at_once: 1
 /// Unknown sessions from one address. Each one costs a read from the store.
 const UNKNOWN_SESSIONS: Limit = Limit { every: Duration::from_millis(200), at_once: 20 };
 
+/// Sign-ins of one user: enough for a team that shares a token. Each one takes room in the store.
+const SIGN_INS: Limit = Limit { every: Duration::from_secs(60), at_once: 60 };
+
+/// Wrong keys with which one user tries to open responses.
+const WRONG_KEYS: Limit = Limit { every: Duration::from_secs(60), at_once: 10 };
+
 /// How many addresses with failures are remembered.
 const ADDRESSES_MAX: usize = 1024;
 
@@ -36,8 +42,13 @@ type Busy = Option<Instant>;
 pub(super) struct Rates {
     pub(super) sign_ins: Failures,
     pub(super) sessions: Failures,
+    pub(super) sign_ins_of_user: ByUser,
+    pub(super) wrong_keys: ByUser,
     changes: Limited,
 }
+
+/// What was counted for each user. Only users with a valid token get here, so there are few.
+pub(super) struct ByUser(Limit, Mutex<HashMap<String, Busy>>);
 
 /// Failures by address. Successes do not count, so that strangers cannot lock operators out.
 pub(super) struct Failures {
@@ -51,6 +62,8 @@ impl Default for Rates {
         Self {
             sign_ins: failures(FAILED_SIGN_INS),
             sessions: failures(UNKNOWN_SESSIONS),
+            sign_ins_of_user: ByUser(SIGN_INS, Mutex::default()),
+            wrong_keys: ByUser(WRONG_KEYS, Mutex::default()),
             changes: Limited::default(),
         }
     }
@@ -60,6 +73,17 @@ impl Rates {
     /// Counts a change. Whether it is within the limit.
     pub(super) fn change(&self) -> bool {
         self.changes.count(&CHANGES)
+    }
+}
+
+impl ByUser {
+    /// Whether one more is within the limit. It only uses up a place if it `counts`.
+    pub(super) fn allow(&self, user: &str, counts: bool) -> bool {
+        let (mut all, now) = (lock(&self.1), Instant::now());
+        all.retain(|_, busy| *busy > Some(now));
+        let busy = all.entry(user.to_owned()).or_default();
+        let mut uncounted = *busy;
+        self.0.count(if counts { busy } else { &mut uncounted }, now)
     }
 }
 

@@ -34,6 +34,10 @@ pub(super) async fn begin(
     (proof, life): (Proof, Duration),
     how: &str,
 ) -> ApiResult<String> {
+    if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
+        let why = "You have signed in too often. Wait a minute. Scripts can send the token with each request.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    }
     log(admin, actor, Action::SignIn, how).await?;
     let signer = admin.settings.secrets.signer().await;
     let session = admin.access.sessions.begin(&admin.driver, &signer, proof, life).await?;

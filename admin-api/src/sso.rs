@@ -148,15 +148,17 @@ async fn sign_in(
         return Err(refused(format!("The provider returned the error {error}.")));
     };
     let user = provider.finish(callback(admin, visitor), started, code).await;
-    let User { id, name, groups, life } = user.map_err(refused)?;
-    let Some(rights) = provider.rights(&groups) else {
+    let User { id, name, mut groups, life } = user.map_err(refused)?;
+    let Some(rights) = admin.access.rights(&groups) else {
         let why = format!("{name} is in no group of admin_oidc_groups.");
         return Err(Refusal::new(Code::Forbidden, why));
     };
     // Users can change their names, and a token can have the same one.
     let name = format!("{name} (SSO {id})");
     let actor = Actor::by_sso(name.clone(), rights).at(visitor);
-    let proof = Proof::Sso { name, rights };
+    // A user can be in hundreds of other groups.
+    groups.retain(|group| admin.access.rights(std::slice::from_ref(group)).is_some());
+    let proof = Proof::Sso { name, rights, groups };
     let how = "with SSO";
     let session = begin(admin, visitor, &actor, (proof, life.min(LIFE)), how).await?;
     Ok((page, session))

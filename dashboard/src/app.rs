@@ -5,6 +5,7 @@
 
 mod access;
 mod act;
+mod activity;
 mod audit;
 mod budgets;
 mod chart;
@@ -90,6 +91,7 @@ pub fn start() {
     leptos::mount::mount_to_body(|| {
         let app = App::new();
         location::follow(app);
+        activity::follow();
         app.ask_who();
         set_interval(move || app.second.set(dom::now_ms()), Duration::from_secs(1));
         dom::take_away_skeleton();

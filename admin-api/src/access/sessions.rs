@@ -18,10 +18,10 @@ use crate::Signer;
 /// How long a session lasts: a shift.
 pub(crate) const LIFE: Duration = Duration::from_secs(12 * 3600);
 
-/// How long a session lasts without a request.
+/// How long a session lasts while its user does nothing.
 const IDLE: Duration = Duration::from_secs(30 * 60);
 
-/// How often the store learns that a session is in use. A session without requests ends up to this
+/// How often the store learns that a session is in use. An idle session ends up to this
 /// much early.
 const WRITE_INTERVAL: Duration = Duration::from_secs(120);
 

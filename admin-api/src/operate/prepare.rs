@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use latchkey_api::audit::Action;
+use latchkey_api::audit::{Action, RecordedResponse};
 use latchkey_api::operations::SeenKey;
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::OperatorEvent;
@@ -29,6 +29,7 @@ pub(crate) struct Change {
     pub(super) action: Action,
     pub(super) force: bool,
     pub(super) status: Option<u16>,
+    pub(super) response: Option<RecordedResponse>,
     pub(super) label: Option<String>,
     /// The label, or else the key. A completed record no longer has the key.
     pub(super) name: String,
@@ -61,7 +62,22 @@ pub(crate) async fn prepare(
     let subject = record.map(|it| it.subject).unwrap_or_default();
     let label = Some(subject.label).filter(|it| !it.is_empty());
     let (name, (action, force)) = (label.clone().unwrap_or(subject.key), what.action());
-    Ok(Change { identity, seen, event, action, force, status: what.status(), label, name })
+    let response = if let What::Resolve { outcome, .. } = what {
+        super::supplied::recorded(outcome)
+    } else {
+        None
+    };
+    Ok(Change {
+        identity,
+        seen,
+        event,
+        action,
+        force,
+        status: what.status(),
+        response,
+        label,
+        name,
+    })
 }
 
 /// Fails as resolving the key would, if the server or the token lacks the gateways' secret.

@@ -62,6 +62,7 @@ pub(crate) async fn commit(
         reason: reason.to_owned(),
         force: change.force,
         status: change.status,
+        response: change.response.clone(),
         bulk,
         ..audit::entry(&admin.driver, actor, change.action)
     };

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_api::access::Role;
 use latchkey_state::tls::system_authorities;
 use openidconnect::core::{
     CoreAuthDisplay, CoreAuthPrompt, CoreAuthenticationFlow, CoreErrorResponseType,
@@ -22,7 +21,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use ureq::Agent;
 
-use crate::settings::{Rights, SsoSettings};
+use crate::settings::SsoSettings;
 use crate::tls::trusting;
 
 /// How long a request to the provider may take.
@@ -159,7 +158,7 @@ impl Provider {
     ) -> Result<User, String> {
         let metadata = self.metadata().await?;
         let client = self.client(&metadata, callback)?;
-        let agent = self.agent.clone();
+        let (agent, id) = (self.agent.clone(), self.settings.client_id.clone());
         blocking(move || {
             let request = client.exchange_code(AuthorizationCode::new(code));
             let request = request.map_err(|error| chain(&error))?;
@@ -168,18 +167,14 @@ impl Provider {
             let response = response.map_err(|error| chain(&error))?;
             let token = response.id_token().ok_or("the provider returned no ID token")?;
             let claims = token.claims(&client.id_token_verifier(), &started.nonce);
-            claims.map(user).map_err(|error| chain(&error))
+            let claims = claims.map_err(|error| chain(&error))?;
+            // OpenID Connect Core 1.0, 3.1.3.7, which the library leaves to us.
+            if claims.authorized_party().is_some_and(|party| **party != id) {
+                return Err("the ID token is for another party".to_owned());
+            }
+            Ok(user(claims))
         })
         .await
-    }
-
-    /// What members of `groups` may do together, if anything.
-    pub(super) fn rights(&self, groups: &[String]) -> Option<Rights> {
-        let all = self.settings.groups.iter().filter(|(group, _)| groups.contains(group));
-        all.map(|(_, rights)| *rights).reduce(|one, other| Rights {
-            role: if one.role == Role::Operator { one.role } else { other.role },
-            may_see_bodies: one.may_see_bodies || other.may_see_bodies,
-        })
     }
 
     fn client(

@@ -275,12 +275,10 @@ async fn texts_that_the_document_allows_are_accepted() {
             assert_ne!(reply.status, 422, "{act} {text:?}: {}", reply.text);
         }
     }
-    for name in of_pattern(&schemas["HeaderLine"]["properties"]["name"]) {
-        let reply = resolve_with(&vec![json!({ "name": name, "value": "a" }); 64]).await;
-        assert_ne!(reply.status, 422, "{name:?}: {}", reply.text);
-    }
     assert_eq!(schemas["SuppliedResponse"]["properties"]["headers"]["maxItems"], 64);
-    resolve_with(&vec![json!({ "name": "a", "value": "" }); 65]).await.check(422, "unprocessable");
+    let line = json!({ "name": "etag", "value": "" });
+    assert_ne!(resolve_with(&vec![line.clone(); 64]).await.status, 422);
+    resolve_with(&vec![line; 65]).await.check(422, "unprocessable");
 }
 
 #[tokio::test]

@@ -95,10 +95,43 @@ async fn a_late_success_of_a_released_key_is_kept_until_it_is_claimed_again() {
 }
 
 #[tokio::test]
+async fn a_recorded_response_is_harmless_and_in_the_audit_log() {
+    let world = World::start().await;
+    world.hold("a").await;
+    let resolve = async |name: &str, value: &str| {
+        let response = json!({ "headers": [{ "name": name, "value": value }], "body": "<a/>" });
+        let body = json!({ "seen": world.seen("a").await, "reason": "ticket 4711", "status": 201, "response": response });
+        act(&world, "a", "resolve", &body).await.0
+    };
+    for (name, value) in [
+        ("content-type", "text/html"),
+        ("content-type", "image/svg+xml"),
+        ("content-type", "text/plain; a=b, text/html"),
+        ("location", "https://evil.example/"),
+        ("location", "/\\evil.example"),
+        ("set-cookie", "session=attacker"),
+        ("access-control-allow-origin", "*"),
+    ] {
+        assert_eq!(resolve(name, value).await, 422, "{name}: {value}");
+    }
+    assert_eq!(resolve("content-type", "text/xml; charset=utf-8").await, 200);
+    let recorded = world.audit().await.remove(0).response.unwrap();
+    // From `printf '<a/>' | sha256sum`.
+    assert_eq!(
+        recorded.body_sha256,
+        "29114363f749a0226b6988dda3ca2492a954117ab6b5f382706c20300dabc079"
+    );
+    assert_eq!(
+        recorded.headers.iter().map(|it| &*it.value).collect::<Vec<_>>(),
+        ["text/xml; charset=utf-8", "sandbox"]
+    );
+}
+
+#[tokio::test]
 async fn a_key_is_resolved_with_a_response_or_without_one() {
     let world = World::start().await;
     for (name, response) in [
-        ("with", json!({ "headers": [{ "name": "x-a", "value": "1" }], "body": "[1]" })),
+        ("with", json!({ "headers": [{ "name": "etag", "value": "1" }], "body": "[1]" })),
         ("without", Value::Null),
     ] {
         world.hold(name).await;
@@ -163,7 +196,7 @@ async fn an_invalid_response_is_rejected_and_changes_nothing() {
         json!({ "reason": "a".repeat(501) }),
         json!({ "response": { "headers": [{ "name": "Content-Length", "value": "1" }] } }),
         json!({ "response": { "headers": [{ "name": "content-length", "value": "1" }] } }),
-        json!({ "response": { "headers": [{ "name": "x-a", "value": "1\r\nx-b: 2" }] } }),
+        json!({ "response": { "headers": [{ "name": "etag", "value": "1\r\nx-b: 2" }] } }),
         json!({ "response": { "body": "a".repeat((1 << 20) + 1) } }),
     ];
     for change in wrong {

@@ -297,6 +297,18 @@ async fn a_decision_is_in_the_timeline_however_busy_the_log_was_since() {
     assert_eq!(decisions.len(), 1, "{:?}", key.timeline);
 }
 
+#[tokio::test(start_paused = true)]
+async fn guesses_of_a_key_are_limited_and_logged() {
+    let world = World::start().await;
+    world.complete("order-399").await;
+    let path = format!("/keys/{}/response", identity("order-399").to_hex());
+    for guess in 0..400 {
+        let status = world.post(&path, &json!({ "key": format!("order-{guess}") })).await.status;
+        assert_eq!(status, if guess < 10 { 422 } else { 429 }, "guess {guess}");
+    }
+    assert_eq!(world.audit().await.iter().filter(|it| it.reason == "wrong key").count(), 10);
+}
+
 #[tokio::test]
 async fn a_response_opens_with_the_clients_key_without_secrets_and_that_is_logged() {
     let world = World::start().await;
@@ -312,7 +324,7 @@ async fn a_response_opens_with_the_clients_key_without_secrets_and_that_is_logge
     let text = opened["body"]["text"].as_str().unwrap();
     assert!(text.contains("17") && !text.contains("4242"), "{text}");
     let entries = world.audit().await;
-    assert_eq!((entries.len(), entries[0].action.name()), (1, "see_body"));
+    assert_eq!((entries.len(), entries[0].action.name()), (2, "see_body"));
     world.hold("b").await;
     let path = format!("/keys/{}/response", identity("b").to_hex());
     world.post(&path, &json!({ "key": "b" })).await.check(404, "not-found");

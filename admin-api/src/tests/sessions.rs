@@ -7,6 +7,7 @@ use axum::Extension;
 use axum::body::Body;
 use axum::http::Request;
 use futures_util::StreamExt as _;
+use latchkey_api::IDLE_HEADER;
 use latchkey_api::access::Role;
 use serde_json::json;
 use tower::ServiceExt as _;
@@ -69,10 +70,85 @@ async fn failed_sign_ins_block_their_own_address_and_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn successful_sign_ins_are_not_limited() {
+async fn one_user_cannot_fill_the_store_with_sign_ins_or_keep_others_out() {
     let world = World::start().await;
-    for _ in 0..50 {
-        assert_eq!(sign_in(&world, &world.viewer).await.status, 200);
+    for nth in 0..200 {
+        assert_eq!(sign_in(&world, &world.viewer).await.status, if nth < 60 { 200 } else { 429 });
+    }
+    assert_eq!(world.audit().await.len(), 60);
+    assert_eq!(sign_in(&world, &world.operator).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_page_that_is_only_open_does_not_keep_its_session() {
+    let world = World::start().await;
+    let cookie = cookie(&sign_in(&world, &world.viewer).await);
+    for status in [200, 401] {
+        world.clock.advance(20 * 60 * SECOND_US);
+        let poll = plain("GET", "/api/v1/me").header("cookie", &cookie).header(IDLE_HEADER, "1");
+        assert_eq!(world.send(poll.body(Body::empty()).unwrap()).await.status, status);
+    }
+}
+
+#[cfg(feature = "sso")]
+#[tokio::test]
+async fn a_session_of_sso_has_the_rights_that_its_group_has_now() {
+    use crate::access::Proof;
+    use crate::{Rights, SsoSettings};
+
+    let mut world = World::start().await;
+    let rights = |role| Rights { role, may_see_bodies: false };
+    let proof = Proof::Sso {
+        name: "otto".to_owned(),
+        rights: rights(Role::Operator),
+        groups: vec!["sre".to_owned()],
+    };
+    let (sessions, signer) = (&world.plane.0.access.sessions, Signer::default());
+    let session =
+        sessions.begin(&world.driver, &signer, proof, Duration::from_secs(600)).await.unwrap();
+    let cookie = format!("latchkey_session_7072={session}");
+    for (group, role) in
+        [(Some("sre"), json!("viewer")), (Some("others"), json!(null)), (None, json!(null))]
+    {
+        let sso = group.map(|group| SsoSettings {
+            issuer: openidconnect::IssuerUrl::new("http://127.0.0.1:1".to_owned()).unwrap(),
+            client_id: String::new(),
+            client_secret_file: "unused".into(),
+            groups: vec![(group.to_owned(), rights(Role::Viewer))],
+        });
+        world.plane = AdminPlane::new(
+            world.driver.clone(),
+            world.endpoint.clone(),
+            AdminSettings { sso, ..defaults() },
+        );
+        assert_eq!(me(&world, &cookie).await.json()["role"], role, "{group:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_session_of_the_link_ends_with_the_first_token() {
+    let world = World::start().await;
+    revoke_all(&world).await;
+    let link = plain("GET", &world.plane.login_link()).body(Body::empty()).unwrap();
+    let cookie = cookie(&world.send(link).await);
+    assert_eq!(me(&world, &cookie).await.status, 200);
+    create(&world.driver, &Signer::default(), "anna", Role::Viewer, false, None).await.unwrap();
+    tokio::time::advance(Duration::from_secs(2)).await;
+    me(&world, &cookie).await.check(401, "unauthenticated");
+}
+
+#[tokio::test]
+async fn browsers_learn_to_use_only_tls_except_on_loopback() {
+    for (secure, host, is_told) in [
+        (true, "ops.example", true),
+        (true, "localhost:7072", false),
+        (false, "ops.example", false),
+    ] {
+        let hosts = vec!["ops.example".to_owned()];
+        let world = World::start_with(AdminSettings { secure, hosts, ..defaults() }).await;
+        let page =
+            world.send(Request::get("/").header("host", host).body(Body::empty()).unwrap()).await;
+        assert_eq!(page.headers.contains_key("strict-transport-security"), is_told, "{host}");
     }
 }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::keys::HeaderLine;
 use crate::operations::{OperationOutcome, SeenKey};
 
 /// The actions in the audit log.
@@ -89,6 +90,9 @@ pub struct AuditEntry {
     /// The status that the operator recorded, if the key was resolved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
+    /// The response that the operator recorded, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<RecordedResponse>,
     /// The result of a change to a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OperationOutcome>,
@@ -98,6 +102,16 @@ pub struct AuditEntry {
     /// With `grouped`, if the entry stands for a bulk change: how many keys had each result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outcomes: Vec<(OperationOutcome, usize)>,
+}
+
+/// What an operator recorded for a client's retries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RecordedResponse {
+    /// Its headers, with up to 256 characters of each value.
+    pub headers: Vec<HeaderLine>,
+    /// The digest of its body, as `sha256sum` prints it.
+    pub body_sha256: String,
 }
 
 /// A page of the audit log, newest first.

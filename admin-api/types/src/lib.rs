@@ -31,6 +31,9 @@ pub use latchkey_statistics::latency;
 /// The path of the API, below the base path.
 pub const PREFIX: &str = "/api/v1";
 
+/// The header of a request that does not keep its session open, because the user does nothing.
+pub const IDLE_HEADER: &str = "latchkey-idle";
+
 /// A value that has a name in queries and responses.
 pub trait Named: Into<&'static str> + strum::IntoEnumIterator {
     /// Its name.

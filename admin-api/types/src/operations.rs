@@ -67,7 +67,8 @@ pub struct Resolve {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SuppliedResponse {
-    /// Header lines, with names in lower case. Headers of the connection are not allowed.
+    /// Header lines, with names in lower case: `content-type` for data, `location` with a path,
+    /// `content-language`, `etag`, `last-modified`, `request-id` and `x-request-id`.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(max_items = 64))]
     pub headers: Vec<HeaderLine>,

@@ -1,6 +1,6 @@
 //! Requests to the admin API.
 
-use latchkey_api::PREFIX;
+use latchkey_api::{IDLE_HEADER, PREFIX};
 use leptos::prelude::window;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,6 +53,9 @@ async fn raw(method: &str, path: &str, body: Option<&str>) -> ApiResult<(u16, St
 async fn send(method: &str, path: &str, body: Option<&str>) -> Result<JsValue, JsValue> {
     let headers = Headers::new()?;
     headers.set("accept", "application/json")?;
+    if super::activity::is_idle() {
+        headers.set(IDLE_HEADER, "1")?;
+    }
     let init = RequestInit::new();
     init.set_method(method);
     if let Some(body) = body {

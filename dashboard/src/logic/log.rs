@@ -59,6 +59,7 @@ mod tests {
             seen: None,
             force: false,
             status: None,
+            response: None,
             outcome: None,
             bulk: false,
             outcomes: Vec::new(),

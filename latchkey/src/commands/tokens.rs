@@ -61,6 +61,9 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
         may(&info),
         expiry(&info),
     ));
+    if token_texts(&opened).await.is_ok_and(|all| all.len() == 1) {
+        crate::say_aside("From now on, the dashboard needs a token or single sign-on.\n");
+    }
     if matches!(secrets, GatewaySecrets::None) && *role == Role::Operator {
         crate::say_aside(
             "It cannot resolve keys or open responses. For that, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE \

@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use latchkey_state::tls::{authorities, certificates, private_key, provider};
 use rustls::ServerConfig;
+use rustls::pki_types::CertificateRevocationListDer;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::{ConfigError, Settings, value};
@@ -66,6 +69,27 @@ impl TlsFiles {
         first("tls_cert_file", &self.certificate).into_iter().chain(authority).collect()
     }
 
+    /// Checks the callers' certificates, if they need one. The authority's file can have revocation lists.
+    ///
+    /// # Errors
+    /// If that file is unreadable or invalid.
+    pub fn verifier(&self) -> Result<Option<Arc<dyn ClientCertVerifier>>, ConfigError> {
+        let parse = |pem: &[u8]| {
+            let lists: Result<Vec<_>, _> =
+                CertificateRevocationListDer::pem_slice_iter(pem).collect();
+            let verifier = WebPkiClientVerifier::builder_with_provider(
+                Arc::new(authorities(pem)?),
+                provider(),
+            );
+            // Not every authority in the file needs a list.
+            let verifier = verifier
+                .with_crls(lists.map_err(|error| error.to_string())?)
+                .allow_unknown_revocation_status();
+            verifier.build().map_err(|error| error.to_string())
+        };
+        self.caller_authority.as_ref().map(|path| read("gateway_ca_file", path, parse)).transpose()
+    }
+
     /// Reads the files.
     ///
     /// # Errors
@@ -76,13 +100,9 @@ impl TlsFiles {
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| ConfigError(format!("cannot use TLS: {error}")))?;
-        let config = match &self.caller_authority {
+        let config = match self.verifier()? {
             None => config.with_no_client_auth(),
-            Some(path) => config.with_client_cert_verifier(read("gateway_ca_file", path, |pem| {
-                let roots = Arc::new(authorities(pem)?);
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider());
-                verifier.build().map_err(|error| error.to_string())
-            })?),
+            Some(verifier) => config.with_client_cert_verifier(verifier),
         };
         let mut config = config.with_single_cert(chain, key).map_err(|error| {
             let (certificate, key) = (self.certificate.display(), self.key.display());

@@ -23,6 +23,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 use webpki::EndEntityCert;
 
+use super::files::{Certificate, revoked};
 use super::http2;
 
 /// The time limit for the first request, with the TLS handshake.
@@ -48,7 +49,7 @@ pub(super) struct Served {
 /// Serves a connection. If `stop` is true, it ends after the current request.
 pub(super) async fn converse(
     stream: TcpStream,
-    tls: Option<TlsAcceptor>,
+    tls: Option<(TlsAcceptor, Certificate)>,
     caller: Arc<Caller>,
     served: Served,
     stop: watch::Receiver<bool>,
@@ -69,13 +70,13 @@ pub(super) async fn converse(
 /// Serves a connection after its TLS handshake, if it needs one.
 async fn greet(
     stream: Pin<Box<TimeoutStream<TcpStream>>>,
-    tls: Option<TlsAcceptor>,
+    tls: Option<(TlsAcceptor, Certificate)>,
     caller: Arc<Caller>,
     served: Served,
     mut stop: watch::Receiver<bool>,
     has_asked: &AtomicBool,
 ) {
-    let Some(tls) = tls else {
+    let Some((tls, files)) = tls else {
         return answer(stream, caller, served, stop, has_asked).await;
     };
     let accepted = tokio::select! {
@@ -91,7 +92,11 @@ async fn greet(
                 has_asked.store(true, Ordering::Relaxed);
                 return http2::answer(stream, caller, served, stop).await;
             }
-            answer(stream, caller, served, stop, has_asked).await;
+            let revoked = revoked(files, certificates.to_vec());
+            tokio::select! {
+                () = answer(stream, caller, served, stop, has_asked) => {}
+                () = revoked => {}
+            }
         }
         Err(error) => debug!(%error, "TLS handshake failed"),
     }

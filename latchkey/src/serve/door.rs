@@ -132,7 +132,10 @@ impl Door {
             };
             let peer = Peer(stream.peer_addr().ok().map(|peer| peer.ip()));
             let served = Served { routes: routes.clone().layer(Extension(peer)), head_bytes };
-            let tls = certificate.as_ref().map(|it| acceptor(&it.borrow().config, is_admin));
+            let tls = certificate.clone().map(|mut files| {
+                let acceptor = acceptor(&files.borrow_and_update().config, is_admin);
+                (acceptor, files)
+            });
             let caller = Arc::new(Caller::default());
             let serving = converse(stream, tls, caller.clone(), served, stop.clone(), permit);
             strangers.add(caller, tokio::spawn(serving).abort_handle(), connections.count());

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_state::endpoint::Endpoint;
-use rustls::ServerConfig;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{CertificateError, ServerConfig};
 use tokio::sync::{Notify, watch};
 use tracing::{info, warn};
 
@@ -35,11 +37,28 @@ pub(super) type Certificate = watch::Receiver<Tls>;
 #[derive(Debug)]
 pub(super) struct Tls {
     pub(super) config: Arc<ServerConfig>,
+    verifier: Option<Arc<dyn ClientCertVerifier>>,
     pub(super) expiries: Vec<(&'static str, u64)>,
 }
 
 fn read_tls(files: &TlsFiles) -> Result<Tls, ConfigError> {
-    Ok(Tls { config: Arc::new(files.read()?), expiries: files.expiries() })
+    Ok(Tls {
+        config: Arc::new(files.read()?),
+        verifier: files.verifier()?,
+        expiries: files.expiries(),
+    })
+}
+
+/// Returns when a caller's `chain` is revoked. Gateways keep their connections for days.
+pub(super) async fn revoked(mut certificate: Certificate, chain: Vec<CertificateDer<'static>>) {
+    while let (Some((own, others)), Ok(())) = (chain.split_first(), certificate.changed().await) {
+        let verifier = certificate.borrow().verifier.clone();
+        let verified = verifier.map(|it| it.verify_client_cert(own, others, UnixTime::now()));
+        if let Some(Err(rustls::Error::InvalidCertificate(CertificateError::Revoked))) = verified {
+            return warn!("closed a gateway's connection: its certificate is revoked");
+        }
+    }
+    std::future::pending().await
 }
 
 /// Reads a certificate. The task reads it again when a file changes.

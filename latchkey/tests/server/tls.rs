@@ -4,11 +4,14 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 
-use latchkey_harness::latchkey::http::connect;
+use latchkey_harness::latchkey::http::{batch_head, connect};
 use latchkey_harness::latchkey::{Home, Server};
 use latchkey_harness::wait::eventually;
 use latchkey_state::tls::{authorities, certificates, private_key, provider};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyPair, RevokedCertParams,
+};
 use rustls::client::WantsClientCert;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ConfigBuilder, StreamOwned};
@@ -41,6 +44,7 @@ impl Authority {
     fn issue_until(&self, year: i32) -> Identity {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new([NAME.to_owned()]).unwrap();
+        params.serial_number = Some(u64::from(year.unsigned_abs()).into());
         params.not_after = rcgen::date_time_ymd(year, 1, 1);
         let certificate = params.signed_by(&key, &self.0).unwrap();
         Identity { certificate: certificate.pem(), key: key.serialize_pem() }
@@ -60,13 +64,31 @@ impl Authority {
         config.with_root_certificates(authorities(self.0.pem().as_bytes()).unwrap())
     }
 
-    /// The certificate that a server shows, and what it responds to a GET.
-    fn get(
+    /// Its own certificate, and a list that revokes those that last until `year`.
+    fn revoking(&self, year: u64) -> String {
+        let then = rcgen::date_time_ymd(2020, 1, 1);
+        let revoked = RevokedCertParams {
+            serial_number: year.into(),
+            revocation_time: then,
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: then,
+            next_update: rcgen::date_time_ymd(3000, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![revoked],
+            key_identifier_method: rcgen::KeyIdMethod::Sha256,
+        };
+        self.0.pem() + &list.signed_by(&self.0).unwrap().pem().unwrap()
+    }
+
+    fn connect(
         &self,
         at: SocketAddr,
-        path: &str,
         identity: Option<&Identity>,
-    ) -> std::io::Result<(CertificateDer<'static>, String)> {
+    ) -> std::io::Result<StreamOwned<ClientConnection, TcpStream>> {
         let config = self.client();
         let config = match identity {
             None => config.with_no_client_auth(),
@@ -77,7 +99,17 @@ impl Authority {
         };
         let name = ServerName::try_from(NAME).unwrap();
         let connection = ClientConnection::new(Arc::new(config), name).unwrap();
-        let mut stream = StreamOwned::new(connection, connect(at)?);
+        Ok(StreamOwned::new(connection, connect(at)?))
+    }
+
+    /// The certificate that a server shows, and what it responds to a GET.
+    fn get(
+        &self,
+        at: SocketAddr,
+        path: &str,
+        identity: Option<&Identity>,
+    ) -> std::io::Result<(CertificateDer<'static>, String)> {
+        let mut stream = self.connect(at, identity)?;
         let head = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
         stream.write_all(head.as_bytes())?;
         let mut response = String::new();
@@ -163,6 +195,31 @@ fn only_callers_with_a_certificate_of_the_authority_reach_the_state_endpoint() {
     assert!(get(Some(authority.issue())).is_err());
     let (_, response) = authority.get(server.metrics, "/metrics", None).unwrap();
     assert!(response.starts_with("HTTP/1.1 200 "), "Prometheus needs no certificate: {response}");
+}
+
+#[test]
+fn a_revoked_certificate_loses_its_connection_and_its_successor_works() {
+    let (home, authority) = (Home::default(), Authority::new());
+    std::fs::write(home.path("gateways.pem"), authority.0.pem()).unwrap();
+    let mut flags = authority.flags(&home);
+    flags.push(format!("--gateway-ca-file={}", home.path("gateways.pem").display()));
+    let server = serve(&home, &flags);
+    let identities = [2100, 2101].map(|year| authority.issue_until(year));
+    let [mut stolen, mut new] =
+        identities.each_ref().map(|it| authority.connect(server.address, Some(it)).unwrap());
+    let is_served = |stream: &mut StreamOwned<ClientConnection, TcpStream>| {
+        let mut response = [0; 4096];
+        stream.write_all(batch_head(&[], 0).replace("connection: close\r\n", "").as_bytes()).is_ok()
+            && stream.read(&mut response).is_ok()
+            && response.starts_with(b"HTTP/1.1 200 ")
+    };
+    assert!(is_served(&mut stolen) && is_served(&mut new));
+    std::fs::write(home.path("gateways.pem"), authority.revoking(2100)).unwrap();
+    eventually("the connection is closed", || (!is_served(&mut stolen)).then_some(()));
+    assert!(is_served(&mut new));
+    let connects =
+        identities.each_ref().map(|it| authority.get(server.address, "/healthz", Some(it)).is_ok());
+    assert_eq!(connects, [false, true]);
 }
 
 #[test]

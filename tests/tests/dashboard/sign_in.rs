@@ -9,6 +9,7 @@ use latchkey_tests::processes::{Process, Watchdog};
 use latchkey_tests::stage::{Options, Stage, StoreKind};
 use latchkey_tests::wait::until;
 
+use super::stand::prove;
 use super::tools;
 
 #[tokio::test]
@@ -90,6 +91,20 @@ async fn users_sign_in_with_sso_by_their_groups() {
         let log = stage.server.log()?;
         ensure!(log.contains("otto@bank.example is in no group of admin_oidc_groups"), "{log}");
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_tells_the_server_whether_its_user_does_anything() {
+    prove(&[], async |act, visit| {
+        let anna = visit.sign_in(act, "viewer", "/in-flight").await?;
+        let two_minutes_later = "{ const [now, send] = [Date.now, fetch]; Date.now = () => now() + 120000; \
+            fetch = request => (window.isIdle = request.headers.has('latchkey-idle'), send(request)); 0 }";
+        anna.evaluate(two_minutes_later).await?;
+        anna.until("it is idle", "window.isIdle === true").await?;
+        anna.click_named("button", "Refresh").await?;
+        anna.until("it is active", "window.isIdle === false").await.map(drop)
     })
     .await;
 }

@@ -121,8 +121,10 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
     Stage::prove_with(options, observe, async |stage| {
         let browser = Browser::start().await?;
         let page = browser.page().await?;
-        page.goto(&stage.sign_in_link()?).await?;
         let day = Day::new(stage)?;
+        page.goto(&format!("http://{}/", stage.admin())).await?;
+        page.fill("form input[name=token]", &day.token).await?;
+        page.click_named("button", "Sign in").await?;
         let requests = a_day(&day).await?;
         let found = day.findings(requests).await?;
         let expected = json!({
