@@ -38,6 +38,8 @@ fn alerts() -> Vec<Alert> {
     let file: Value = serde_saphyr::from_str(ALERTS).unwrap();
     let (settings, groups) = file["groups"].as_array().unwrap().split_first().unwrap();
     assert_eq!(settings["name"], "latchkey-settings");
+    let fields = |it: &Value| it.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
+    assert_eq!([fields(&file), fields(settings)], ["groups", "name rules"]);
     let groups: Vec<_> = groups.iter().map(|it| Group::deserialize(it).unwrap()).collect();
     assert!(groups.iter().all(|group| group.name.starts_with("latchkey-")));
     groups.into_iter().flat_map(|group| group.rules).collect()
