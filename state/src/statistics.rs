@@ -28,7 +28,7 @@ pub use latchkey_statistics::Statistic;
 pub use blocked::Blocked;
 pub use clashes::Clash;
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
-pub use history::{Example, HISTORY_DAYS, History};
+pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 pub use incidents::{IncidentCounts, RULES_MAX};
 pub(crate) use kept::minute;
 pub use kept::{Counted, each, read, sweep};

@@ -7,7 +7,7 @@ use latchkey_api::Named as _;
 use latchkey_api::clients::{ClientReport, Language, Rejected, ReportQuery};
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
-use latchkey_state::statistics::{Example, HISTORY_DAYS, History, Statistic};
+use latchkey_state::statistics::{Example, HISTORY_DAYS, History, IDLE_DAYS, Statistic};
 
 use super::causes::{CAUSES, Cause};
 use super::document::Document;
@@ -51,7 +51,8 @@ pub(super) fn report(
 fn overall(sums: &Sums) -> String {
     if sums.requests() == 0 {
         return format!(
-            "No request with a key has this client's name in the last {HISTORY_DAYS} days. Check its spelling and case."
+            "This client is unknown. Check its spelling and case. Clients without rejections are only kept \
+             for {IDLE_DAYS} days after their last request."
         );
     }
     let mut text = format!(

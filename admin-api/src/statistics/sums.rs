@@ -13,6 +13,9 @@ use crate::problem::ApiResult;
 /// Windows up to this length have spans of ten seconds.
 const FINE_MINUTES: u64 = 60;
 
+/// Each block that is remembered has a copy of the names in its question.
+const REMEMBERED_BYTES_MAX: usize = 128;
+
 const HOUR_S: u64 = 60 * 60;
 
 /// What is added up.
@@ -47,8 +50,16 @@ impl Admin {
         &self,
         question: &Question,
         range: Range<u64>,
-        take: impl FnMut(&[Span]) -> ApiResult<()>,
+        mut take: impl FnMut(&[Span]) -> ApiResult<()>,
     ) -> ApiResult<()> {
+        if question
+            .rule
+            .iter()
+            .chain(&question.client)
+            .any(|name| name.len() > REMEMBERED_BYTES_MAX)
+        {
+            return take(&self.add_up(question, range).await?);
+        }
         // A block has a span for each client.
         let block_s = if question.by == By::Client { HOUR_S } else { HOUR_S / 6 };
         let read = |range| self.add_up(question, range);

@@ -82,7 +82,7 @@ pub struct BudgetView {
 pub struct BudgetList {
     /// The budgets, sorted by rule and client. Budgets of whole rules come first.
     pub budgets: Vec<BudgetView>,
-    /// How many there are on all pages, up to 20,000.
+    /// How many there are on all pages. A server lists up to 20,000 clients a day.
     #[serde(default)]
     pub total: usize,
     /// How many of them rejected retries in the last minute.

@@ -11,7 +11,7 @@ use crate::driver::Text;
 use crate::statistics::Width;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// The most budgets that are listed.
+/// The most budgets of clients that a server lists in a day.
 pub const KNOWN_MAX: usize = 20_000;
 
 /// A budget is listed as long as the statistics that count its retries.
@@ -48,15 +48,14 @@ impl Known {
         now: StoreTime,
     ) {
         let mut written = lock(&self.written);
-        if written.len() >= KNOWN_MAX {
-            written.clear();
-        }
         let mut unwritten = lock(&self.unwritten);
         for (id, limits) in accounts {
             let is_current = |(known, at): &(Limits, StoreTime)| {
                 *known == limits && now.since(*at) < REWRITTEN_US
             };
-            if !written.get(id).is_some_and(is_current) && unwritten.len() < KNOWN_MAX {
+            // Each user of an app can be a client, but rules are few.
+            let has_room = written.len() < KNOWN_MAX * if id.client.is_some() { 1 } else { 2 };
+            if written.get(id).map_or(has_room, |it| !is_current(it)) {
                 written.insert(id.clone(), (limits, now));
                 unwritten.insert(id.clone(), limits);
             }
@@ -64,6 +63,8 @@ impl Known {
     }
 
     pub(super) async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
+        let now = driver.moment().now;
+        lock(&self.written).retain(|_, (_, at)| now.since(*at) < LISTED_US);
         let due: Vec<_> = lock(&self.unwritten).extract_if(.., |_, _| true).take(CHUNK).collect();
         let names: Vec<_> = due.iter().map(|(id, _)| Name(id.digest())).collect();
         let written = driver.update_all(Collection::Budgets, &names, |at, _, moment| {
@@ -87,7 +88,7 @@ impl Known {
     ) -> Result<BTreeMap<AccountId, Limits>, StoreError> {
         let unwritten = lock(&self.unwritten).clone();
         let (mut all, mut after, now) = (BTreeMap::new(), None, driver.moment().now);
-        for _ in 0..KNOWN_MAX / (5 * CHUNK) {
+        for _ in 0..2 * KNOWN_MAX / (5 * CHUNK) {
             let texts = driver.texts(Collection::Budgets, after, 5 * CHUNK).await?;
             all.extend(texts.iter().filter_map(|(_, text)| read(text, now)));
             after = texts.get(5 * CHUNK - 1).map(|(name, _)| *name);

@@ -13,6 +13,9 @@ use crate::pending::Evidence;
 /// How many days are kept, with today.
 pub const HISTORY_DAYS: u64 = 90;
 
+/// How long an idle client without rejections is kept. Each user of an app can be a client.
+pub const IDLE_DAYS: u64 = 3;
+
 const DAY_S: u64 = 24 * 60 * 60;
 
 /// The most examples for each reason.
@@ -96,7 +99,8 @@ impl Evidence for History {
     }
 
     fn until(&self, now: StoreTime) -> StoreTime {
-        now.plus(HISTORY_DAYS * DAY_S * 1_000_000)
+        let has_rejections = self.examples.values().any(|it| !it.is_empty());
+        now.plus(if has_rejections { HISTORY_DAYS } else { IDLE_DAYS } * DAY_S * 1_000_000)
     }
 
     fn delay_s(&self) -> u64 {
@@ -115,6 +119,15 @@ pub(super) fn key_start(key: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_clients_with_rejections_are_kept_for_months() {
+        let days = |history: &History| history.until(StoreTime(0)).0 / 1_000_000 / DAY_S;
+        let mut history = History::default();
+        assert_eq!(days(&history), 3);
+        history.show(Statistic::Held.position(), Example::default());
+        assert_eq!(days(&history), 90);
+    }
 
     #[test]
     fn only_the_word_before_a_key_is_stored() {
