@@ -26,6 +26,14 @@ overload_manager:
     typed_config:
       "@type": type.googleapis.com/envoy.extensions.resource_monitors.downstream_connections.v3.DownstreamConnectionsConfig
       max_active_downstream_connections: 10000
+  # CHANGE: below the memory that Envoy may use. Near this limit, it rejects requests instead of being killed.
+  - name: envoy.resource_monitors.fixed_heap
+    typed_config:
+      "@type": type.googleapis.com/envoy.extensions.resource_monitors.fixed_heap.v3.FixedHeapConfig
+      max_heap_size_bytes: 4294967296
+  actions:
+  - name: envoy.overload_actions.stop_accepting_requests
+    triggers: [ { name: envoy.resource_monitors.fixed_heap, threshold: { value: 0.95 } } ]
 
 static_resources:
   listeners:
@@ -67,6 +75,8 @@ static_resources:
           # above every rule's execute.timeout_ms.
           request_timeout: 60s
           stream_idle_timeout: 60s
+          # Authentication needs all headers, so this is how long a stranger can hold their memory.
+          request_headers_timeout: 10s
           # Rules match by path. A second spelling of a path would be unguarded.
           normalize_path: true
           merge_slashes: true
@@ -109,6 +119,7 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth
               key_sources: [ { header: x-api-key } ]
+              # CHANGE: the example's keys are public. `latchkey envoy-config` takes yours from LATCHKEY_API_KEYS.
               credentials:
               - { key: acme-demo-key, client: acme }
               - { key: globex-demo-key, client: globex }

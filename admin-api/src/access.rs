@@ -8,43 +8,31 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use latchkey_api::access::{Role, TokenInfo};
+use latchkey_api::problem::Code;
 use latchkey_core::hex;
 use latchkey_state::Driver;
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 
+mod actor;
+pub(super) mod manage;
 pub(super) mod sessions;
 pub(super) mod tokens;
 
+pub use actor::Actor;
 use sessions::{Sessions, Use};
 use tokens::{Token, digest};
 
 use super::GatewaySecrets;
 use super::problem::Refusal;
 use super::settings::{AdminSettings, Rights};
-use super::visitor::Visitor;
 
 /// How old the copy of the tokens may be.
 const FRESH: Duration = Duration::from_secs(2);
 
 /// How long the link that the server prints is valid. Standard output often ends up in a journal.
 const LINK_LIFE: Duration = Duration::from_secs(600);
-
-/// The sender of a request, and their rights.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Actor {
-    pub(super) name: String,
-    pub(super) role: Role,
-    pub(super) may_see_bodies: bool,
-    /// Whether the token or session was made with the gateways' secret.
-    pub(super) is_signed: bool,
-    /// The IP address.
-    pub(super) address: String,
-    /// The request's id.
-    pub(super) request: String,
-}
 
 /// How the actor signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,9 +42,11 @@ pub(super) enum Proof {
     /// With the link that the server with this id printed. It ends with that server, or the first token.
     Link(String),
     /// With single sign-on. The provider gave the user and their groups. Only older servers go by `rights`.
+    /// They know no namespaces, so a user with some has none, and these servers reject the session.
     Sso {
         name: String,
-        rights: Rights,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rights: Option<Rights>,
         #[serde(default)]
         groups: Vec<String>,
     },
@@ -105,16 +95,22 @@ impl Access {
             let is_it = |it: &Token| bool::from(it.digest.as_bytes().ct_eq(presented.as_bytes()));
             tokens.into_iter().filter(is_it).reduce(|_, last| last)
         };
-        if let Some(found) = find(self.tokens(driver).await?) {
-            return Ok(Some(found));
+        let mut found = find(self.tokens(driver).await?);
+        if found.is_none() {
+            self.look_again(driver).await;
+            found = find(self.tokens(driver).await?);
         }
-        self.look_again(driver).await;
-        Ok(find(self.tokens(driver).await?))
+        if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
+            let why = "The store has lost data, so this token may have been revoked. On the server, check \
+                       `latchkey token list`, then run `latchkey token confirm`.";
+            return Err(Refusal::new(Code::Unauthenticated, why));
+        }
+        Ok(found)
     }
 
     /// Reads the tokens, so that a new one works at once. Strangers can cause this, so all who wait
     /// share the next read.
-    async fn look_again(&self, driver: &Driver) {
+    pub(super) async fn look_again(&self, driver: &Driver) {
         let arrival = self.misses.fetch_add(1, Ordering::SeqCst);
         let mut covered = self.misses_covered.lock().await;
         if *covered <= arrival {
@@ -138,29 +134,39 @@ impl Access {
         else {
             return Ok(None);
         };
-        let actor = match proof {
+        let actor = self.by_proof(driver, proof).await?;
+        Ok(actor.map(|mut actor| {
+            actor.is_signed &= is_signed;
+            actor
+        }))
+    }
+
+    /// The user who signed in with `proof`, with the rights that they have now.
+    pub(super) async fn by_proof(
+        &self,
+        driver: &Driver,
+        proof: Proof,
+    ) -> Result<Option<Actor>, Refusal> {
+        Ok(match proof {
             // The link was only in this server's own output.
             Proof::Link(server) => (server == self.server
                 && self.all_tokens(driver).await?.is_empty())
             .then(|| Actor::without_token("local", "")),
             Proof::Sso { name, groups, .. } => {
-                self.rights(&groups).map(|it| Actor::by_sso(name, it))
+                let rights = self.rights(&groups);
+                (!rights.is_empty()).then(|| Actor::new(name, rights, true))
             }
             Proof::Token(id) => {
-                let tokens = self.tokens(driver).await?;
-                tokens.into_iter().find(|token| token.info.id == id).map(Actor::from)
+                let mut tokens = self.tokens(driver).await?.into_iter();
+                tokens.find(|it| it.info.id == id && !is_in_doubt(driver, it)).map(Actor::from)
             }
-        };
-        Ok(actor.map(|actor| Actor { is_signed: actor.is_signed && is_signed, ..actor }))
+        })
     }
 
-    /// What members of `groups` may do together, if anything.
-    pub(super) fn rights(&self, groups: &[String]) -> Option<Rights> {
+    /// The rights of each of `groups` that has any.
+    pub(super) fn rights(&self, groups: &[String]) -> Vec<Rights> {
         let all = self.groups.iter().filter(|(group, _)| groups.contains(group));
-        all.map(|(_, rights)| *rights).reduce(|one, other| Rights {
-            role: if one.role == Role::Operator { one.role } else { other.role },
-            may_see_bodies: one.may_see_bodies || other.may_see_bodies,
-        })
+        all.map(|(_, rights)| rights.clone()).collect()
     }
 
     /// The proof for a user of the sign-in link.
@@ -183,6 +189,16 @@ impl Access {
         };
         let taken = lock(&self.once).take_if(is_it).is_some();
         Ok(taken && tokens::texts(driver).await?.is_empty())
+    }
+
+    /// The ids of the valid tokens with this name.
+    pub(super) async fn token_ids(
+        &self,
+        driver: &Driver,
+        name: &str,
+    ) -> Result<Vec<String>, Refusal> {
+        let tokens = self.tokens(driver).await?.into_iter().filter(|it| !is_in_doubt(driver, it));
+        Ok(tokens.filter(|it| it.info.name == name).map(|it| it.info.id).collect())
     }
 
     /// All tokens that have not expired.
@@ -211,34 +227,8 @@ impl Access {
     }
 }
 
-// === impl Actor ===
-
-impl Actor {
-    pub(super) fn by_sso(name: String, Rights { role, may_see_bodies }: Rights) -> Self {
-        let (address, request) = (String::new(), String::new());
-        Self { name, role, may_see_bodies, is_signed: true, address, request }
-    }
-
-    /// The same, for a request of `visitor`.
-    pub(super) fn at(self, visitor: &Visitor) -> Self {
-        Self { address: visitor.address(), request: visitor.request.clone(), ..self }
-    }
-
-    /// An operator who needs no token.
-    pub fn without_token(name: &str, address: &str) -> Self {
-        let (name, address) = (name.to_owned(), address.to_owned());
-        let request = String::new();
-        let role = Role::Operator;
-        Self { name, role, may_see_bodies: true, is_signed: true, address, request }
-    }
-}
-
-impl From<Token> for Actor {
-    fn from(token: Token) -> Self {
-        let Token { info: TokenInfo { name, role, may_see_bodies, .. }, is_signed, .. } = token;
-        let (address, request) = (String::new(), String::new());
-        Self { name, role, may_see_bodies, is_signed, address, request }
-    }
+fn is_in_doubt(driver: &Driver, token: &Token) -> bool {
+    token.info.created_at_us < driver.doubts_tokens_before_us()
 }
 
 fn digest_hex(text: &str) -> String {

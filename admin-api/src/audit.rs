@@ -12,16 +12,22 @@ use futures_util::stream::try_unfold;
 use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
 use latchkey_api::operations::{self, BULK_MAX, REASON_MAX};
 use latchkey_api::problem::Code;
-use latchkey_state::{Driver, StoreError};
+use latchkey_state::Driver;
 
 use super::Admin;
 use super::access::Actor;
 use super::extract::{QueryParams, Viewer};
 use super::find::DIGITS_MIN;
 use super::problem::{ApiResult, Refusal};
+use super::scope::Scope;
 use super::slots::Slot;
 
+mod chain;
 mod page;
+mod verify;
+
+pub use chain::AuditLog;
+pub use verify::{Flaw, FlawKind, Verified};
 
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 500;
@@ -44,6 +50,8 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         intent: None,
         action,
         actor: actor.name.clone(),
+        proposed_by: None,
+        namespaces: actor.sees().list(),
         address: actor.address.clone(),
         request: actor.request.clone(),
         reason: String::new(),
@@ -65,19 +73,6 @@ pub(super) fn reason(text: &str) -> ApiResult<&str> {
         let why = format!("reason: write 1 to {REASON_MAX} characters on one line.");
         Refusal::new(Code::Unprocessable, why)
     })
-}
-
-/// Appends `entries`, and returns their numbers.
-pub async fn append(driver: &Driver, entries: &[AuditEntry]) -> Result<Vec<u64>, StoreError> {
-    // An entry is texts and numbers, which serialise.
-    let text = |entry| serde_json::to_string(entry).unwrap_or_default();
-    let numbers = driver.append(entries.iter().map(text).collect()).await?;
-    // For log systems. The reason stays out, because it can name a client's key.
-    for it in entries.iter().filter(|it| it.outcome.is_some()) {
-        let (action, subject) = (<&str>::from(it.action), it.subject.as_deref());
-        tracing::info!(actor = it.actor, action, subject, outcome = ?it.outcome, "audit");
-    }
-    Ok(numbers)
 }
 
 /// The requested number of entries, or `most` by default.
@@ -116,7 +111,7 @@ pub(super) async fn read(
     Ok(read)
 }
 
-fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
+fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
     // Lists show only the first digits of an identity.
     let is_about = |asked: &String| {
         let fits = |it: &String| it == asked || asked.len() >= DIGITS_MIN && it.starts_with(asked);
@@ -126,7 +121,11 @@ fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
         };
         entry.subject.as_ref().is_some_and(fits) || entry.label.as_ref().is_some_and(is_label)
     };
-    query.actor.as_ref().is_none_or(|actor| entry.actor == *actor)
+    (*scope == Scope::ALL || scope.covers(&Scope::of([&entry.namespaces])))
+        && query
+            .actor
+            .as_ref()
+            .is_none_or(|it| entry.actor == *it || entry.proposed_by.as_ref() == Some(it))
         && query.action.is_none_or(|action| entry.action == action)
         && query.subject.as_ref().is_none_or(is_about)
 }
@@ -138,10 +137,10 @@ fn wanted(entry: &AuditEntry, query: &AuditQuery) -> bool {
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditQuery>,
 ) -> ApiResult<Json<AuditPage>> {
-    let limit = limit(&query, LIMIT)?;
+    let (limit, scope) = (limit(&query, LIMIT)?, actor.sees());
     let is_grouped = query.grouped == Some(true);
     let scan_max = if is_grouped { GROUPED_SCAN_MAX } else { SCAN_MAX };
     let (mut page, mut scanned, mut before) = (page::Page::default(), 0, query.before);
@@ -159,7 +158,7 @@ pub(super) async fn list(
                 return Ok(Json(AuditPage { entries: page.entries, next: before }));
             }
             (scanned, before, last_phase) = (scanned + 1, Some(entry.number), entry.phase);
-            if wanted(&entry, &query) {
+            if wanted(&entry, &query, &scope) {
                 page.add(entry, is_grouped);
             }
         }
@@ -191,7 +190,7 @@ pub(super) async fn export(
     };
     // If the store is unavailable, the response should say so.
     let first = read(&admin, query.before, CHUNK).await?;
-    let export = Export { admin, query, left, next: Some(first), _slot: slot };
+    let export = Export { admin, query, scope: actor.sees(), left, next: Some(first), _slot: slot };
     let lines = Body::from_stream(try_unfold(export, Export::chunk));
     Ok(([(CONTENT_TYPE, "application/jsonl")], lines))
 }
@@ -200,6 +199,7 @@ pub(super) async fn export(
 struct Export {
     admin: Arc<Admin>,
     query: AuditQuery,
+    scope: Scope,
     left: usize,
     next: Option<Vec<AuditEntry>>,
     _slot: Slot,
@@ -217,7 +217,9 @@ impl Export {
         let Some(last) = entries.last().filter(|_| self.left > 0) else { return Ok(None) };
         self.query.before = Some(last.number);
         let mut lines = String::new();
-        for entry in entries.iter().filter(|entry| wanted(entry, &self.query)).take(self.left) {
+        for entry in
+            entries.iter().filter(|entry| wanted(entry, &self.query, &self.scope)).take(self.left)
+        {
             lines.push_str(&serde_json::to_string(entry).unwrap_or_default());
             lines.push('\n');
             self.left -= 1;

@@ -7,7 +7,7 @@ use super::{Actor, Admin, audit};
 
 /// Makes the `change` of `subject`. If that fails, the log has only its intent.
 pub(super) async fn audited<T, E: Into<Refusal>>(
-    Admin { driver, .. }: &Admin,
+    Admin { driver, log, .. }: &Admin,
     (actor, reason): (&Actor, &str),
     (action, subject, label): (Action, String, Option<String>),
     change: impl Future<Output = Result<T, E>>,
@@ -19,10 +19,10 @@ pub(super) async fn audited<T, E: Into<Refusal>>(
         label: label.clone(),
         ..audit::entry(driver, actor, action)
     };
-    let intent = audit::append(driver, &[entry()]).await?.pop();
+    let intent = log.append(&[entry()]).await?.pop();
     let changed = change.await.map_err(Into::into)?;
     let outcome = AuditEntry { phase: Phase::Outcome, intent, ..entry() };
-    if let Err(error) = audit::append(driver, &[outcome]).await {
+    if let Err(error) = log.append(&[outcome]).await {
         tracing::error!(intent, %error, "an outcome may be missing in the audit log");
     }
     Ok(changed)

@@ -1,11 +1,12 @@
 //! Retry budgets: what is spent, what is left, and raises.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use futures_util::future::try_join_all;
 use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 use latchkey_api::problem::Code;
@@ -36,12 +37,13 @@ const MINUTES_MAX: usize = 1440;
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<BudgetQuery>,
 ) -> ApiResult<Json<BudgetList>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT_MAX), LIMIT_MAX)?;
     let page = within("page", query.page.unwrap_or(1), KNOWN_MAX)?;
-    let minute = admin.wholes(By::Client, 1).await?;
+    let scope = actor.sees();
+    let minute = admin.wholes(&scope, By::Client, 1).await?;
     let mut rejected = HashMap::<_, u64>::new();
     for whole in &minute {
         for client in [None, Some(whole.client.as_str())] {
@@ -51,7 +53,8 @@ pub(super) async fn list(
     let shed =
         |id: &AccountId| rejected.get(&(&*id.rule, id.client.as_deref())).copied().unwrap_or(0);
     let budgets = admin.endpoint.budgets();
-    let mut known: Vec<_> = budgets.known().await?.into_iter().collect();
+    let mut known: Vec<_> =
+        budgets.known().await?.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
         let urgency = query.limit.map(|_| Reverse(shed(id)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
@@ -63,10 +66,10 @@ pub(super) async fn list(
     let (raises, now) = (budgets.raises().await?, admin.driver.moment().now);
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
-        let quota = raises.applied(&id.rule, limits, now).quota(first_executions);
+        let quota = raises.applied(&id, limits, now).quota(first_executions);
         BudgetView {
             shed_in_a_minute: shed(&id),
-            raise: raises.of(&id.rule, now).map(shown),
+            raise: raises.of(&id, now).map(shown),
             namespace: id.namespace,
             rule: id.rule,
             client: id.client,
@@ -85,7 +88,7 @@ pub(super) async fn list(
 
 /// Raise a rule's retry budgets for a while
 ///
-/// The rule's own budget and that of each client allow more retries. This replaces an earlier raise.
+/// The rule's own budget and that of each client allow more retries, in all of your namespaces. This replaces an earlier raise.
 #[utoipa::path(
     post, path = "/budgets/raise", operation_id = "raise_budget", tag = "operations", request_body = RaiseBudget,
     responses((status = 200, body = BudgetRaise), Refusal),
@@ -103,7 +106,10 @@ pub(super) async fn raise(
         return refused(format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}."));
     }
     let budgets = admin.endpoint.budgets();
-    if !budgets.known().await?.keys().any(|id| id.rule == rule) {
+    let (known, scope) = (budgets.known().await?.into_keys(), actor.changes());
+    let own = known.filter(|id| id.rule == rule && scope.has(&id.namespace));
+    let namespaces: BTreeSet<_> = own.map(|id| id.namespace).collect();
+    if namespaces.is_empty() {
         let why =
             "rule: no budget of this rule was used in the last day. Check its name in the list.";
         return refused(why.to_owned());
@@ -111,13 +117,9 @@ pub(super) async fn raise(
     let until_us = admin.driver.moment().now.0 + u64::from(minutes) * 60_000_000;
     let (raise, what) =
         (Raise { per_s, until_us }, format!("{rule}: +{per_s}/s for {minutes} min"));
-    audited(
-        &admin,
-        (&actor, &reason),
-        (Action::RaiseBudget, rule.clone(), Some(what)),
-        budgets.raise(&rule, raise),
-    )
-    .await?;
+    let raising = try_join_all(namespaces.iter().map(|it| budgets.raise(it, &rule, raise)));
+    audited(&admin, (&actor, &reason), (Action::RaiseBudget, rule.clone(), Some(what)), raising)
+        .await?;
     Ok(Json(shown(raise)))
 }
 

@@ -24,6 +24,7 @@ use super::audited::audited;
 use super::extract::{Operator, QueryParams, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
+use super::scope::Scope;
 use super::visitor::Visitor;
 
 /// Where links lead. Their secret is in the query, which the server does not log.
@@ -38,6 +39,7 @@ const CLIENT_BYTES_MAX: usize = 512;
 #[derive(Serialize, Deserialize)]
 struct Link {
     query: ReportQuery,
+    scope: Scope,
     expires_at_us: u64,
 }
 
@@ -56,10 +58,10 @@ struct Secret {
 )]
 pub(super) async fn show(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<ReportQuery>,
 ) -> ApiResult<Json<ClientReport>> {
-    read(&admin, &query).await.map(Json)
+    read(&admin, &actor.sees(), &query).await.map(Json)
 }
 
 /// Create a link to a client's report
@@ -79,7 +81,11 @@ pub(super) async fn share(
         return Err(Refusal::new(Code::Unprocessable, why));
     }
     let (secret, expires_at_us) = (random_hex::<16>(), admin.driver.moment().now.0 + LINK_LIVES_US);
-    let link = Link { query: ReportQuery { client: client.clone(), language }, expires_at_us };
+    let link = Link {
+        query: ReportQuery { client: client.clone(), language },
+        scope: actor.changes(),
+        expires_at_us,
+    };
     // Texts and numbers serialise.
     let (text, kept) =
         (serde_json::to_string(&link).unwrap_or_default(), Kept::Until(StoreTime(expires_at_us)));
@@ -112,13 +118,16 @@ pub(super) async fn page(
         return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
     };
     let ends = report::time(link.expires_at_us / 1_000_000);
-    let html = read(&admin, &link.query).await?.html;
+    let html = read(&admin, &link.scope, &link.query).await?.html;
     Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
 }
 
-async fn read(admin: &Admin, query: &ReportQuery) -> ApiResult<ClientReport> {
+async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<ClientReport> {
     let rejections = admin.endpoint.statistics().rejections();
-    Ok(report::report(query, &rejections.of_client(&admin.driver, &query.client).await?))
+    Ok(report::report(
+        query,
+        &rejections.of_client(&admin.driver, &query.client, |it| scope.has(it)).await?,
+    ))
 }
 
 fn name(secret: &str) -> Name {

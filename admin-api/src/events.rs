@@ -17,16 +17,18 @@ use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 use latchkey_api::events::Event;
 use latchkey_api::problem::Code;
+use latchkey_state::endpoint::GATEWAY_LIVE;
 use tokio::sync::watch::Sender;
 
-use super::Admin;
 use super::access::sessions::Use;
 use super::extract::Viewer;
 use super::guard::who;
 use super::problem::{ApiResult, Refusal};
 use super::rate::{Limit, Limited};
+use super::scope::Scope;
 use super::slots::Slots;
 use super::visitor::Visitor;
+use super::{Actor, Admin};
 
 /// How often the task checks for changes.
 const LOOK: Duration = Duration::from_secs(1);
@@ -90,19 +92,41 @@ pub(super) async fn listen(
         let is_new =
             |last: &Option<(u64, Event)>| last.as_ref().is_some_and(|it| Some(it.0) != had);
         let (id, event) = receiver.wait_for(is_new).await.ok()?.clone()?;
-        // Numbers and booleans always serialise.
-        let data = serde_json::to_string(&event).unwrap_or_default();
-        let sent = Sent::default().event("state").id(id.to_string()).data(data);
-        Some((Ok::<_, Infallible>(sent), (receiver, Some(id), slot)))
+        Some(((id, event), (receiver, Some(id), slot)))
     });
+    let (plane, scope) = (Arc::clone(&admin), actor.sees());
+    let stream =
+        stream.then(move |(id, event)| within(Arc::clone(&plane), scope.clone(), id, event));
     let stream = stream.take_until(signed_out(Arc::clone(&admin), headers, visitor));
     let sse = Sse::new(stream).keep_alive(KeepAlive::new().interval(HEARTBEAT));
     Ok(([(CACHE_CONTROL, "no-store")], sse))
 }
 
+/// The event for a listener with `scope`.
+async fn within(
+    admin: Arc<Admin>,
+    scope: Scope,
+    id: u64,
+    mut event: Event,
+) -> Result<Sent, Infallible> {
+    if scope != Scope::ALL {
+        event.open = admin.open(&scope).await.unwrap_or_default();
+        let gateways = admin.endpoint.gateways().list().into_iter();
+        let own = gateways
+            .filter(|it| scope.has(&it.namespace) && it.last_seen.elapsed() <= GATEWAY_LIVE);
+        event.workers = own.count() as u64;
+    }
+    // Numbers and booleans always serialise.
+    let data = serde_json::to_string(&event).unwrap_or_default();
+    Ok(Sent::default().event("state").id(id.to_string()).data(data))
+}
+
 /// Returns when the token or session in `headers` is not valid any more.
 async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
-    while !matches!(who(&admin, &headers, &visitor, Use::Check).await, Ok(None)) {
+    let is_valid = |it: ApiResult<Option<Actor>>| {
+        it.map_or_else(|it| it.code != Code::Unauthenticated, |it| it.is_some())
+    };
+    while is_valid(who(&admin, &headers, &visitor, Use::Check).await) {
         tokio::time::sleep(CHECK).await;
     }
 }
@@ -149,7 +173,7 @@ async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
     let seen = async {
         let audit = admin.driver.log(None, 1).await?.first().map_or(0, |(number, _)| *number);
-        ApiResult::Ok((admin.open().await?, audit, admin.driver.moment().now.0))
+        ApiResult::Ok((admin.open(&Scope::ALL).await?, audit, admin.driver.moment().now.0))
     };
     match seen.await {
         Ok((open, audit, now_us)) => {

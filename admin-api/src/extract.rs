@@ -56,7 +56,7 @@ impl FromRequestParts<Arc<Admin>> for OperatorRole {
 
     async fn from_request_parts(parts: &mut Parts, _: &Arc<Admin>) -> Result<Self, Refusal> {
         let actor = actor(parts)?;
-        match actor.role {
+        match actor.role() {
             Role::Operator => Ok(Self(actor)),
             Role::Viewer => {
                 let why = format!("The token {:?} can read, but not change keys.", actor.name);

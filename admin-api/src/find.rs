@@ -18,6 +18,7 @@ use super::deprecated::unindexed;
 use super::extract::{TEXT_MAX, Viewer, read_key};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
+use super::scope::Scope;
 
 /// How many keys are returned.
 const FOUND_MAX: usize = 50;
@@ -40,33 +41,35 @@ const READ_AT_ONCE: usize = 32;
 )]
 pub(super) async fn find(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     Body(request, _room): Body<FindRequest>,
 ) -> ApiResult<Json<FindResponse>> {
     Ok(Json(match request {
-        FindRequest::Text(query) => FindResponse::List(search(&admin, &query).await?),
-        FindRequest::Key(query) => FindResponse::One(one(&admin, &query).await?),
+        FindRequest::Text(query) => FindResponse::List(search(&admin, actor.sees(), &query).await?),
+        FindRequest::Key(query) => FindResponse::One(one(&admin, &actor, &query).await?),
     }))
 }
 
 /// What you typed.
 struct Wanted<'a> {
     query: &'a FindKeys,
+    scope: Scope,
     text: &'a str,
     lower: String,
     /// The text, and the same without the quotes of a header. The id of an event keeps them.
     keys: BTreeSet<String>,
 }
 
-async fn search(admin: &Admin, query: &FindKeys) -> ApiResult<FoundKeys> {
+async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<FoundKeys> {
     let text = query.text.trim();
     if !(1..=TEXT_MAX).contains(&text.chars().count()) || text.contains(char::is_control) {
         let why = format!("text: use 1 to {TEXT_MAX} characters on one line.");
         return Err(Refusal::new(Code::Unprocessable, why));
     }
     let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
-    let wanted = Wanted { query, text, lower: text.to_lowercase(), keys: keys.collect() };
+    let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
     let open = admin.open_keys().await?;
+    let within: Vec<_> = open.within(&wanted.scope).collect();
     let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
     let indexed = admin.driver.indexed(&names, admin.driver.moment().now, READ_MAX).await?;
     let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
@@ -74,11 +77,11 @@ async fn search(admin: &Admin, query: &FindKeys) -> ApiResult<FoundKeys> {
     let mut read = summaries(admin, &wanted, identities).await?;
     let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
     if !read.iter().any(is_whole) {
-        let identities = unindexed::identities(admin, query, &wanted.keys, &open.keys).await?;
+        let identities = unindexed::identities(admin, query, &wanted.keys, &within).await?;
         read = summaries(admin, &wanted, identities).await?;
     }
     let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
-    let all = open.keys.iter().filter(|key| !known.contains(&key.identity)).chain(&read);
+    let all = within.into_iter().filter(|key| !known.contains(&key.identity)).chain(&read);
     let mut found: Vec<_> = all.filter_map(|key| Some((wanted.rank(key)?, key))).collect();
     found.sort_by_key(|(rank, key)| (*rank, &key.key, &key.client, key.created_at_us));
     // Parts of other keys are no help if the whole name is known.
@@ -98,8 +101,9 @@ enum Rank {
 
 impl Wanted<'_> {
     fn rank(&self, found: &KeySummary) -> Option<Rank> {
-        let Self { query, text, lower, keys } = self;
-        if query.client.as_ref().is_some_and(|client| found.client != *client)
+        let Self { query, scope, text, lower, keys } = self;
+        if !scope.has(&found.namespace)
+            || query.client.as_ref().is_some_and(|client| found.client != *client)
             || query.namespace.as_ref().is_some_and(|namespace| found.namespace != *namespace)
         {
             return None;

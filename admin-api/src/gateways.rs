@@ -17,7 +17,10 @@ use super::problem::Refusal;
     get, path = "/gateways", operation_id = "list_gateways", tag = "gateways",
     responses((status = 200, body = GatewayList), Refusal),
 )]
-pub(super) async fn list(State(admin): State<Arc<Admin>>, _viewer: Viewer) -> Json<GatewayList> {
+pub(super) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> Json<GatewayList> {
     let now = Instant::now();
     let worker = |seen: GatewaySeen| {
         let silent = now.saturating_duration_since(seen.last_seen);
@@ -31,7 +34,6 @@ pub(super) async fn list(State(admin): State<Arc<Admin>>, _viewer: Viewer) -> Js
             live: silent <= GATEWAY_LIVE,
         }
     };
-    Json(GatewayList {
-        workers: admin.endpoint.gateways().list().into_iter().map(worker).collect(),
-    })
+    let (all, scope) = (admin.endpoint.gateways().list().into_iter(), actor.sees());
+    Json(GatewayList { workers: all.filter(|it| scope.has(&it.namespace)).map(worker).collect() })
 }

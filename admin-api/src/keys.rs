@@ -14,9 +14,10 @@ use latchkey_core::record::{Record, State as RecordState};
 
 use super::extract::{Viewer, identity, read_key};
 use super::json::Body;
+use super::operate::proposal;
 use super::problem::{ApiResult, Refusal};
 use super::view::View;
-use super::{Admin, audit, body};
+use super::{Actor, Admin, audit, body};
 
 /// How many entries of the audit log are read at once for a key's timeline.
 const ACTS_CHUNK: usize = 2_000;
@@ -32,18 +33,30 @@ impl Admin {
         View { moment: self.driver.moment(), stuck_after_us }
     }
 
-    async fn record(&self, identity: Identity) -> ApiResult<Record> {
-        self.driver.get(identity).await?.ok_or_else(|| Refusal::not_found("key"))
+    /// Keys of other namespaces do not exist for `actor`.
+    async fn record(&self, actor: &Actor, identity: Identity) -> ApiResult<Record> {
+        let record = self.driver.get(identity).await?;
+        record
+            .filter(|it| actor.sees().has(&it.subject.namespace))
+            .ok_or_else(|| Refusal::not_found("key"))
     }
 
-    pub(super) async fn detail(&self, identity: Identity) -> ApiResult<KeyDetail> {
-        let record = self.record(identity).await?;
+    pub(super) async fn detail(&self, actor: &Actor, identity: Identity) -> ApiResult<KeyDetail> {
+        let record = self.record(actor, identity).await?;
         let acts = acts(self, &identity, record.created_at.0).await?;
         let blocked =
             self.endpoint.statistics().rejections().of_key(&self.driver, identity).await?;
         // A deleted key may have had this identity.
         let blocked = Some(blocked).filter(|it| it.last_at_us >= record.created_at.0);
-        Ok(self.view().detail(&identity, &record, acts, blocked.unwrap_or_default()))
+        let mut proposal = proposal::read(self, identity, &record).await?;
+        if let Some(it) = &mut proposal {
+            it.response
+                .take_if(|_| !actor.is_signed || !actor.changes().has(&record.subject.namespace));
+        }
+        Ok(KeyDetail {
+            proposal,
+            ..self.view().detail(&identity, &record, acts, blocked.unwrap_or_default())
+        })
     }
 }
 
@@ -55,10 +68,10 @@ impl Admin {
 )]
 pub(super) async fn show(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     Path(text): Path<String>,
 ) -> ApiResult<Json<KeyDetail>> {
-    admin.detail(identity(&text)?).await.map(Json)
+    admin.detail(&actor, identity(&text)?).await.map(Json)
 }
 
 /// Open a stored response
@@ -78,14 +91,14 @@ pub(super) async fn open_response(
     Body(OpenResponse { key }, _room): Body<OpenResponse>,
 ) -> ApiResult<Json<OpenedResponse>> {
     let identity = identity(&text)?;
-    if !actor.may_see_bodies {
+    let record = admin.record(&actor, identity).await?;
+    if !actor.opens().has(&record.subject.namespace) {
         let why = format!(
             "The token {:?} cannot see stored bodies. Create one with --bodies.",
             actor.name
         );
         return Err(Refusal::new(Code::Forbidden, why));
     }
-    let record = admin.record(identity).await?;
     let RecordState::Completed { outcome, .. } = &record.state else {
         return Err(Refusal::new(Code::NotFound, "The key has no stored response."));
     };
@@ -104,8 +117,11 @@ pub(super) async fn open_response(
     let label = label.filter(|it| !it.is_empty());
     let reason = if opened.is_none() { "wrong key" } else { "" }.to_owned();
     let outcome = opened.is_none().then_some(OperationOutcome::Refused);
-    let entry = AuditEntry { phase: Phase::Outcome, subject, label, reason, outcome, ..entry };
-    audit::append(&admin.driver, &[entry]).await?;
+    let (phase, namespaces) = (Phase::Outcome, vec![record.subject.namespace]);
+    admin
+        .log
+        .append(&[AuditEntry { phase, subject, label, reason, outcome, namespaces, ..entry }])
+        .await?;
     let Some(outcome) = opened else {
         let why = "key: this is not the client's key, or the response was changed.";
         return Err(Refusal::new(Code::Unprocessable, why));
@@ -134,12 +150,13 @@ async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResu
 
 fn happening(entry: AuditEntry) -> Happening {
     let outcome = entry.outcome.map_or("done", |outcome| outcome.name());
+    let approved = entry.proposed_by.map(|it| format!(", as {it} proposed")).unwrap_or_default();
     Happening {
         at_us: entry.at_us,
         what: What::Operator,
         execution: None,
         fence: entry.seen.map(|seen| seen.fence),
         actor: Some(entry.actor),
-        detail: format!("{}: {outcome}. {}", entry.action.name(), entry.reason),
+        detail: format!("{}: {outcome}{approved}. {}", entry.action.name(), entry.reason),
     }
 }

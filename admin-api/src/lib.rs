@@ -32,6 +32,7 @@ mod audit;
 mod audited;
 mod body;
 mod budgets;
+mod cipher;
 mod clients;
 mod cookie;
 mod dashboard;
@@ -55,6 +56,7 @@ mod problem;
 mod rate;
 mod redact;
 mod refusals;
+mod scope;
 mod seal;
 mod secrets;
 mod session;
@@ -75,7 +77,7 @@ mod tests;
 pub use access::Actor;
 pub use access::tokens::{TokenError, create as create_token, infos as token_infos};
 pub use access::tokens::{parse as parse_token, remove as remove_token, texts as token_texts};
-pub use audit::{append as append_to_audit_log, entry as audit_entry};
+pub use audit::{AuditLog, Flaw, FlawKind, Verified, entry as audit_entry};
 pub use dashboard::Dashboard;
 pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
 pub use openapi::document;
@@ -103,6 +105,9 @@ pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
 /// programs would get the session's cookie.
 pub const LOCAL_NAME: &str = "latchkey.localhost";
 
+/// What the audit log has as the address of commands that open the store.
+pub const COMMAND_ADDRESS: &str = "local";
+
 /// How many bytes of request bodies the listener holds at once: eight of the longest.
 const BODIES_BYTES_MAX: usize = 32 << 20;
 
@@ -118,6 +123,7 @@ pub(crate) struct Admin {
     driver: Arc<Driver>,
     endpoint: Endpoint,
     settings: AdminSettings,
+    log: AuditLog,
     access: Access,
     access_log: AccessLog,
     rates: Rates,
@@ -146,6 +152,7 @@ impl AdminPlane {
         let sso = settings.sso.clone().map(Provider::new);
         let access = Access::new(&settings);
         Self(Arc::new(Admin {
+            log: AuditLog::new(Arc::clone(&driver), settings.secrets.clone()),
             driver,
             endpoint,
             settings,

@@ -14,7 +14,6 @@ use latchkey_api::problem::Code;
 use super::Admin;
 use super::deprecated::cursor;
 use super::extract::{QueryParams, Viewer};
-use super::open::OpenKeys;
 use super::problem::{ApiResult, Refusal};
 
 const LIMIT: usize = 50;
@@ -34,14 +33,15 @@ const GROUPS_MAX: usize = 50;
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<KeyQuery>,
 ) -> ApiResult<Json<KeyPage>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
     let open = admin.open_keys().await?;
+    let all: Vec<_> = open.within(&actor.sees()).collect();
     let mut keys: Vec<_> =
-        open.keys.iter().filter(|key| matches(key, &query, open.now_us)).collect();
+        all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
     keys.sort_unstable_by(|a, b| {
         let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
         if query.reverse == Some(true) { order.reverse() } else { order }
@@ -49,12 +49,12 @@ pub(super) async fn list(
     let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
     Ok(Json(KeyPage {
         total: keys.len(),
-        groups: groups(&open, &query),
+        groups: groups(&all, &query, open.now_us),
         keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
         more: open.more,
         now_us: open.now_us,
         next: cursor::next(&keys, start + limit, &query),
-        scanned: open.keys.len(),
+        scanned: all.len(),
     }))
 }
 
@@ -100,10 +100,10 @@ fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
 }
 
 /// Each group leaves its own filter out, so that you can choose another one.
-fn groups(open: &OpenKeys, query: &KeyQuery) -> Groups {
+fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
     let by = |others: KeyQuery, name: fn(&KeySummary) -> Option<&str>| {
         let mut counts = HashMap::<_, usize>::new();
-        let keys = open.keys.iter().filter(|key| matches(key, &others, open.now_us));
+        let keys = all.iter().copied().filter(|key| matches(key, &others, now_us));
         for name in keys.filter_map(name) {
             *counts.entry(name).or_default() += 1;
         }

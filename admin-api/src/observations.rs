@@ -27,21 +27,23 @@ const CLIENTS_MAX: usize = 20;
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
 ) -> ApiResult<Json<ObservationList>> {
-    let listed = admin.endpoint.observations().list(&admin.driver).await?;
-    let day = admin.wholes(By::Total, MINUTES_MAX).await?.pop().map(|it| it.sums.observed);
+    let (mut listed, scope) =
+        (admin.endpoint.observations().list(&admin.driver).await?, actor.sees());
+    listed.retain(|it| scope.has(&it.namespace));
+    let day = admin.wholes(&scope, By::Total, MINUTES_MAX).await?.pop().map(|it| it.sums.observed);
     let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
     let mut list = ObservationList { day, requests, ..ObservationList::default() };
     let found = |it: &Observed| it.ran_twice() + it.would_reject() + it.blocked;
     if found(&day) > 0 {
-        let mut clients = admin.wholes(By::Client, MINUTES_MAX).await?;
+        let mut clients = admin.wholes(&scope, By::Client, MINUTES_MAX).await?;
         clients.retain(|it| found(&it.sums.observed) > 0);
         clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
         let client =
             |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
         list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
-        list.hours = admin.hours(|span| span.sums.observed.ran_twice()).await?;
+        list.hours = admin.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
     }
     Ok(Json(list))
 }

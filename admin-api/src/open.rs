@@ -1,5 +1,6 @@
 //! The keys without a final result. Concurrent requests share one read.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use tokio::time::timeout;
 use super::Admin;
 use super::list::urgency;
 use super::problem::ApiResult;
+use super::scope::Scope;
 
 /// How old the keys may be that are counted. Reading them takes at most a tenth of the time.
 const FRESH: Duration = Duration::from_secs(1);
@@ -30,13 +32,13 @@ pub const OPEN_CHUNK: usize = 1_000;
 
 /// The keys without a final result at one moment.
 pub(super) struct OpenKeys {
-    pub(super) keys: Vec<KeySummary>,
+    keys: Vec<KeySummary>,
     /// Whether the store has more.
     pub(super) more: bool,
     /// The store's time.
     pub(super) now_us: u64,
-    /// The numbers of all keys that were read.
-    counted: Open,
+    /// The numbers of all keys that were read, by namespace, and whether the store has even more.
+    counted: (BTreeMap<String, Open>, bool),
     /// When reading began, and how long it took.
     began: Instant,
     took: Duration,
@@ -47,6 +49,28 @@ pub(super) struct OpenKeys {
 pub(super) struct LastOpen {
     last: Mutex<Option<Arc<OpenKeys>>>,
     turn: tokio::sync::Mutex<()>,
+}
+
+impl OpenKeys {
+    pub(super) fn within(&self, scope: &Scope) -> impl Iterator<Item = &KeySummary> + use<'_> {
+        let scope = scope.clone();
+        self.keys.iter().filter(move |key| scope.has(&key.namespace))
+    }
+
+    fn counted(&self, scope: &Scope) -> Open {
+        let (counted, more) = &self.counted;
+        let counted = counted.iter().filter(|(namespace, _)| scope.has(namespace));
+        counted.fold(Open { more: *more, ..Open::default() }, |all, (_, it)| Open {
+            in_progress: all.in_progress + it.in_progress,
+            lost: all.lost + it.lost,
+            retryable: all.retryable + it.retryable,
+            exhausted: all.exhausted + it.exhausted,
+            held: all.held + it.held,
+            stuck: all.stuck + it.stuck,
+            oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
+            more: all.more,
+        })
+    }
 }
 
 impl LastOpen {
@@ -79,8 +103,8 @@ impl Admin {
     }
 
     /// How many keys are open now, or were a moment ago.
-    pub(super) async fn open(self: &Arc<Self>) -> ApiResult<Open> {
-        Ok(self.recent_keys().await?.counted.clone())
+    pub(super) async fn open(self: &Arc<Self>, scope: &Scope) -> ApiResult<Open> {
+        Ok(self.recent_keys().await?.counted(scope))
     }
 
     /// Reads the keys, unless the last ones are fit.
@@ -96,7 +120,7 @@ impl Admin {
     }
 
     async fn read_open(&self) -> ApiResult<OpenKeys> {
-        let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), Open::default());
+        let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
         let (mut read, mut after, mut more) = (0, None, false);
         loop {
             let (records, next) = self.driver.open(after, OPEN_CHUNK).await?;
@@ -105,7 +129,7 @@ impl Admin {
             let now_us = view.moment.now.0;
             for (identity, record) in &records {
                 let key = view.summary(identity, record);
-                count(&mut counted, &key, now_us);
+                count(counted.entry(key.namespace.clone()).or_default(), &key, now_us);
                 keys.push(key);
             }
             if keys.len() > KEYS_MAX && (is_last || keys.len() > KEYS_MAX + 10 * OPEN_CHUNK) {
@@ -115,8 +139,8 @@ impl Admin {
                 more = true;
             }
             if is_last {
-                counted.more = next.is_some();
-                let (more, took) = (more || counted.more, began.elapsed());
+                let (more, counted, took) =
+                    (more || next.is_some(), (counted, next.is_some()), began.elapsed());
                 return Ok(OpenKeys { keys, more, now_us, counted, began, took });
             }
             (read, after) = (read + OPEN_CHUNK, next);

@@ -11,6 +11,7 @@ use utoipa::{Modify, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use super::access::manage;
 use super::{
     Admin, audit, budgets, clients, events, find, gateways, keys, list, observations, operate,
     outages, overview, refusals, session, settle, statistics, store,
@@ -86,7 +87,10 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(audit::export))
         .routes(routes!(session::sign_in, session::sign_out))
         .routes(routes!(session::me))
-        .routes(routes!(session::tokens))
+        .routes(routes!(manage::tokens))
+        .routes(routes!(manage::revoke_token))
+        .routes(routes!(manage::list_sessions))
+        .routes(routes!(manage::end_session))
         .routes(routes!(serve));
     OpenApiRouter::with_openapi(Api::openapi()).nest(PREFIX, api)
 }

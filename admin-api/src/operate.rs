@@ -13,6 +13,8 @@ use latchkey_api::operations::{
 };
 use latchkey_api::problem::Code;
 use latchkey_core::record::Outcome;
+use latchkey_state::StoreError;
+use latchkey_state::endpoint::STORE_TIMEOUT;
 
 use super::Admin;
 use super::access::Actor;
@@ -22,10 +24,11 @@ use super::problem::{ApiResult, Refusal};
 
 mod outcome;
 mod prepare;
+pub(super) mod proposal;
 mod run;
 pub(super) mod supplied;
 
-pub(super) use prepare::{Change, READ_AT_ONCE, READ_TIMEOUT, check_secret, prepare};
+pub(super) use prepare::{Change, READ_AT_ONCE, check_secret, prepare};
 pub(super) use run::commit;
 use run::run;
 
@@ -55,13 +58,17 @@ impl What {
         }
     }
 
-    /// The status that it records.
-    const fn status(&self) -> Option<u16> {
+    /// What it records.
+    const fn outcome(&self) -> Option<&Outcome> {
         match self {
-            Self::Resolve { outcome, .. } => Some(outcome.status()),
+            Self::Resolve { outcome, .. } => Some(outcome),
             Self::Release { .. } | Self::Forget => None,
         }
     }
+}
+
+fn late() -> StoreError {
+    StoreError::Unavailable(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
 }
 
 /// Release a key: let the next retry run

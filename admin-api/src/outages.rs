@@ -23,6 +23,7 @@ use detect::Point;
 use super::Admin;
 use super::extract::{QueryParams, Viewer};
 use super::problem::{ApiResult, Refusal};
+use super::scope::Scope;
 use super::statistics::{Blocks, MINUTES_MAX, minutes};
 
 const OUTAGES_MAX: usize = 20;
@@ -35,7 +36,7 @@ const SAMPLE: usize = 16;
 const BLOCK_S: u64 = 10 * 60;
 
 /// The points of each rule.
-pub(super) type Points = Blocks<(), (String, Vec<Point>)>;
+pub(super) type Points = Blocks<Scope, (String, Vec<Point>)>;
 
 /// List outages
 ///
@@ -46,19 +47,20 @@ pub(super) type Points = Blocks<(), (String, Vec<Point>)>;
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<OutageQuery>,
 ) -> ApiResult<Json<OutageList>> {
     let (_, window) = admin.window(minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
-    let mut outages = of_the_day(&admin).await?;
+    let scope = actor.sees();
+    let mut outages = of_the_day(&admin, &scope).await?;
     if outages.is_empty() {
         return Ok(Json(OutageList::default()));
     }
     outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
     let (open, recent) =
-        (admin.recent_keys().await?, admin.wholes(By::Client, RECENT_MINUTES).await?);
+        (admin.recent_keys().await?, admin.wholes(&scope, By::Client, RECENT_MINUTES).await?);
     let mut keys = vec![Vec::new(); outages.len()];
-    for key in open.keys.iter().filter(|key| has_failed(key)) {
+    for key in open.within(&scope).filter(|key| has_failed(key)) {
         // A key belongs to the last outage that it has met.
         let has_met = |it: &Outage| {
             it.rule == key.rule
@@ -69,7 +71,7 @@ pub(super) async fn list(
     }
     let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
-    let (total, minute) = (listed.len(), admin.wholes(By::Rule, 1).await?);
+    let (total, minute) = (listed.len(), admin.wholes(&scope, By::Rule, 1).await?);
     let mut outages = Vec::new();
     for (mut outage, keys) in listed.into_iter().take(OUTAGES_MAX) {
         let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
@@ -131,7 +133,7 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     Ok(false)
 }
 
-async fn of_the_day(admin: &Admin) -> ApiResult<Vec<Outage>> {
+async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
     let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.now_s());
     let add = |block: &[(String, Vec<Point>)]| {
         block
@@ -141,13 +143,23 @@ async fn of_the_day(admin: &Admin) -> ApiResult<Vec<Outage>> {
     };
     let (_, day) = admin.window(MINUTES_MAX);
     let day = day.start.next_multiple_of(BLOCK_S)..day.end;
-    admin.points.each((&(), BLOCK_S), (day, now_s), |range| points(admin, range), add).await?;
+    admin
+        .points
+        .each((scope, BLOCK_S), (day, now_s), |range| points(admin, scope, range), add)
+        .await?;
     Ok(rules.iter().flat_map(|(rule, points)| detect::outages(rule, points, now_s)).collect())
 }
 
-async fn points(admin: &Admin, range: Range<u64>) -> ApiResult<Vec<(String, Vec<Point>)>> {
+async fn points(
+    admin: &Admin,
+    scope: &Scope,
+    range: Range<u64>,
+) -> ApiResult<Vec<(String, Vec<Point>)>> {
     let mut rules = BTreeMap::<String, BTreeMap<u64, Point>>::new();
     let add = |it: Counted<'_>| {
+        if !scope.has(it.namespace) {
+            return;
+        }
         let point = rules.entry(it.rule.to_owned()).or_default().entry(it.at_s).or_default();
         point.at_s = it.at_s;
         it.numbers().for_each(|(what, n)| point.add(what, n));

@@ -20,12 +20,17 @@ use super::problem::{ApiResult, Refusal};
 )]
 pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
 ) -> ApiResult<Json<RefusedEventList>> {
     let event = |it: Refused| {
         let Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us } = it;
         RefusedEvent { id, rule, client, reason, request, request_id, deliveries, last_at_us }
     };
-    let events = Refusals::read(&admin.driver).await?.events.into_iter().map(event).collect();
+    let events = Refusals::read(&admin.driver, actor.sees().only())
+        .await?
+        .events
+        .into_iter()
+        .map(event)
+        .collect();
     Ok(Json(RefusedEventList { events }))
 }

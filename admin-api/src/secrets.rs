@@ -30,6 +30,10 @@ impl std::fmt::Debug for GatewaySecrets {
 pub struct Signer(Vec<Secret>);
 
 impl Signer {
+    pub(crate) const fn has_secret(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     /// Adds a signature, if there is a secret.
     pub(crate) fn sign(&self, text: String) -> String {
         match self.0.first() {

@@ -8,20 +8,20 @@ use axum::extract::{Extension, State};
 use axum::http::header::{LOCATION, SET_COOKIE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{AppendHeaders, IntoResponse as _, Response};
-use latchkey_api::access::{Me, SignIn, TokenList};
+use latchkey_api::access::{Me, SignIn};
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::problem::Code;
 use serde::Deserialize;
 use tracing::info;
 
 use super::access::sessions::LIFE;
-use super::access::{Actor, Proof, tokens};
+use super::access::{Actor, Proof};
 use super::cookie::SESSION;
-use super::extract::{OperatorRole, QueryParams, SignInFrom, Viewer};
+use super::extract::{QueryParams, SignInFrom, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 use super::visitor::Visitor;
-use super::{Admin, Signer, audit};
+use super::{Admin, audit};
 
 /// The longest request to sign in, in bytes. Anyone can send it.
 const SIGN_IN_BYTES_MAX: u32 = 4 << 10;
@@ -40,7 +40,8 @@ pub(super) async fn begin(
     }
     log(admin, actor, Action::SignIn, how).await?;
     let signer = admin.settings.secrets.signer().await;
-    let session = admin.access.sessions.begin(&admin.driver, &signer, proof, life).await?;
+    let session =
+        admin.access.sessions.begin(&admin.driver, &signer, (proof, life), &actor.address).await?;
     info!(address = actor.address, actor = actor.name, "signed in {how}");
     Ok(SESSION.set(admin, visitor, &session, life))
 }
@@ -54,7 +55,7 @@ pub(super) fn redirect<const COOKIES: usize>(to: &str, cookies: [String; COOKIES
 async fn log(admin: &Admin, actor: &Actor, action: Action, reason: &str) -> ApiResult<()> {
     let entry = audit::entry(&admin.driver, actor, action);
     let entry = AuditEntry { phase: Phase::Outcome, reason: reason.to_owned(), ..entry };
-    Ok(audit::append(&admin.driver, &[entry]).await.map(drop)?)
+    Ok(admin.log.append(&[entry]).await.map(drop)?)
 }
 
 /// Sign in with a token
@@ -140,29 +141,14 @@ pub(super) async fn me(State(admin): State<Arc<Admin>>, Viewer(actor): Viewer) -
 }
 
 fn me_of(admin: &Admin, actor: Actor) -> Me {
-    let Actor { name, role, may_see_bodies, .. } = actor;
     Me {
-        actor: name,
-        role,
-        may_see_bodies,
+        role: actor.role(),
+        may_see_bodies: actor.may_see_bodies(),
+        namespaces: actor.sees().list(),
+        actor: actor.name,
         read_only: admin.settings.read_only,
         environment: admin.settings.environment.clone(),
         links: admin.settings.links.clone(),
         version: crate::VERSION.to_owned(),
     }
-}
-
-/// List tokens, without their secrets
-///
-/// You create and revoke tokens on the command line.
-#[utoipa::path(
-    get, path = "/tokens", tag = "access",
-    responses((status = 200, body = TokenList), Refusal),
-)]
-pub(super) async fn tokens(
-    State(admin): State<Arc<Admin>>,
-    _operator: OperatorRole,
-) -> ApiResult<Json<TokenList>> {
-    let tokens = tokens::all(&admin.driver, &Signer::default()).await?;
-    Ok(Json(TokenList { tokens: tokens.into_iter().map(|token| token.info).collect() }))
 }

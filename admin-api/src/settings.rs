@@ -10,12 +10,23 @@ use serde::{Deserialize, Serialize};
 pub const REDACTED: &str = "account_number,authorization,card,card_number,cvc,cvv,iban,number,othr,pan,password,secret,token";
 
 /// What a user may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rights {
     /// The role.
     pub role: Role,
     /// Whether they may see stored bodies.
     pub may_see_bodies: bool,
+    /// Where this holds. Empty for all namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+}
+
+impl Rights {
+    /// In all namespaces.
+    #[must_use]
+    pub const fn everywhere(role: Role, may_see_bodies: bool) -> Self {
+        Self { role, may_see_bodies, namespaces: Vec::new() }
+    }
 }
 
 /// Single sign-on.

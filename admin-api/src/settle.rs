@@ -79,12 +79,13 @@ fn invalid(why: impl Into<String>) -> Refusal {
 /// Matches the file with all open keys, and gives the plan to `finish`.
 async fn planned<T: Send + 'static>(
     admin: &Admin,
+    actor: &Actor,
     file: String,
     choices: SettleChoices,
     finish: impl FnOnce(Plan) -> T + Send + 'static,
 ) -> ApiResult<T> {
     let turn = Arc::clone(&admin.settlements.turn).lock_owned().await;
-    let mut keys = keys::open(admin, &choices.rule).await?;
+    let mut keys = keys::open(admin, &actor.changes(), &choices.rule).await?;
     if !choices.unpaid.is_empty() {
         doubts::find(admin, &mut keys).await?;
     }
@@ -111,10 +112,10 @@ async fn planned<T: Send + 'static>(
 )]
 async fn show_preview(
     State(admin): State<Arc<Admin>>,
-    _operator: Operator,
+    Operator(actor): Operator,
     Body(PreviewSettlement { file, choices }, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<SettlementPreview>> {
-    planned(&admin, file, choices, preview::of).await.map(Json)
+    planned(&admin, &actor, file, choices, preview::of).await.map(Json)
 }
 
 /// Start a settlement
@@ -138,7 +139,7 @@ async fn start(
         preview::keep_seen(&mut plan, &seen);
         (plan.tally(), parts::split(plan))
     };
-    let (tally, parts) = planned(&admin, file, choices, finish).await?;
+    let (tally, parts) = planned(&admin, &actor, file, choices, finish).await?;
     let steps = || parts.iter().flat_map(parts::Part::steps);
     if steps().next().is_none() {
         return Err(invalid(format!(
@@ -181,8 +182,13 @@ async fn audited<T>(
     get, path = "/settlements", operation_id = "list_settlements", tag = "operations",
     responses((status = 200, body = SettlementList), Refusal),
 )]
-async fn list(State(admin): State<Arc<Admin>>, _viewer: Viewer) -> ApiResult<Json<SettlementList>> {
-    let settlements = progress::all(&admin).await?.iter().rev().map(Progress::shown).collect();
+async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> ApiResult<Json<SettlementList>> {
+    let (all, scope) = (progress::all(&admin).await?, actor.sees());
+    let settlements =
+        all.iter().rev().filter(|it| scope.covers(&it.scope)).map(Progress::shown).collect();
     Ok(Json(SettlementList { settlements }))
 }
 
@@ -223,7 +229,7 @@ async fn switch(
     reason: &str,
 ) -> ApiResult<Json<Settlement>> {
     let applies = |it: &Progress| ![state, SettlementState::Done].contains(&it.state);
-    let before = progress::get(admin, id).await?;
+    let before = progress::get(admin, actor, id).await?;
     if !applies(&before) {
         return Ok(Json(before.shown()));
     }
@@ -244,10 +250,10 @@ async fn switch(
 )]
 async fn result(
     State(admin): State<Arc<Admin>>,
-    _operator: OperatorRole,
+    OperatorRole(actor): OperatorRole,
     Path(id): Path<String>,
 ) -> ApiResult<impl IntoResponse> {
-    let progress = progress::get(&admin, &id).await?;
+    let progress = progress::get(&admin, &actor, &id).await?;
     let _turn = admin.settlements.turn.lock().await;
     // Without the mark, Excel does not read it as UTF-8.
     let mut text = "\u{feff}".to_owned();

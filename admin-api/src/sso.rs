@@ -21,6 +21,7 @@ use super::cookie::SSO;
 use super::extract::{QueryParams, SignInFrom};
 use super::problem::{ApiResult, Refusal};
 use super::session::{begin, redirect};
+use super::settings::Rights;
 use super::visitor::Visitor;
 
 mod provider;
@@ -149,15 +150,18 @@ async fn sign_in(
     };
     let user = provider.finish(callback(admin, visitor), started, code).await;
     let User { id, name, mut groups, life } = user.map_err(refused)?;
-    let Some(rights) = admin.access.rights(&groups) else {
+    let rights = admin.access.rights(&groups);
+    if rights.is_empty() {
         let why = format!("{name} is in no group of admin_oidc_groups.");
         return Err(Refusal::new(Code::Forbidden, why));
-    };
+    }
     // Users can change their names, and a token can have the same one.
     let name = format!("{name} (SSO {id})");
-    let actor = Actor::by_sso(name.clone(), rights).at(visitor);
+    let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);
     // A user can be in hundreds of other groups.
-    groups.retain(|group| admin.access.rights(std::slice::from_ref(group)).is_some());
+    groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());
+    let is_everywhere = rights.iter().all(|it| it.namespaces.is_empty());
+    let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
     let proof = Proof::Sso { name, rights, groups };
     let how = "with SSO";
     let session = begin(admin, visitor, &actor, (proof, life.min(LIFE)), how).await?;

@@ -21,6 +21,7 @@ use sums::Wholes;
 use super::Admin;
 use super::extract::{QueryParams, Viewer};
 use super::problem::{ApiResult, Refusal};
+use super::scope::Scope;
 
 const MINUTES: u64 = 15;
 
@@ -40,14 +41,15 @@ const SPANS_MAX: usize = 100_000;
 )]
 pub(super) async fn show(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Statistics>> {
     let StatisticsQuery { by, rule, client, spans_from_s, .. } = query;
     let (width, range) = admin.window(minutes(query.minutes.unwrap_or(MINUTES))?);
     let has_spans = query.spans.unwrap_or(true);
     let by = by.unwrap_or(By::Rule);
-    let question = Question { by, rule, client, width: has_spans.then_some(width) };
+    let question =
+        Question { scope: actor.sees(), by, rule, client, width: has_spans.then_some(width) };
     let (mut spans, mut wholes) = (Vec::new(), Wholes::default());
     let take = |more: &[Span]| {
         wholes.add(more);
@@ -69,7 +71,7 @@ pub(super) async fn show(
         to_s: range.end,
         wholes: wholes.list(),
         spans,
-        open: admin.open().await?,
+        open: admin.open(&question.scope).await?,
         ever: ever(&admin.driver.counts().await?),
         now_us: admin.driver.moment().now.0,
     }))
@@ -84,17 +86,29 @@ pub(super) async fn show(
 )]
 pub(super) async fn savings(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
 ) -> ApiResult<Json<Savings>> {
-    Ok(Json(Savings { hours: admin.hours(|span| span.sums.replays).await? }))
+    Ok(Json(Savings { hours: admin.hours(&actor.sees(), |span| span.sums.replays).await? }))
 }
 
 impl Admin {
     /// A number of all rules for each of the last 24 hours, the latest at the end.
-    pub(super) async fn hours(&self, number: fn(&Span) -> u64) -> ApiResult<Vec<u64>> {
+    pub(super) async fn hours(
+        &self,
+        scope: &Scope,
+        number: fn(&Span) -> u64,
+    ) -> ApiResult<Vec<u64>> {
         let ((width, range), mut hours) = (self.window(MINUTES_MAX), vec![0; 24]);
-        let (from_s, question) =
-            (range.start, Question { by: By::Total, rule: None, client: None, width: Some(width) });
+        let (from_s, question) = (
+            range.start,
+            Question {
+                scope: scope.clone(),
+                by: By::Total,
+                rule: None,
+                client: None,
+                width: Some(width),
+            },
+        );
         let add = |spans: &[Span]| {
             for span in spans {
                 let hour = hours.get_mut(((span.start_s - from_s) / 3_600) as usize);
@@ -117,12 +131,13 @@ impl Admin {
 )]
 pub(super) async fn conflicts(
     State(admin): State<Arc<Admin>>,
-    _viewer: Viewer,
+    Viewer(actor): Viewer,
     QueryParams(query): QueryParams<ConflictQuery>,
 ) -> ApiResult<Json<ConflictList>> {
     let (_, window) = admin.window(minutes(query.minutes.unwrap_or(60))?);
     let key = |(identity, clash): (String, Clash)| {
-        let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us } = clash;
+        let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us, .. } =
+            clash;
         KeyConflicts {
             identity,
             rule,
@@ -134,7 +149,9 @@ pub(super) async fn conflicts(
             last_at_us,
         }
     };
-    let clashes = admin.endpoint.statistics().rejections().clashes(&admin.driver).await?;
+    let mut clashes = admin.endpoint.statistics().rejections().clashes(&admin.driver).await?;
+    let scope = actor.sees();
+    clashes.retain(|(_, it)| scope.has(&it.namespace));
     let keys = clashes.into_iter().map(key).filter(|it| it.last_at_us / 1_000_000 >= window.start);
     Ok(Json(ConflictList { keys: keys.collect() }))
 }

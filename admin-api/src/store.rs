@@ -14,7 +14,7 @@ use super::access::Actor;
 use super::extract::{Operator, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
-use super::{Admin, audit};
+use super::{Admin, AuditLog, audit};
 
 /// Show whether the store has lost data
 #[utoipa::path(
@@ -40,12 +40,16 @@ pub(super) async fn acknowledge_loss(
     Operator(actor): Operator,
     Body(Acknowledge { until_us, reason }, _room): Body<Acknowledge>,
 ) -> ApiResult<Json<StoreStatus>> {
-    Ok(Json(acknowledge(&admin.driver, &actor, until_us, audit::reason(&reason)?).await?))
+    actor.check_everywhere()?;
+    Ok(Json(
+        acknowledge(&admin.driver, &admin.log, &actor, until_us, audit::reason(&reason)?).await?,
+    ))
 }
 
 /// Acknowledges the loss that ends at `until_us`, between two entries of the audit log.
 pub async fn acknowledge(
     driver: &Driver,
+    log: &AuditLog,
     actor: &Actor,
     until_us: u64,
     reason: &str,
@@ -54,12 +58,11 @@ pub async fn acknowledge(
         reason: reason.to_owned(),
         ..audit::entry(driver, actor, Action::AcknowledgeLoss)
     };
-    let intent = audit::append(driver, &[entry()]).await?.pop();
+    let intent = log.append(&[entry()]).await?.pop();
     driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
     let status = status(driver).await?;
     let outcome = status.loss.is_some().then_some(OperationOutcome::Changed);
-    audit::append(driver, &[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }])
-        .await?;
+    log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }]).await?;
     Ok(status)
 }
 

@@ -1,17 +1,21 @@
 //! The admin plane over the memory model.
 
 mod access_log;
+mod approvals;
 mod bodies;
+mod chain;
 mod clients;
 mod contract;
 mod deprecated;
 mod failures;
 mod figures;
 mod growth;
+mod namespaces;
 mod operations;
 mod outages;
 mod properties;
 mod reading;
+mod revoked;
 mod sessions;
 mod settle;
 mod world;

@@ -125,6 +125,7 @@ impl View {
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
             mismatches: blocked.mismatches,
             response: response(record),
+            proposal: None,
             now_us: self.moment.now.0,
             derived_key: record.candidate.derived_key.clone(),
         }

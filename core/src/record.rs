@@ -63,6 +63,8 @@ pub struct Terms {
     pub held_ttl_us: u64,
     /// Whether the upstream gets the derived key. The record keeps the first claim's. Older ones have none.
     pub derives_key: Option<bool>,
+    /// Whether two operators have to agree on a change. One claim that asks for it is enough.
+    pub second_person: bool,
 }
 
 /// How operators identify a key.

@@ -43,6 +43,9 @@ pub struct Stamp {
     pub loss: Option<Loss>,
     /// Whether a copy into this store has begun, and not ended.
     pub incomplete: bool,
+    /// Operators' tokens from before this time may have been revoked in lost data.
+    #[serde(default)]
+    pub doubts_tokens_before_us: u64,
 }
 
 /// A time from which a store lacks data.
@@ -94,7 +97,15 @@ impl Stamp {
     /// The stamp of a store that has none.
     #[must_use]
     pub const fn new(id: u64, now: StoreTime) -> Self {
-        Self { id, born_us: now.0, at_us: now.0, gaps: Vec::new(), loss: None, incomplete: false }
+        Self {
+            id,
+            born_us: now.0,
+            at_us: now.0,
+            gaps: Vec::new(),
+            loss: None,
+            incomplete: false,
+            doubts_tokens_before_us: 0,
+        }
     }
 
     /// What to remember of it.
@@ -164,6 +175,16 @@ impl Stamp {
         found.from_us = found.from_us.min(found.until_us);
         self.loss = Some(self.open_loss().cloned().into_iter().fold(found, Loss::and));
         self.advance(now);
+    }
+
+    /// Records a loss that a gateway or a backup proves. If it is new, no server remembers which tokens were
+    /// revoked. A gateway with limited rights must not be able to lock operators out.
+    pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
+        if found.only.is_none() && !self.knows(&found) {
+            self.doubts_tokens_before_us =
+                self.doubts_tokens_before_us.max(found.until_us.min(now.0));
+        }
+        self.record(found, now);
     }
 
     /// Whether `backup` is of this store, or may be of one that it has replaced.

@@ -15,7 +15,10 @@ services:
       cd /tmp && latchkey envoy-config --config /etc/envoy/filter.json --files .
       --listen 0.0.0.0:10000 --upstream payments:8080 --state latchkey:7070 > envoy.yaml
       && exec envoy --config-path envoy.yaml
-    environment: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ]
+    environment:
+      LATCHKEY_SECRET:
+      LATCHKEY_TOKEN:
+      LATCHKEY_API_KEYS: ${LATCHKEY_API_KEYS:?is missing. Add LATCHKEY_API_KEYS=CLIENT:KEY to .env, as docs/install.md says}
     configs: [ { source: filter, target: /etc/envoy/filter.json } ]
     ports: [ "127.0.0.1:10000:10000" ]
     depends_on: [ latchkey, payments ]

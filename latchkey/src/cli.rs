@@ -112,6 +112,9 @@ Examples:
 const AFTER_ENVOY_CONFIG: &str = "\
 Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration.
 
+Clients' API keys come from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY. Without it, a gateway on loopback
+takes the public keys of the manual, and any other gets a random key in latchkey.env.
+
 Examples:
   latchkey envoy-config > envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070

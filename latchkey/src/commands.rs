@@ -22,6 +22,7 @@ mod keys;
 mod look;
 mod maintain;
 mod outages;
+mod sessions;
 mod settle;
 mod show;
 mod stats;
@@ -29,12 +30,13 @@ mod store;
 mod table;
 mod terminal;
 mod tokens;
+mod verify;
 mod watch;
 
 pub use failure::{EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure};
 
 use crate::cli::keys::KeysCommand;
-use crate::cli::operator::OperatorCommand;
+use crate::cli::operator::{AuditCommand, OperatorCommand};
 use crate::text;
 use watch::watch;
 
@@ -57,6 +59,7 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Keys(KeysCommand::Release(arguments)) => change::release(arguments),
         OperatorCommand::Keys(KeysCommand::Resolve(arguments)) => change::resolve(arguments),
         OperatorCommand::Keys(KeysCommand::Delete(arguments)) => change::delete(arguments),
+        OperatorCommand::Keys(KeysCommand::Approve(arguments)) => change::approve(arguments),
         OperatorCommand::Keys(KeysCommand::Settle(arguments)) => settle::run(arguments),
         OperatorCommand::Stats(arguments) => watch(&arguments.watched, || stats::stats(arguments)),
         OperatorCommand::Conflicts(it) => watch(&it.watched, || conflicts::list(it)),
@@ -64,7 +67,11 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Report(arguments) => conflicts::report(arguments),
         OperatorCommand::Budgets(it) => watch(&it.watched, || budgets::run(it)),
         OperatorCommand::Gateways(it) => watch(it, || look::gateways(&it.server)),
-        OperatorCommand::Audit(arguments) => look::audit(arguments),
+        OperatorCommand::Audit(arguments) => match &arguments.command {
+            Some(AuditCommand::Verify(it)) => store::block_on(verify::run(it)),
+            None => look::audit(arguments),
+        },
+        OperatorCommand::Session(command) => sessions::run(command),
         OperatorCommand::Me(server) => look::me(server),
         OperatorCommand::Token(command) => store::block_on(tokens::run(command)),
         OperatorCommand::Store(command) => store::block_on(maintain::run(command)),

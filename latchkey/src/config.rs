@@ -126,7 +126,7 @@ pub fn resolve(
         metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
         admin,
         secrets: secrets(&settings, variables)?,
-        audit_retention: settings.get("audit_retention_days").parse(value::days(1..=36_500))?,
+        audit_retention: audit_retention(&settings)?,
         statistics: settings.get("statistics").parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get("store_wait_s").parse(value::seconds(0..=3600))?,
@@ -163,6 +163,22 @@ pub fn resolve_secrets(
     variables: &Variables,
 ) -> Result<GatewaySecrets, ConfigError> {
     secrets(&Settings::read(config, flags, variables)?, variables)
+}
+
+/// How long a server with these settings keeps the audit log.
+///
+/// # Errors
+/// If the file or the setting is invalid.
+pub fn resolve_audit_retention(
+    config: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<Duration, ConfigError> {
+    audit_retention(&Settings::read(config, flags, variables)?)
+}
+
+fn audit_retention(settings: &Settings) -> Result<Duration, ConfigError> {
+    settings.get("audit_retention_days").parse(value::days(1..=36_500))
 }
 
 fn admin(

@@ -3,11 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use latchkey_check::{Document, Manifests, Output, Values, envoy_config, manifests, variables};
+use latchkey_check::{
+    Document, Manifests, Output, Values, envoy_config, manifests, needs_api_key, variables,
+};
 
 use crate::cli::EnvoyConfigArguments;
 use crate::embedded::{FILTER, FILTER_FILE};
-use crate::environment;
+use crate::{api_keys, environment};
 
 pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
@@ -19,10 +21,22 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
         return manifests(&values, config);
     }
     let needs_filter = filter == FILTER_FILE;
-    let mut output = envoy_config(&Values { listen, upstream, state, state_tls, filter }, config);
-    if let Some(folder) =
-        arguments.files.or_else(folder_of_output).filter(|_| !output.stdout.is_empty())
-    {
+    let folder = arguments.files.or_else(folder_of_output);
+    let needs_keys =
+        config.map(Document::read).transpose().is_ok_and(|it| needs_api_key(it.as_ref()));
+    let api_keys = match needs_keys.then(|| api_keys::find(listen, folder.as_deref())).transpose() {
+        Ok(keys) => keys.unwrap_or_default(),
+        Err(why) => {
+            return Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: 2 };
+        }
+    };
+    let has_keys = !api_keys.is_empty();
+    let mut output =
+        envoy_config(&Values { listen, upstream, state, state_tls, filter, api_keys }, config);
+    if has_keys {
+        output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
+    }
+    if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
         let filter = needs_filter.then(|| write_filter(&folder.join(FILTER_FILE)));
         for note in filter.into_iter().chain(write_secrets(&folder.join(environment::FILE), config))
         {

@@ -16,6 +16,7 @@ use clap::{CommandFactory as _, Parser as _};
 use latchkey_admin_api::VERSION;
 use latchkey_check::{Link, Output, check_files_against};
 
+mod api_keys;
 pub mod cli;
 pub mod commands;
 pub mod config;

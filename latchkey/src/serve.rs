@@ -277,6 +277,7 @@ impl Server {
             tasks.spawn_on(files::tokens(file, endpoint.clone()), others);
         }
         tasks.spawn_on(keeper::sweep(driver.clone(), config.audit_retention), others);
+        tasks.spawn_on(keeper::revoked(driver.clone()), others);
         tasks.spawn_on(keeper::deposit(endpoint.clone()), others);
         tasks.spawn_on(keeper::flush(endpoint.clone()), others);
         tasks.spawn_on(keeper::namespaces(endpoint.clone(), driver.clone()), others);

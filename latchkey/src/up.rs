@@ -93,7 +93,8 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> St
             format!("Or press Pay twice at http://{address}/"),
         ),
     };
-    let api_key = if gateway.needs_api_key { " -H 'x-api-key: acme-demo-key'" } else { "" };
+    let api_key =
+        gateway.api_key.iter().map(|key| format!(" -H 'x-api-key: {key}'")).collect::<String>();
     let folder = gateway.folder.display().to_string();
     let quoted = folder.replace('\'', r"'\''");
     // Keys are kept, so each start needs its own.

@@ -67,9 +67,26 @@ fn envoy_config_prints_a_configuration_without_findings() {
     let folder = folder();
     let default = latchkey(&["envoy-config"], folder.path());
     assert_eq!(String::from_utf8(default.stdout).unwrap(), ENVOY);
-    let printed = latchkey(&["envoy-config", "--upstream", "pay.internal:8443"], folder.path());
-    assert_eq!((printed.status.code(), printed.stderr.as_slice()), (Some(0), &b""[..]));
+    assert!(String::from_utf8(default.stderr).unwrap().contains("warning[api-key-public]"));
+    let line = ["envoy-config", "--listen", "127.0.0.1:443", "--upstream", "pay.internal:8443"];
+    let mut command = Command::new(env!("CARGO_BIN_EXE_latchkey"));
+    let printed =
+        command.args(line).env("LATCHKEY_API_KEYS", "acme:0123456789abcdef").output().unwrap();
+    assert_eq!(printed.status.code(), Some(0));
     std::fs::write(folder.path().join("envoy.yaml"), printed.stdout).unwrap();
     let checked = latchkey(&["check", "--envoy", "envoy.yaml"], folder.path());
     assert_eq!(checked.stdout, b"0 errors, 0 warnings, 0 notes\n");
+}
+
+#[test]
+fn a_gateway_that_other_machines_reach_gets_no_public_key() {
+    let (folder, line) = (folder(), ["envoy-config", "--listen", "0.0.0.0:10000", "--files", "."]);
+    let refused = latchkey(&line[..3], folder.path());
+    assert!(String::from_utf8(refused.stderr).unwrap().contains("LATCHKEY_API_KEYS"));
+    assert_eq!((refused.status.code(), refused.stdout.len()), (Some(2), 0));
+    let [first, again] =
+        [(); 2].map(|()| String::from_utf8(latchkey(&line, folder.path()).stdout).unwrap());
+    let kept = std::fs::read_to_string(folder.path().join("latchkey.env")).unwrap();
+    let key = kept.lines().find_map(|it| it.strip_prefix("LATCHKEY_API_KEYS=")).unwrap();
+    assert!(first.contains(key) && !first.contains("demo-key") && first == again, "{first}");
 }

@@ -3,6 +3,7 @@
 //! A stream reads its request and puts it into the worker's mailbox. The root context owns the
 //! engine and all calls. It answers streams, or lets their requests and responses continue.
 
+mod arriving;
 mod bodies;
 pub mod host;
 mod mailbox;

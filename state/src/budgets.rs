@@ -139,8 +139,8 @@ impl Budgets {
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn raise(&self, rule: &str, raise: Raise) -> Result<(), StoreError> {
-        self.raises.set(&self.driver, rule, raise).await
+    pub async fn raise(&self, namespace: &str, rule: &str, raise: Raise) -> Result<(), StoreError> {
+        self.raises.set(&self.driver, (namespace, rule), raise).await
     }
 
     fn pending(&self) -> MutexGuard<'_, BTreeMap<AccountId, (Limits, u64)>> {
@@ -208,7 +208,7 @@ impl Budgets {
         let now = self.driver.moment().now;
         self.known.note(postings.iter().map(|(id, posting)| (id, posting.limits)), now);
         for (id, posting) in &mut postings {
-            posting.limits = self.raises.applied(&id.rule, posting.limits, now);
+            posting.limits = self.raises.applied(id, posting.limits, now);
         }
         let mut posted = self.driver.post(postings).await.into_iter();
         let (mut granted, mut denied, mut refunds) = (Vec::new(), BTreeMap::new(), Vec::new());

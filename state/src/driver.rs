@@ -21,6 +21,7 @@ mod marks;
 mod owned;
 mod recent;
 mod records;
+mod revoked;
 mod space;
 mod stamps;
 mod stored;
@@ -69,6 +70,7 @@ pub struct Driver {
     accounts: accounts::Accounts,
     index: index::Index,
     proven: space::Proven,
+    revoked: revoked::Revoked,
 }
 
 /// The results of a batch.
@@ -87,6 +89,8 @@ pub struct Applied {
 pub struct Incident {
     /// The request's key.
     pub identity: Identity,
+    /// Its namespace.
+    pub namespace: String,
     /// Its rule.
     pub rule: String,
     /// Its client.
@@ -124,6 +128,7 @@ impl Driver {
             accounts: accounts::Accounts::default(),
             index: index::Index::default(),
             proven: space::Proven::default(),
+            revoked: revoked::Revoked::default(),
         }
     }
 

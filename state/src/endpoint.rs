@@ -15,11 +15,13 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use axum::Router;
+use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::{Gateway, Sighting};
 use tokio::time::timeout;
 use tracing::warn;
@@ -75,9 +77,12 @@ pub const REPLY_BYTES_MAX: usize = 4 << 20;
 /// all its leases can be renewed together.
 pub const OPERATIONS_MAX: usize = 8192;
 
-/// How many bytes of request bodies the endpoint holds at once: 1 GiB. Further requests wait.
-/// The number of batches has no limit.
-const BODIES_BYTES_MAX: usize = 1 << 30;
+/// How many bytes of request bodies the endpoint holds at once: a quarter of what the chart allows, because
+/// it copies them. Further requests wait. The number of batches has no limit.
+const BODIES_BYTES_MAX: usize = 128 << 20;
+
+/// The part of that for one token or certificate that is limited to namespaces.
+const BODIES_SHARE_BYTES: usize = BODIES_BYTES_MAX / 4;
 
 /// How long a batch may wait for its turn, and then for its body. Filters time out much sooner.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -198,10 +203,19 @@ impl Endpoint {
         <[_; 5]>::from(flushed).into_iter().collect()
     }
 
+    async fn read(
+        &self,
+        request: Request,
+        access: Option<&Access>,
+    ) -> Result<(Bytes, Room), BodyError> {
+        let share = access.filter(|it| it.is_limited()).map(|it| &it.bodies);
+        self.0.bodies.read_within(share, request, REQUEST_BYTES_MAX).await
+    }
+
     async fn observe(&self, request: Request) -> Result<(), Refusal> {
         let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
         let access = check(&request, &tokens)?;
-        let (body, _room) = self.0.bodies.read(request, REQUEST_BYTES_MAX).await?;
+        let (body, _room) = self.read(request, access).await?;
         let mut reported = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
             return Err(Refusal::Namespace(reported.namespace));
@@ -234,12 +248,16 @@ impl Endpoint {
     async fn reply(&self, request: Request) -> Result<Vec<u8>, Refusal> {
         let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
         let access = check(&request, &tokens)?;
-        let (body, _room) = self.0.bodies.read(request, REQUEST_BYTES_MAX).await?;
+        let (body, _room) = self.read(request, access).await?;
         let (batch, gateway) = Batch::decode(body)?;
         if let Some(access) = access {
             batch.check(access)?;
         }
         let unguarded = gateway.as_ref().map_or((0, 0), |it| (it.unkeyed, it.state_failures));
+        let namespace = gateway.as_ref().map(|it| it.namespace.clone());
+        let namespace = namespace.filter(|it| {
+            it.len() <= TEXT_BYTES_MAX && access.is_none_or(|access| access.allows(it))
+        });
         let sighting = gateway.as_ref().and_then(|gateway| self.sighted(gateway, access));
         if let Some(gateway) = gateway {
             self.0.gateways.note(gateway, Instant::now());
@@ -256,7 +274,11 @@ impl Endpoint {
                 let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
                 if self.0.notes {
                     self.0.statistics.note(now, took, &notes);
-                    self.0.statistics.note_unguarded(now, unguarded);
+                    self.0.statistics.note_unguarded(
+                        now,
+                        &namespace.unwrap_or_default(),
+                        unguarded,
+                    );
                     self.0.statistics.note_incidents(now, &incidents);
                 }
                 Ok(reply)

@@ -58,12 +58,17 @@ impl Observations {
         let Reported { namespace, observations, .. } = reported;
         let now = driver.moment().now;
         let found = |it: &Observation, what: What, ids: [&str; 2]| {
-            statistics.add(seconds(now), &it.rule, &it.client, what.statistic(), 1);
-            self.0.add(&[], now, |list| list.add(now, what, it, ids));
+            statistics.add(seconds(now), [&namespace, &it.rule, &it.client], what.statistic(), 1);
+            self.0.add(&[], now, |list| list.add(now, what, (&namespace, it), ids));
         };
         let mut requests = BTreeMap::<Name, Vec<Observation>>::new();
         for it in observations {
-            statistics.add(seconds(now), &it.rule, &it.client, Statistic::Observed, 1);
+            statistics.add(
+                seconds(now),
+                [&namespace, &it.rule, &it.client],
+                Statistic::Observed,
+                1,
+            );
             if !it.rejected.is_empty() {
                 found(&it, What::Rejected, ["", &it.request_id]);
             }

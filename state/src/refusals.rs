@@ -1,7 +1,7 @@
 //! The events that gateways have refused for good. They have no record, so the store keeps a list of them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
@@ -51,14 +51,23 @@ pub struct Refused {
     pub last_at_us: u64,
 }
 
+fn name(namespace: &str) -> Name {
+    Name(Sha256::digest(namespace).into())
+}
+
 impl Refusals {
-    /// Those of all namespaces.
+    /// Those of all namespaces, or `only` of some.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn read(driver: &Driver) -> Result<Self, StoreError> {
+    pub async fn read(
+        driver: &Driver,
+        only: Option<&BTreeSet<String>>,
+    ) -> Result<Self, StoreError> {
         let mut all = Self::default();
-        for (_, text) in driver.texts(Collection::Refusals, None, NAMESPACES_MAX).await? {
+        let mut lists = driver.texts(Collection::Refusals, None, NAMESPACES_MAX).await?;
+        lists.retain(|(listed, _)| only.is_none_or(|it| it.iter().any(|it| name(it) == *listed)));
+        for (_, text) in lists {
             let Self { counts, events } = Self::parse(&text);
             for (rule, reasons) in counts {
                 for (reason, count) in reasons {
@@ -80,8 +89,7 @@ impl Refusals {
         if reports.is_empty() {
             return Ok(());
         }
-        let name = Name(Sha256::digest(namespace).into());
-        let noted = driver.update(Collection::Refusals, name, |text, moment| {
+        let noted = driver.update(Collection::Refusals, name(namespace), |text, moment| {
             let mut list = text.map(Self::parse).unwrap_or_default();
             reports.iter().for_each(|it| list.add(it, moment.now));
             list.tidy(moment.now);

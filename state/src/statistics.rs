@@ -45,6 +45,9 @@ pub const OTHERS: &str = "";
 /// The name for unknown rules, and those that are not counted separately. No rule may have it.
 pub const NO_RULE: &str = "";
 
+/// What something counts under: its namespace, rule and client. The namespace is empty if it is unknown.
+pub type Names<'a> = [&'a str; 3];
+
 /// How long a span of time is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Width {

@@ -179,6 +179,12 @@ pub enum Collection {
     Budgets,
     /// Links to a client's report.
     Links,
+    /// The ids of revoked tokens.
+    Revoked,
+    /// The digests that chain the audit log.
+    Chain,
+    /// Changes of keys that wait for a second operator.
+    Proposals,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -285,7 +291,7 @@ impl StoreError {
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 19] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -302,6 +308,9 @@ impl Collection {
         Self::Rejections,
         Self::Budgets,
         Self::Links,
+        Self::Revoked,
+        Self::Chain,
+        Self::Proposals,
     ];
 
     /// The name in stores.
@@ -324,6 +333,9 @@ impl Collection {
             Self::Rejections => "rejections",
             Self::Budgets => "budgets",
             Self::Links => "links",
+            Self::Revoked => "revoked",
+            Self::Chain => "chain",
+            Self::Proposals => "proposals",
         }
     }
 

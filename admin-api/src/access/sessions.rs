@@ -28,6 +28,9 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(120);
 /// How many sessions are remembered for when the store is away.
 const REMEMBERED_MAX: usize = 1024;
 
+/// How many are read from the store at once.
+const PAGE: usize = 500;
+
 /// The sessions that this server has seen. It needs them only while the store is away, when operators
 /// have to see what is wrong.
 #[derive(Default)]
@@ -39,11 +42,22 @@ struct Session {
     proof: Proof,
     ends_at_us: u64,
     used_at_us: u64,
+    /// From where the user signed in.
+    #[serde(default)]
+    address: String,
     /// Its name in the store, so that a copy under another name is not valid.
     name: String,
     /// Whether it was made with the gateways' secret.
     #[serde(skip)]
     is_signed: bool,
+}
+
+/// An open session.
+pub(super) struct Listed {
+    pub(super) name: Name,
+    pub(super) proof: Proof,
+    pub(super) used_at_us: u64,
+    pub(super) address: String,
 }
 
 /// What a session is looked up for.
@@ -63,20 +77,23 @@ impl Sessions {
         &self,
         driver: &Driver,
         signer: &Signer,
-        proof: Proof,
-        life: Duration,
+        (proof, life): (Proof, Duration),
+        address: &str,
     ) -> Result<String, StoreError> {
+        // Only a sign-in adds an entry, so this is where the old ones go.
+        self.list(driver).await?;
         let id = random_hex::<32>();
         let now = driver.moment().now;
         let session = Session {
             proof,
             ends_at_us: now.plus(us(life)).0,
             used_at_us: now.0,
+            address: address.to_owned(),
             name: hex::encode(&name(&id).0),
             is_signed: true,
         };
         let text = session.text(signer);
-        driver.add(Collection::Sessions, name(&id), text, session.kept()).await?;
+        driver.add(Collection::Sessions, name(&id), text, Kept::Listed).await?;
         self.remember(name(&id), Some(session));
         Ok(id)
     }
@@ -105,7 +122,7 @@ impl Sessions {
                 return (None, Some(session));
             }
             let session = Session { used_at_us: moment.now.0, ..session };
-            (Some(Text::Put(session.text(signer), session.kept())), Some(session))
+            (Some(Text::Put(session.text(signer), Kept::Listed)), Some(session))
         });
         let session = match read.await {
             Ok(session) => {
@@ -130,9 +147,34 @@ impl Sessions {
         remembered.extend(session.map(|session| (name, session)));
     }
 
+    /// The open sessions. Deletes the others.
+    pub(super) async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
+        let (mut open, mut after) = (Vec::new(), None);
+        loop {
+            let page = driver.texts(Collection::Sessions, after, PAGE).await?;
+            after = page.get(PAGE - 1).map(|(name, _)| *name);
+            for (name, text) in page {
+                match Session::read(&text, &name, &Signer::default()) {
+                    Some(it) if it.is_open(driver.moment().now) => {
+                        let Session { proof, used_at_us, address, .. } = it;
+                        open.push(Listed { name, proof, used_at_us, address });
+                    }
+                    Some(_) | None => self.delete(driver, name).await?,
+                }
+            }
+            if after.is_none() {
+                return Ok(open);
+            }
+        }
+    }
+
     pub(crate) async fn end(&self, driver: &Driver, id: &str) -> Result<(), StoreError> {
-        self.remember(name(id), None);
-        let ended = driver.delete(Collection::Sessions, name(id)).await;
+        self.delete(driver, name(id)).await
+    }
+
+    pub(super) async fn delete(&self, driver: &Driver, name: Name) -> Result<(), StoreError> {
+        self.remember(name, None);
+        let ended = driver.delete(Collection::Sessions, name).await;
         ended.map(drop).inspect_err(|error| warn!(%error, "a session could not be ended"))
     }
 }
@@ -146,10 +188,6 @@ impl Session {
 
     fn is_open(&self, now: StoreTime) -> bool {
         now < self.end()
-    }
-
-    fn kept(&self) -> Kept {
-        Kept::Until(self.end())
     }
 
     fn text(&self, signer: &Signer) -> String {

@@ -2,16 +2,21 @@
 
 use std::time::Duration;
 
-use latchkey_api::access::{Role, TokenInfo};
+use latchkey_api::access::TokenInfo;
 use latchkey_core::hex;
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::secrets::Signer;
+use crate::settings::Rights;
 
 /// What a token begins with, so that scanners for secrets know it.
 const PREFIX: &str = "lk_";
+
+/// What the stored text of a token with namespaces begins with. Older servers would give it all
+/// namespaces, so they must not understand it.
+const LIMITED: &str = "limited ";
 
 /// The most tokens that there may be: every request is compared with each of them.
 pub(crate) const TOKENS_MAX: usize = 256;
@@ -58,8 +63,7 @@ pub async fn create(
     driver: &Driver,
     signer: &Signer,
     name: &str,
-    role: Role,
-    may_see_bodies: bool,
+    Rights { role, may_see_bodies, namespaces }: Rights,
     life: Option<Duration>,
 ) -> Result<(TokenInfo, String), TokenError> {
     let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
@@ -76,13 +80,15 @@ pub async fn create(
         name: name.to_owned(),
         role,
         may_see_bodies,
+        namespaces,
         created_at_us: now.0,
         expires_at_us: life.map(|life| now.plus(life.as_secs() * 1_000_000).0),
     };
     let digest = hex::encode(&digest(secret.as_bytes()));
     let token = Token { info, digest, is_signed: false };
+    let start = if token.info.namespaces.is_empty() { "" } else { LIMITED };
     // Texts and numbers always serialise.
-    let text = signer.sign(serde_json::to_string(&token).unwrap_or_default());
+    let text = signer.sign(start.to_owned() + &serde_json::to_string(&token).unwrap_or_default());
     driver.add(Collection::Tokens, name_of(&token.info.id), text, Kept::Listed).await?;
     Ok((token.info, secret))
 }
@@ -109,22 +115,32 @@ pub async fn infos(driver: &Driver) -> Result<Vec<TokenInfo>, StoreError> {
 /// The token of this id, from its text in the store.
 pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token> {
     let (text, is_signed) = signer.verify(text);
-    let mut token = serde_json::from_str::<Token>(text)?;
+    let mut token = serde_json::from_str::<Token>(text.strip_prefix(LIMITED).unwrap_or(text))?;
     token.is_signed = is_signed;
     id.clone_into(&mut token.info.id);
     Ok(token)
 }
 
-/// All tokens by their ids, as they are stored.
+/// All tokens by their ids, as they are stored. A revoked one stays out, also if a backup has put it back.
 pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError> {
-    let texts = driver.texts(Collection::Tokens, None, 2 * TOKENS_MAX).await?;
+    let texts = driver.texts(Collection::Tokens, None, 2 * TOKENS_MAX);
+    let (texts, revoked) = tokio::try_join!(texts, driver.revoked_tokens())?;
     let by_id = |(Name(name), text): (Name, String)| (hex::encode(&name[..ID_BYTES]), text);
-    Ok(texts.into_iter().map(by_id).collect())
+    Ok(texts.into_iter().map(by_id).filter(|(id, _)| !revoked.contains(id)).collect())
 }
 
 /// Revokes the token of this id. Returns whether there was one.
 pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
-    driver.delete(Collection::Tokens, name_of(id)).await
+    if !texts(driver).await?.iter().any(|(known, _)| known == id) {
+        return Ok(false);
+    }
+    // A full store still deletes.
+    let noted = driver.revoke_tokens(&[id.to_owned()]).await;
+    driver.delete(Collection::Tokens, name_of(id)).await?;
+    if let Err(error) = noted {
+        tracing::warn!(id, %error, "a backup can bring a revoked token back");
+    }
+    Ok(true)
 }
 
 /// The id's bytes, and zeros. No token has a name that is all zeros, which other texts get.

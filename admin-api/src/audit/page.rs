@@ -28,7 +28,8 @@ impl Page {
             let it = &self.entries[group.at];
             entry.bulk
                 && (&it.actor, it.action, &it.reason) == (&entry.actor, entry.action, &entry.reason)
-                && (it.force, it.status) == (entry.force, entry.status)
+                && (it.force, it.status, &it.proposed_by)
+                    == (entry.force, entry.status, &entry.proposed_by)
                 && group.oldest_us.saturating_sub(entry.at_us) < PAUSE_US
         })
     }

@@ -7,9 +7,9 @@ use latchkey_core::identity::Identity;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::Admin;
 use crate::extract::read_key;
 use crate::problem::{ApiResult, Refusal};
+use crate::{Actor, Admin};
 
 /// A search with `text`, or the deprecated one with `key`.
 #[derive(Deserialize, ToSchema)]
@@ -66,11 +66,16 @@ impl TryFrom<Members> for FindRequest {
     }
 }
 
-pub(crate) async fn one(admin: &Admin, query: &FindKey) -> ApiResult<Box<KeyDetail>> {
+pub(crate) async fn one(
+    admin: &Admin,
+    actor: &Actor,
+    query: &FindKey,
+) -> ApiResult<Box<KeyDetail>> {
     let key = read_key(&query.key).ok_or_else(|| {
         Refusal::new(Code::Unprocessable, "key: this is not a valid Idempotency-Key.")
     })?;
-    let mut detail = admin.detail(Identity::new(&query.namespace, &query.client, &key)).await?;
+    let mut detail =
+        admin.detail(actor, Identity::new(&query.namespace, &query.client, &key)).await?;
     // A completed record does not have the key any more.
     key.as_str().clone_into(&mut detail.summary.key);
     detail.summary.key_prefix = super::key_prefix(key.as_str());

@@ -20,7 +20,7 @@ pub(crate) async fn identities(
     admin: &Admin,
     query: &FindKeys,
     keys: &BTreeSet<String>,
-    open: &[KeySummary],
+    open: &[&KeySummary],
 ) -> ApiResult<BTreeSet<Identity>> {
     let (namespaces, clients) =
         (namespaces(admin, query, open).await?, clients(admin, query).await?);
@@ -41,7 +41,7 @@ pub(crate) async fn identities(
 async fn namespaces(
     admin: &Admin,
     query: &FindKeys,
-    open: &[KeySummary],
+    open: &[&KeySummary],
 ) -> ApiResult<BTreeSet<String>> {
     if let Some(namespace) = &query.namespace {
         return Ok(BTreeSet::from([namespace.clone()]));
@@ -57,6 +57,6 @@ async fn clients(admin: &Admin, query: &FindKeys) -> ApiResult<BTreeSet<String>>
     if let Some(client) = &query.client {
         return Ok(BTreeSet::from([client.clone()]));
     }
-    let active = admin.wholes(By::Client, 24 * 60).await?;
+    let active = admin.wholes(&crate::scope::Scope::ALL, By::Client, 24 * 60).await?;
     Ok(active.into_iter().map(|whole| whole.client).chain([String::new()]).collect())
 }

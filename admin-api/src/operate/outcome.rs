@@ -4,6 +4,14 @@ use latchkey_api::operations::OperationOutcome;
 use latchkey_core::operation::{OperatorReply, Reply};
 use latchkey_state::StoreError;
 
+pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
+
+pub(super) const REPEATED: &str =
+    "You cannot approve your own proposal. It still waits for another operator.";
+
+pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this key, and \
+    yours has replaced it. Another operator must approve yours.";
+
 /// The outcome of a key with this result of the store, in a word and in a sentence.
 pub(super) fn of(
     result: Option<&Result<Reply, StoreError>>,
@@ -85,6 +93,10 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
             "The key has changed since you looked. You changed nothing. Look again."
         }
         OperationOutcome::NotFound => "Key not found. It never existed, expired or was deleted.",
+        OperationOutcome::NeedsApproval => {
+            "The rule asks for a second person. Nothing was changed yet. Within three days, another \
+             operator can approve it on the key's page, with `latchkey keys approve`, or by making the same change."
+        }
         OperationOutcome::Unknown => {
             "We don't know whether the key was changed. Reload it before you try again."
         }

@@ -1,21 +1,23 @@
-//! What a change needs from the key's record: its names, and the encrypted response.
+//! What a change needs from the key's record: its names, the right to make it, and the encrypted response.
 
 use std::time::Duration;
 
 use latchkey_api::audit::{Action, RecordedResponse};
-use latchkey_api::operations::SeenKey;
+use latchkey_api::operations::{Proposal, SeenKey};
+use latchkey_api::problem::Code;
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::OperatorEvent;
-use latchkey_core::record::Outcome;
-use latchkey_core::seal::Sealed;
+use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
+use latchkey_core::record::{Fence, Outcome, Record};
+use latchkey_core::transition::{self, Env};
+use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
 use super::super::Admin;
 use super::super::access::Actor;
-use super::super::problem::ApiResult;
-use super::What;
+use super::super::problem::{ApiResult, Refusal};
+use super::{What, outcome, proposal, supplied};
 
-/// The time limit for reading keys before or after a change. Browsers give up after 15 s in total.
+/// The time limit for reading keys after a change. Browsers give up after 15 s in total.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How many keys are read at once. Records may hold large responses.
@@ -25,59 +27,110 @@ pub(crate) const READ_AT_ONCE: usize = 16;
 pub(crate) struct Change {
     pub(super) identity: Identity,
     pub(super) seen: SeenKey,
-    pub(super) event: OperatorEvent,
+    pub(super) step: Step,
     pub(super) action: Action,
     pub(super) force: bool,
     pub(super) status: Option<u16>,
     pub(super) response: Option<RecordedResponse>,
+    /// Unless the operator cannot see the key.
+    pub(super) namespace: Option<String>,
+    pub(super) proposed_by: Option<String>,
     pub(super) label: Option<String>,
     /// The label, or else the key. A completed record no longer has the key.
     pub(super) name: String,
 }
 
-/// Prepares `what` for one key. If only its names are needed, it does without them after `deadline`.
+/// What the store gets.
+pub(super) enum Step {
+    Apply(Event),
+    /// With the sentence for the operator.
+    Propose(Box<Proposal>, &'static str),
+    /// Nothing, because this is the result.
+    Skip(Result<Reply, StoreError>),
+}
+
+/// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
 pub(crate) async fn prepare(
     admin: &Admin,
-    actor: &Actor,
+    (actor, reason): (&Actor, &str),
     (identity, seen): (Identity, SeenKey),
     what: &What,
     deadline: Instant,
 ) -> ApiResult<Change> {
-    let names = async || timeout_at(deadline, admin.driver.get(identity)).await.ok()?.ok()?;
-    let (record, event) = match what {
-        What::Release { force } => (names().await, OperatorEvent::Release { force: *force }),
-        What::Forget => (names().await, OperatorEvent::Forget),
-        What::Resolve { outcome, force } => {
-            let record = admin.driver.get(identity).await?;
-            let outcome = match &record {
-                Some(it) => {
-                    admin.settings.secrets.seal(actor, &identity, it, outcome.clone()).await?
-                }
-                // There is nothing to change, so this is never stored.
-                None => Sealed { status: outcome.status(), ..Sealed::default() },
-            };
-            (record, OperatorEvent::Resolve { outcome, force: *force })
-        }
-    };
-    let subject = record.map(|it| it.subject).unwrap_or_default();
-    let label = Some(subject.label).filter(|it| !it.is_empty());
-    let (name, (action, force)) = (label.clone().unwrap_or(subject.key), what.action());
-    let response = if let What::Resolve { outcome, .. } = what {
-        super::supplied::recorded(outcome)
-    } else {
-        None
-    };
-    Ok(Change {
+    let (action, force) = what.action();
+    let mut change = Change {
         identity,
         seen,
-        event,
+        step: Step::Skip(Ok(Reply::Operator(OperatorReply::NotFound))),
         action,
         force,
-        status: what.status(),
-        response,
-        label,
-        name,
-    })
+        status: what.outcome().map(Outcome::status),
+        response: what.outcome().and_then(supplied::recorded),
+        namespace: None,
+        proposed_by: None,
+        label: None,
+        name: String::new(),
+    };
+    let read = timeout_at(deadline, admin.driver.get(identity)).await;
+    let record = match read.unwrap_or_else(|_| Err(super::late())) {
+        // One part of a store that is away must not hold up the release of other keys.
+        Err(error) if what.outcome().is_none() => {
+            return Ok(Change { step: Step::Skip(Err(error)), ..change });
+        }
+        record => record?.filter(|it| actor.sees().has(&it.subject.namespace)),
+    };
+    let Some(record) = record else { return Ok(change) };
+    let subject = &record.subject;
+    if !actor.changes().has(&subject.namespace) {
+        let why = format!(
+            "You can read the namespace {:?}, but not change its keys. Nothing was changed.",
+            subject.namespace
+        );
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    change.namespace = Some(subject.namespace.clone());
+    change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
+    change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
+    let event = match what {
+        What::Release { .. } => OperatorEvent::Release { force },
+        What::Forget => OperatorEvent::Forget,
+        What::Resolve { outcome, .. } => {
+            let outcome =
+                admin.settings.secrets.seal(actor, &identity, &record, outcome.clone()).await?;
+            OperatorEvent::Resolve { outcome, force }
+        }
+    };
+    let event =
+        Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
+    if !record.terms.second_person {
+        return Ok(Change { step: Step::Apply(event), ..change });
+    }
+    let (actor, reason) = (actor.name.clone(), reason.to_owned());
+    let response = what.outcome().and_then(supplied::as_supplied);
+    let own = Proposal { actor, reason, action, seen, force, status: change.status, response };
+    let first = proposal::read(admin, identity, &record).await?;
+    change.step = match (first, refusal(admin, record, &event)) {
+        (Some(first), None) if !proposal::is_same_change(&first, &own) => {
+            Step::Propose(Box::new(own), outcome::REPLACED)
+        }
+        (_, Some(reply)) => Step::Skip(Ok(reply)),
+        (Some(first), None) if proposal::is_same_author(&first, &own) => {
+            Step::Propose(Box::new(first), outcome::REPEATED)
+        }
+        (Some(first), None) => {
+            change.proposed_by = Some(first.actor);
+            Step::Apply(event)
+        }
+        (None, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
+    };
+    Ok(change)
+}
+
+/// The reply if `event` would change nothing now.
+fn refusal(admin: &Admin, record: Record, event: &Event) -> Option<Reply> {
+    let moment = admin.driver.moment();
+    let env = Env { now: moment.now, resumed_at: moment.resumed_at, ..Env::default() };
+    Some(transition::apply(Some(record), event, &env)).filter(|it| !it.changed).map(|it| it.reply)
 }
 
 /// Fails as resolving the key would, if the server or the token lacks the gateways' secret.

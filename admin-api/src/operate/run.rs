@@ -12,9 +12,7 @@ use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::{Event, Operation, Reply, Seen};
-use latchkey_core::record::Fence;
-use latchkey_state::StoreError;
+use latchkey_core::operation::Operation;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
@@ -22,7 +20,8 @@ use tracing::{Instrument as _, error, warn};
 use super::super::access::Actor;
 use super::super::problem::ApiResult;
 use super::super::{Admin, audit};
-use super::{Change, Command, READ_AT_ONCE, READ_TIMEOUT, outcome, prepare};
+use super::prepare::{READ_TIMEOUT, Step};
+use super::{Change, Command, READ_AT_ONCE, late, outcome, prepare, proposal};
 
 /// A change that is in the audit log, and was not made yet.
 struct Intent {
@@ -39,9 +38,9 @@ pub(super) async fn run(
     command: Command,
 ) -> ApiResult<Vec<Operated>> {
     let reason = audit::reason(&command.reason)?;
-    let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + READ_TIMEOUT);
+    let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + STORE_TIMEOUT);
     let preparing =
-        keys.into_iter().map(|key| prepare(&admin, actor, key, &command.what, deadline));
+        keys.into_iter().map(|key| prepare(&admin, (actor, reason), key, &command.what, deadline));
     let changes =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).try_collect().await?;
     commit(admin, actor, reason, changes, is_bulk).await
@@ -64,17 +63,17 @@ pub(crate) async fn commit(
         status: change.status,
         response: change.response.clone(),
         bulk,
+        proposed_by: change.proposed_by.clone(),
+        namespaces: change.namespace.clone().map_or_else(|| actor.sees().list(), |it| vec![it]),
         ..audit::entry(&admin.driver, actor, change.action)
     };
     let entries: Vec<_> = changes.iter().map(entry).collect();
-    let Ok(numbers) = timeout(STORE_TIMEOUT, audit::append(&admin.driver, &entries)).await else {
-        let why = format!("no answer within {} s", STORE_TIMEOUT.as_secs());
-        return Err(StoreError::Unavailable(why).into());
-    };
+    let numbers = timeout(STORE_TIMEOUT, admin.log.append(&entries)).await.map_err(|_| late())?;
     let intents = changes.into_iter().zip(numbers?).zip(entries);
     let intents: Vec<_> =
         intents.map(|((change, number), entry)| Intent { change, number, entry }).collect();
-    let unknown: Vec<_> = intents.iter().map(|it| operated(&it.change, None)).collect();
+    let unknown: Vec<_> =
+        intents.iter().map(|it| operated(&it.change, outcome::of(None, false))).collect();
     // A separate task continues if the client hangs up, so the audit log gets every outcome.
     let changing = tokio::spawn(change(admin, intents).in_current_span());
     Ok(changing.await.unwrap_or_else(|error| {
@@ -84,13 +83,21 @@ pub(crate) async fn commit(
 }
 
 async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
-    let operations =
-        intents.iter().map(|Intent { change: Change { identity, seen, event, .. }, .. }| {
-            let seen = Seen { fence: Fence(seen.fence), revision: seen.revision };
-            Operation { identity: *identity, event: Event::Operator { seen, event: event.clone() } }
-        });
-    let applying = timeout(STORE_TIMEOUT, admin.driver.apply(operations.collect()));
-    let (at_us, results) = match applying.await {
+    let (mut operations, mut proposing) = (Vec::new(), Vec::new());
+    for Intent { change: Change { identity, step, .. }, .. } in &intents {
+        match step {
+            Step::Apply(event) => {
+                operations.push(Operation { identity: *identity, event: event.clone() })
+            }
+            Step::Propose(it, _) => proposing.push(proposal::write(&admin, *identity, it)),
+            Step::Skip(_) => {}
+        }
+    }
+    let proposing = futures_util::stream::iter(proposing).buffered(READ_AT_ONCE);
+    let proposing = proposing.take_until(tokio::time::sleep(STORE_TIMEOUT)).collect::<Vec<_>>();
+    let (applied, proposed) =
+        tokio::join!(timeout(STORE_TIMEOUT, admin.driver.apply(operations)), proposing);
+    let (at_us, results) = match applied {
         Ok(Ok(applied)) => (Some(applied.now.0), applied.results),
         Ok(Err(error)) => {
             warn!(%error, "the result of a change is unknown");
@@ -101,23 +108,33 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             (None, Vec::new())
         }
     };
-    let mut results = results.into_iter();
+    let (mut results, mut proposed) = (results.into_iter(), proposed.into_iter());
     let mut entries = Vec::with_capacity(intents.len());
     let mut done = Vec::with_capacity(intents.len());
     for Intent { change, number, entry } in intents {
-        let result = results.next();
+        let result = match &change.step {
+            Step::Apply(_) => results.next(),
+            Step::Skip(result) => Some(result.clone()),
+            Step::Propose(..) => proposed.next().unwrap_or_else(|| Err(late())).err().map(Err),
+        };
         if let Some(Err(error)) = &result {
             warn!(intent = number, %error, "the store failed to change a key");
         }
-        let operated = operated(&change, result.as_ref());
+        let operated = match (&change.step, result) {
+            (Step::Propose(_, detail), None) => {
+                operated(&change, (OperationOutcome::NeedsApproval, detail))
+            }
+            (_, result) => operated(&change, outcome::of(result.as_ref(), change.force)),
+        };
         let (phase, intent, outcome) = (Phase::Outcome, Some(number), Some(operated.outcome));
         let at_us = at_us.unwrap_or(entry.at_us);
         entries.push(AuditEntry { phase, intent, outcome, at_us, ..entry });
-        done.push((change.identity, operated));
+        done.push((change.namespace.map(|_| change.identity), operated));
     }
-    let writing = timeout(READ_TIMEOUT, audit::append(&admin.driver, &entries));
+    let writing = timeout(READ_TIMEOUT, admin.log.append(&entries));
     let deadline = Instant::now() + READ_TIMEOUT;
     let reading = done.into_iter().map(async |(identity, operated)| {
+        let Some(identity) = identity else { return operated };
         let key = timeout_at(deadline, summary(&admin, identity)).await;
         Operated { key: key.ok().and_then(Result::ok).flatten(), ..operated }
     });
@@ -132,8 +149,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     operated
 }
 
-fn operated(change: &Change, result: Option<&Result<Reply, StoreError>>) -> Operated {
-    let (outcome, detail) = outcome::of(result, change.force);
+fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Operated {
     let (identity, name) = (change.identity.to_hex(), change.name.clone());
     Operated { identity, name, outcome, detail: detail.to_owned(), key: None }
 }

@@ -85,6 +85,15 @@ fn media_type(line: &HeaderLine) -> String {
     line.value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
+/// What an operator has to send to get `outcome`.
+pub(super) fn as_supplied(outcome: &Outcome) -> Option<SuppliedResponse> {
+    let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let own = headers.iter().filter(|(name, _)| HARMLESS.contains(&name.as_str()));
+    let headers = own.map(|(name, value)| HeaderLine { name: name.clone(), value: text(value) });
+    Some(SuppliedResponse { headers: headers.collect(), body: text(body) })
+}
+
 /// What the audit log keeps of `outcome`.
 pub(super) fn recorded(outcome: &Outcome) -> Option<RecordedResponse> {
     let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };

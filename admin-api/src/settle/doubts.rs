@@ -66,13 +66,18 @@ async fn completed_otherwise(admin: &Admin, keys: &mut [OpenKey]) -> ApiResult<(
             |it: &State| matches!(it, State::Completed { outcome, .. } if outcome.status < 300);
         if let Some(it) = record.filter(|it| is_paid(&it.state)) {
             let at = paid
-                .entry((it.subject.client, it.subject.rule, it.subject.label))
+                .entry((it.subject.namespace, it.subject.client, it.subject.rule, it.subject.label))
                 .or_insert(it.changed_at);
             *at = it.changed_at.max(*at);
         }
     }
     for key in keys.iter_mut().filter(|key| !key.label.is_empty()) {
-        let at = paid.get(&(key.client.clone(), key.rule.clone(), key.label.clone()));
+        let at = paid.get(&(
+            key.namespace.clone(),
+            key.client.clone(),
+            key.rule.clone(),
+            key.label.clone(),
+        ));
         let doubt = at.filter(|at| **at >= key.created_at).map(|_| PAID_AGAIN);
         key.doubt = key.doubt.or(doubt).or(indexed.more.then_some(UNCHECKED));
     }

@@ -6,6 +6,7 @@ use latchkey_api::settle::MatchBy;
 use latchkey_core::time::StoreTime;
 
 use crate::problem::ApiResult;
+use crate::scope::Scope;
 use crate::{Admin, OPEN_READ_MAX};
 
 /// How many are read from the store at once. Claims get their turn in between.
@@ -15,6 +16,7 @@ pub(super) struct OpenKey {
     pub(super) identity: String,
     pub(super) seen: SeenKey,
     pub(super) state: KeyState,
+    pub(super) namespace: String,
     pub(super) client: String,
     pub(super) rule: String,
     pub(super) label: String,
@@ -29,13 +31,14 @@ pub(super) struct OpenKey {
 }
 
 /// The open keys of `rule`, or of all rules if it is empty.
-pub(super) async fn open(admin: &Admin, rule: &str) -> ApiResult<Vec<OpenKey>> {
+pub(super) async fn open(admin: &Admin, scope: &Scope, rule: &str) -> ApiResult<Vec<OpenKey>> {
     let (mut keys, mut after) = (Vec::new(), None);
     loop {
         let (records, next) = admin.driver.open(after, CHUNK).await?;
         let view = admin.view();
-        let wanted =
-            records.into_iter().filter(|(_, it)| rule.is_empty() || it.subject.rule == rule);
+        let wanted = records.into_iter().filter(|(_, it)| {
+            scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
+        });
         keys.extend(wanted.map(|(identity, record)| OpenKey {
             identity: identity.to_hex(),
             seen: SeenKey { fence: record.fence.0, revision: record.revision },
@@ -44,6 +47,7 @@ pub(super) async fn open(admin: &Admin, rule: &str) -> ApiResult<Vec<OpenKey>> {
             ttl_us: record.terms.ttl_us,
             may_be_released: record.sent < record.attempt,
             doubt: None,
+            namespace: record.subject.namespace,
             client: record.subject.client,
             rule: record.subject.rule,
             label: record.subject.label,

@@ -3,16 +3,12 @@
 //! They are encrypted like responses. A file can have clients' keys, and the store's administrators
 //! must not be able to record responses by writing a part.
 
-use data_encoding::BASE64;
 use latchkey_api::operations::{BULK_MAX, SeenKey};
 use latchkey_api::problem::Code;
 use latchkey_api::settle::csv_line;
-use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::identity::Identity;
-use latchkey_core::record::{Outcome, Response};
-use latchkey_core::seal::{Lock, Sealed};
 use latchkey_state::driver::Text;
-use latchkey_state::{Collection, Kept, Name};
+use latchkey_state::{Collection, Kept};
 use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
@@ -20,7 +16,7 @@ use super::progress::{Progress, name};
 use super::response::Paid;
 use super::verdict::Verdict;
 use crate::Admin;
-use crate::access::tokens::random;
+use crate::cipher::Cipher;
 use crate::problem::{ApiResult, Refusal};
 
 /// A part ends after this many bytes, so that no claim waits long behind it.
@@ -120,51 +116,6 @@ impl Part {
 impl Step {
     pub(super) fn identity(&self) -> ApiResult<Identity> {
         crate::extract::identity(&self.identity)
-    }
-}
-
-/// Encrypts with the gateways' secrets, for one entry of the store.
-struct Cipher {
-    secrets: Vec<Secret>,
-    identity: Identity,
-    fingerprint: Fingerprint,
-}
-
-impl Cipher {
-    async fn new(admin: &Admin, name: Name) -> ApiResult<Self> {
-        let text = admin.settings.secrets.read().await.map_err(|error| {
-            Refusal::new(
-                Code::NoSecret,
-                format!("The server cannot read its secret_file: {error}."),
-            )
-        })?;
-        let secrets = text.split_whitespace().map(|it| Secret::new(String::new(), it.as_bytes()));
-        let fingerprint = Fingerprint { version: 0, secret: String::new(), digest: [0; 32] };
-        Ok(Self { secrets: secrets.collect(), identity: Identity(name.0), fingerprint })
-    }
-
-    /// Only a part of a token with the gateways' secret may record responses.
-    const fn lock(&self, is_signed: bool) -> Lock<'_> {
-        let key = if is_signed { "signed settlement" } else { "settlement" };
-        Lock { identity: &self.identity, key, fingerprint: &self.fingerprint }
-    }
-
-    fn seal(&self, text: &str, is_signed: bool) -> Option<String> {
-        let response = Response { status: 200, headers: Vec::new(), body: text.into() };
-        let sealed =
-            self.lock(is_signed).seal(&self.secrets, random(), Outcome::Response(response))?;
-        Some(BASE64.encode(&[&sealed.salt[..], &sealed.text].concat()))
-    }
-
-    fn open(&self, text: &str) -> Option<(Vec<u8>, bool)> {
-        let bytes = BASE64.decode(text.as_bytes()).ok()?;
-        let (salt, text) = bytes.split_first_chunk()?;
-        let sealed = Sealed { status: 200, salt: *salt, text: text.to_vec(), ..Sealed::default() };
-        let mut ways = self.secrets.chunks(1).flat_map(|secret| [(secret, true), (secret, false)]);
-        ways.find_map(|(secret, is_signed)| match self.lock(is_signed).open(secret, &sealed)? {
-            Outcome::Response(response) => Some((response.body, is_signed)),
-            Outcome::Tombstone { .. } => None,
-        })
     }
 }
 

@@ -14,6 +14,7 @@ use crate::Admin;
 use crate::access::Actor;
 use crate::access::tokens::random_hex;
 use crate::problem::{ApiResult, Refusal};
+use crate::scope::Scope;
 
 const SETTLEMENTS_MAX: usize = 20;
 
@@ -28,6 +29,8 @@ pub(super) struct Progress {
     pub(super) name: String,
     /// Who started it, from where, and with which request.
     pub(super) actor: (String, String, String),
+    /// Where they could change keys.
+    pub(super) scope: Scope,
     pub(super) reason: String,
     started_at_us: u64,
     pub(super) state: SettlementState,
@@ -59,6 +62,7 @@ impl Progress {
             id: random_hex::<8>(),
             name,
             actor: (actor.name.clone(), actor.address.clone(), actor.request.clone()),
+            scope: actor.changes(),
             reason: reason.to_owned(),
             started_at_us: admin.driver.moment().now.0,
             state: SettlementState::Running,
@@ -122,8 +126,10 @@ pub(super) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
     Ok(all)
 }
 
-pub(super) async fn get(admin: &Admin, id: &str) -> ApiResult<Progress> {
-    Ok(update(admin, id, |_, _| None).await?.0)
+/// A settlement within the namespaces that `actor` can change.
+pub(super) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Progress> {
+    let (progress, _) = update(admin, id, |_, _| None).await?;
+    actor.changes().covers(&progress.scope).then_some(progress).ok_or_else(not_found)
 }
 
 pub(super) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {

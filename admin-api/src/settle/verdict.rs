@@ -26,6 +26,7 @@ pub(super) enum Verdict {
     Unsafe,
     Invalid,
     Ignored,
+    NeedsApproval,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -44,6 +45,7 @@ impl Verdict {
             OperationOutcome::Forgotten | OperationOutcome::Refused | OperationOutcome::TooSoon => {
                 Self::Failed
             }
+            OperationOutcome::NeedsApproval => Self::NeedsApproval,
             OperationOutcome::Unknown => Self::Unknown,
         }
     }
@@ -63,6 +65,7 @@ impl Verdict {
                 | Self::Conflict
                 | Self::Unsafe
                 | Self::Invalid
+                | Self::NeedsApproval
         )
     }
 
@@ -91,6 +94,9 @@ impl Verdict {
                 ("needs a closer look: no change", Some("need a closer look: no change"))
             }
             Self::Invalid => ("is invalid: no change", Some("are invalid: no change")),
+            Self::NeedsApproval => {
+                ("waiting for a second operator, who settles the same file", None)
+            }
             Self::Ignored => ("names no key", Some("name no key")),
         };
         format!("{} {}.", count(lines), many.filter(|_| lines != 1).unwrap_or(one))

@@ -12,16 +12,17 @@ use latchkey_api::operations::OperationOutcome;
 use latchkey_api::problem::Code;
 use latchkey_api::settle::SettlementState;
 use latchkey_core::record::{CompletedBy, State};
+use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::parts::{self, Part, Step};
 use super::progress::{self, Progress};
 use super::verdict::Verdict;
-use crate::Admin;
 use crate::access::Actor;
 use crate::access::tokens::random_hex;
 use crate::operate::{self, What, supplied};
 use crate::problem::{ApiResult, Refusal};
+use crate::{Admin, Rights};
 
 const LEASE_US: u64 = 5_000_000;
 
@@ -89,14 +90,10 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
     };
     if part.steps().next().is_some() {
         let (name, address, request) = taken.actor.clone();
-        let actor = Actor {
-            name,
-            role: Role::Operator,
-            may_see_bodies: false,
-            is_signed,
-            address,
-            request,
-        };
+        // The plan has only keys that its operator could change.
+        let mut actor =
+            Actor::new(name, vec![Rights::everywhere(Role::Operator, false)], is_signed);
+        (actor.address, actor.request) = (address, request);
         change(admin, &actor, taken, &mut part).await?;
         parts::write(admin, taken, taken.next, &part, is_signed).await?;
         // Another server may have written its results first.
@@ -125,9 +122,8 @@ async fn change(
 ) -> ApiResult<()> {
     let mut lines: Vec<_> =
         part.lines.iter_mut().filter_map(|it| Some((it.step.take()?, it))).collect();
-    let deadline = Instant::now() + operate::READ_TIMEOUT;
     let preparing: Vec<_> =
-        lines.iter().map(|(step, _)| prepare(admin, actor, step, deadline)).collect();
+        lines.iter().map(|(step, _)| prepare(admin, (actor, &taken.reason), step)).collect();
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(operate::READ_AT_ONCE).collect().await;
     let (mut changes, mut changed) = (Vec::new(), Vec::new());
@@ -159,19 +155,21 @@ async fn change(
     Ok(())
 }
 
-async fn prepare(
-    admin: &Admin,
-    actor: &Actor,
-    step: &Step,
-    deadline: Instant,
-) -> ApiResult<operate::Change> {
+async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<operate::Change> {
     let what = match step.paid.clone() {
         Some(paid) => {
             What::Resolve { outcome: supplied::outcome(paid.status, paid.response)?, force: false }
         }
         None => What::Release { force: false },
     };
-    operate::prepare(admin, actor, (step.identity()?, step.seen), &what, deadline).await
+    operate::prepare(
+        admin,
+        by,
+        (step.identity()?, step.seen),
+        &what,
+        Instant::now() + STORE_TIMEOUT,
+    )
+    .await
 }
 
 /// Whether the key's only change since the preview is this step, by an earlier run of the part.

@@ -9,6 +9,7 @@ use latchkey_state::statistics::{Counted, Width, each};
 
 use crate::Admin;
 use crate::problem::ApiResult;
+use crate::scope::Scope;
 
 /// Windows up to this length have spans of ten seconds.
 const FINE_MINUTES: u64 = 60;
@@ -21,6 +22,7 @@ const HOUR_S: u64 = 60 * 60;
 /// What is added up.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Question {
+    pub(crate) scope: Scope,
     pub(crate) by: By,
     pub(crate) rule: Option<String>,
     pub(crate) client: Option<String>,
@@ -67,22 +69,28 @@ impl Admin {
     }
 
     /// The numbers of the last `minutes`.
-    pub(crate) async fn wholes(&self, by: By, minutes: u64) -> ApiResult<Vec<Whole>> {
+    pub(crate) async fn wholes(
+        &self,
+        scope: &Scope,
+        by: By,
+        minutes: u64,
+    ) -> ApiResult<Vec<Whole>> {
         let mut wholes = Wholes::default();
         let add = |spans: &[Span]| {
             wholes.add(spans);
             Ok(())
         };
-        let question = Question { by, rule: None, client: None, width: None };
+        let question = Question { scope: scope.clone(), by, rule: None, client: None, width: None };
         self.spans(&question, self.window(minutes).1, add).await?;
         Ok(wholes.list())
     }
 
     async fn add_up(&self, question: &Question, range: Range<u64>) -> ApiResult<Vec<Span>> {
-        let Question { by, rule, client, width } = question;
+        let Question { scope, by, rule, client, width } = question;
         let (mut all, from_s) = (BTreeMap::new(), range.start);
         let add = |it: Counted<'_>| {
-            if rule.as_ref().is_some_and(|rule| it.rule != rule)
+            if !scope.has(it.namespace)
+                || rule.as_ref().is_some_and(|rule| it.rule != rule)
                 || client.as_ref().is_some_and(|client| it.client != client)
             {
                 return;

@@ -2,13 +2,14 @@
 
 use axum::body::Body;
 use axum::http::Request;
+use latchkey_api::access::Role;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::string::string_regex;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
 use super::world::{Response, World, defaults, identity};
-use crate::{AdminSettings, document};
+use crate::{AdminSettings, Rights, document};
 
 /// An operation, with a valid request.
 #[derive(Debug)]
@@ -46,6 +47,7 @@ fn body(path: &str) -> Option<Value> {
             json!({ "rule": "payments", "per_s": 5, "minutes": 1, "reason": "a test" })
         }
         "/report/links" => json!({ "client": "acme", "reason": "a test" }),
+        "/tokens/{id}/revoke" | "/sessions/{id}/end" => json!({ "reason": "a test" }),
         "/session" => json!({ "token": "lk_none" }),
         _ => return super::settle::body(path),
     })
@@ -156,8 +158,9 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
                 request.headers_mut().insert("authorization", viewer.parse().unwrap());
             })
             .await;
-        let for_operators = ["/tokens", "/keys/{identity}/response", "/settlements/{id}/result"]
-            .contains(&operation.path.as_str());
+        let for_operators =
+            ["/tokens", "/sessions", "/keys/{identity}/response", "/settlements/{id}/result"]
+                .contains(&operation.path.as_str());
         if operation.changes() || for_operators {
             reply.check(403, "forbidden");
         } else {
@@ -165,6 +168,28 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
         }
     }
     assert!(world.audit().await.is_empty(), "what was refused is no act");
+}
+
+/// Any later endpoint has to pass this too.
+#[tokio::test]
+async fn no_endpoint_shows_or_changes_anything_of_another_namespace() {
+    let world = World::start().await;
+    super::namespaces::fill(&world, KEY).await;
+    let rights =
+        Rights { namespaces: vec!["cards".to_owned()], ..Rights::everywhere(Role::Operator, true) };
+    let outsider = world.for_user("otto", rights).await;
+    let before = world.get("/keys").await;
+    let (mut shown_to_all, names) = (0, ["prod", "payments", "label-of", "gateway-1", "anna", KEY]);
+    for operation in operations().iter().filter(|it| !it.public) {
+        let has_names = |reply: &Response| names.iter().any(|it| reply.text.contains(it));
+        let reply = operation.send(&outsider, |_| {}).await;
+        assert!(!has_names(&reply), "{operation:?}: {}", reply.text);
+        if !operation.changes() {
+            shown_to_all += usize::from(has_names(&operation.send(&world, |_| {}).await));
+        }
+    }
+    assert_eq!(world.get("/keys").await["keys"], before["keys"]);
+    assert!(shown_to_all >= 12, "only {shown_to_all} endpoints had something to hide");
 }
 
 #[tokio::test]
@@ -283,8 +308,9 @@ async fn texts_that_the_document_allows_are_accepted() {
 
 #[tokio::test]
 async fn every_change_is_in_the_audit_log_before_and_after() {
-    // Settlements need stuck keys, and have their own test.
-    for operation in operations().iter().filter(|it| it.changes() && !it.path.contains("/settle")) {
+    // These need something that exists, and have their own tests.
+    let has_own_test = |it: &Operation| it.path.contains("/settle") || it.path.contains("{id}");
+    for operation in operations().iter().filter(|it| it.changes() && !has_own_test(it)) {
         let world = world().await;
         operation.send(&world, |_| {}).await;
         let entries = world.audit().await;

@@ -87,8 +87,8 @@ async fn responses_are_true_whichever_store_call_fails() {
     }
 }
 
-/// The number of the swap that changes one key: after its label, the intent, and a check.
-const CHANGE: usize = 4;
+/// The number of the swap that changes one key: after its label, the intent, its link, and a check.
+const CHANGE: usize = 5;
 
 #[tokio::test(start_paused = true)]
 async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {

@@ -34,7 +34,7 @@ async fn statistics_show_request_outcomes_and_open_keys() {
         (now_s - 1_800, "acme", Statistic::FirstExecutions, 100),
         (now_s, "acme", Statistic::ClaimTime(2), 9),
     ] {
-        counted.add(at_s, "payments", client, what, n);
+        counted.add(at_s, ["prod", "payments", client], what, n);
     }
     counted.flush(&world.driver).await.unwrap();
     world.hold("held").await;

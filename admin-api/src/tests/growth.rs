@@ -73,7 +73,12 @@ async fn all_budgets_are_listed_and_those_that_reject_come_first() {
         use_budget(&world, &format!("client-{nth}")).await;
     }
     let now_s = world.clock.now().0 / SECOND_US;
-    world.endpoint.statistics().add(now_s, "payments", "client-1999", Statistic::OverBudget, 1);
+    world.endpoint.statistics().add(
+        now_s,
+        ["prod", "payments", "client-1999"],
+        Statistic::OverBudget,
+        1,
+    );
     for _ in 0..10 {
         world.endpoint.flush(false).await.unwrap();
     }
@@ -93,8 +98,7 @@ async fn a_day_has_the_same_sums_when_it_is_asked_for_again() {
     for minute in (0..1_440).rev() {
         counted.add(
             now_s - 60 * minute,
-            "payments",
-            &format!("client-{}", minute % 3),
+            ["prod", "payments", &format!("client-{}", minute % 3)],
             Statistic::Replays,
             1,
         );

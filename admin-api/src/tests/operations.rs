@@ -173,7 +173,9 @@ async fn a_token_that_an_administrator_of_the_store_adds_resolves_nothing() {
     let mut world = World::start().await;
     world.hold("a").await;
     let (role, unsigned) = (Role::Operator, &Signer::default());
-    let added = create(&world.driver, unsigned, "eve", role, true, None).await.unwrap();
+    let added = create(&world.driver, unsigned, "eve", crate::Rights::everywhere(role, true), None)
+        .await
+        .unwrap();
     world.operator = added.1;
     let seen = world.seen("a").await;
     let body = json!({ "seen": seen, "reason": "a test", "status": 201 });

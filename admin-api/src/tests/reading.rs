@@ -22,7 +22,7 @@ use tower::ServiceExt as _;
 
 use super::world::{LEASE_US, SECOND_US, World, derived_key, fail, identity};
 use crate::namespaces;
-use crate::{Actor, Peer, append_to_audit_log, audit_entry};
+use crate::{Actor, Peer, audit_entry};
 
 async fn page(world: &World, query: &str) -> KeyPage {
     serde_json::from_value(world.get(&format!("/keys{query}")).await).unwrap()
@@ -195,7 +195,7 @@ async fn a_completed_key_is_found_by_its_whole_name_without_its_client() {
     world.hold("another").await;
     let counted = world.endpoint.statistics();
     let now_s = world.clock.now().0 / SECOND_US;
-    counted.add(now_s, "payments", "acme", Statistic::FirstExecutions, 1);
+    counted.add(now_s, ["prod", "payments", "acme"], Statistic::FirstExecutions, 1);
     counted.flush(&world.driver).await.unwrap();
     assert_eq!(find(&world, &json!({ "text": "order-17" })).await, ["order-17"]);
 }
@@ -291,7 +291,7 @@ async fn a_decision_is_in_the_timeline_however_busy_the_log_was_since() {
     world.post(&format!("{path}/release"), &body).await;
     let subject = Some(identity("another").to_hex());
     let other = AuditEntry { subject, ..world.audit().await.remove(1) };
-    append_to_audit_log(&world.driver, &vec![other; 5_000]).await.unwrap();
+    world.plane.0.log.append(&vec![other; 5_000]).await.unwrap();
     let key: KeyDetail = serde_json::from_value(world.get(&path).await).unwrap();
     let decisions: Vec<_> = key.timeline.iter().filter(|it| it.what == What::Operator).collect();
     assert_eq!(decisions.len(), 1, "{:?}", key.timeline);
@@ -369,7 +369,7 @@ async fn an_export_is_read_in_parts_and_one_at_a_time() {
     let world = World::start().await;
     let actor = Actor::without_token("anna", "127.0.0.1");
     let entry = audit_entry(&world.driver, &actor, Action::SeeBody);
-    append_to_audit_log(&world.driver, &vec![entry; 5_000]).await.unwrap();
+    world.plane.0.log.append(&vec![entry; 5_000]).await.unwrap();
     let routes = world.plane.router().layer(Extension(Peer(None)));
     let export = async |path: &str| {
         let request = world.request("GET", path, None);

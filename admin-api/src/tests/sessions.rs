@@ -46,6 +46,33 @@ async fn sign_in_from(world: &World, address: &str, token: &str) -> Response {
 }
 
 #[tokio::test]
+async fn an_operator_lists_sessions_and_ends_one_on_all_servers() {
+    let world = World::start().await;
+    let kept = cookie(&sign_in(&world, &world.viewer).await);
+    world.clock.advance(SECOND_US);
+    world.driver.ping().await.unwrap();
+    let ended = cookie(&sign_in_from(&world, "127.0.0.9", &world.viewer).await);
+    let other = world.restarted().await;
+    assert_eq!(me(&other, &ended).await.status, 200);
+    let listed = world.get("/sessions").await["sessions"].take();
+    assert_eq!(
+        json!([listed[0]["actor"], listed[0]["address"], listed[1]["address"]]),
+        json!(["vic", "127.0.0.9", "127.0.0.1"])
+    );
+    let path = format!("/sessions/{}/end", listed[0]["id"].as_str().unwrap());
+    assert_eq!(world.post(&path, &json!({ "reason": "a lost laptop" })).await.status, 200);
+    me(&other, &ended).await.check(401, "unauthenticated");
+    assert_eq!(me(&other, &kept).await.status, 200);
+    assert_eq!(world.audit().await.pop().unwrap().reason, "a lost laptop");
+
+    world.clock.advance(3_600 * SECOND_US);
+    world.driver.ping().await.unwrap();
+    sign_in(&world, &world.viewer).await;
+    let stored = world.driver.texts(latchkey_state::Collection::Sessions, None, 9).await.unwrap();
+    assert_eq!(stored.len(), 1, "the idle one is deleted");
+}
+
+#[tokio::test]
 async fn a_browser_signs_in_with_a_token_and_out_again() {
     let world = World::start().await;
     let response = sign_in(&world, &world.viewer).await;
@@ -97,15 +124,17 @@ async fn a_session_of_sso_has_the_rights_that_its_group_has_now() {
     use crate::{Rights, SsoSettings};
 
     let mut world = World::start().await;
-    let rights = |role| Rights { role, may_see_bodies: false };
+    let rights = |role| Rights::everywhere(role, false);
     let proof = Proof::Sso {
         name: "otto".to_owned(),
-        rights: rights(Role::Operator),
+        rights: Some(rights(Role::Operator)),
         groups: vec!["sre".to_owned()],
     };
     let (sessions, signer) = (&world.plane.0.access.sessions, Signer::default());
-    let session =
-        sessions.begin(&world.driver, &signer, proof, Duration::from_secs(600)).await.unwrap();
+    let session = sessions
+        .begin(&world.driver, &signer, (proof, Duration::from_secs(600)), "")
+        .await
+        .unwrap();
     let cookie = format!("latchkey_session_7072={session}");
     for (group, role) in
         [(Some("sre"), json!("viewer")), (Some("others"), json!(null)), (None, json!(null))]
@@ -132,7 +161,15 @@ async fn the_session_of_the_link_ends_with_the_first_token() {
     let link = plain("GET", &world.plane.login_link()).body(Body::empty()).unwrap();
     let cookie = cookie(&world.send(link).await);
     assert_eq!(me(&world, &cookie).await.status, 200);
-    create(&world.driver, &Signer::default(), "anna", Role::Viewer, false, None).await.unwrap();
+    create(
+        &world.driver,
+        &Signer::default(),
+        "anna",
+        crate::Rights::everywhere(Role::Viewer, false),
+        None,
+    )
+    .await
+    .unwrap();
     tokio::time::advance(Duration::from_secs(2)).await;
     me(&world, &cookie).await.check(401, "unauthenticated");
 }
@@ -221,9 +258,15 @@ async fn a_revoked_token_ends_its_sessions() {
 async fn a_new_token_works_at_once() {
     let world = World::start().await;
     for name in ["first", "second"] {
-        let (_, token) = create(&world.driver, &Signer::default(), name, Role::Viewer, false, None)
-            .await
-            .unwrap();
+        let (_, token) = create(
+            &world.driver,
+            &Signer::default(),
+            name,
+            crate::Rights::everywhere(Role::Viewer, false),
+            None,
+        )
+        .await
+        .unwrap();
         assert_eq!(me(&world, &cookie(&sign_in(&world, &token).await)).await.json()["actor"], name);
     }
 }
@@ -232,8 +275,15 @@ async fn a_new_token_works_at_once() {
 async fn tokens_expire_with_their_sessions() {
     let world = World::start().await;
     let life = Some(Duration::from_secs(3600));
-    let (_, token) =
-        create(&world.driver, &Signer::default(), "ci", Role::Viewer, false, life).await.unwrap();
+    let (_, token) = create(
+        &world.driver,
+        &Signer::default(),
+        "ci",
+        crate::Rights::everywhere(Role::Viewer, false),
+        life,
+    )
+    .await
+    .unwrap();
     let cookie = cookie(&sign_in(&world, &token).await);
     world.clock.advance(1_799 * SECOND_US);
     assert_eq!(me(&world, &cookie).await.status, 200);

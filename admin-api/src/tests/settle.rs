@@ -253,3 +253,31 @@ async fn a_file_does_not_release_a_key_that_ran_again_or_whose_order_has_another
         assert!(preview["notes"].to_string().contains(note), "{preview}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_file_needs_a_second_operator_if_the_rule_says_so() {
+    let anna = World::start().await;
+    let ben = super::approvals::hold(&anna, "order-1").await;
+    let file = "order;status\n1;paid\n";
+    for (user, wanted) in [(&anna, "held"), (&anna, "held"), (&ben, "completed")] {
+        anna.clock.advance(1);
+        let path = start(user, file, &preview(user, file, &choices("{}")).await).await;
+        finish(user).await;
+        assert_eq!(state(user, "order-1").await, wanted);
+        assert_eq!(result(user, &path).await.contains("needs_approval"), wanted == "held");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_settles_only_the_namespaces_of_its_operator() {
+    let (world, file) = (held([1]).await, "order;status\n1;paid\n");
+    let rights = crate::Rights::everywhere(latchkey_api::access::Role::Operator, false);
+    let carla = world
+        .for_user("carla", crate::Rights { namespaces: vec!["cards".to_owned()], ..rights })
+        .await;
+    let seen = preview(&world, file, &choices("{}")).await;
+    carla.post("/settlements", &start_of(file, &seen)).await.check(422, "unprocessable");
+    let path = start(&world, file, &seen).await;
+    assert_eq!(carla.get("/settlements").await["settlements"], json!([]));
+    assert!(result(&carla, &path).await.contains("not-found"));
+}

@@ -37,6 +37,7 @@ pub(super) const LEASE_US: u64 = 10 * SECOND_US;
 const SECRET: &str = "of-sixteen-bytes";
 
 /// A server, its clock, and a token of each kind.
+#[derive(Clone)]
 pub(super) struct World {
     pub(super) store: Arc<MemoryStore>,
     pub(super) driver: Arc<Driver>,
@@ -92,8 +93,18 @@ impl World {
         let mut tokens = Vec::new();
         for (name, role) in [("anna", Role::Operator), ("vic", Role::Viewer)] {
             let may_see_bodies = role == Role::Operator;
-            tokens
-                .push(create(&driver, &signer, name, role, may_see_bodies, None).await.unwrap().1);
+            tokens.push(
+                create(
+                    &driver,
+                    &signer,
+                    name,
+                    crate::Rights::everywhere(role, may_see_bodies),
+                    None,
+                )
+                .await
+                .unwrap()
+                .1,
+            );
         }
         let (viewer, operator) = (tokens.pop().unwrap(), tokens.pop().unwrap());
         Self { store, driver, clock, endpoint, plane, operator, viewer }
@@ -179,6 +190,13 @@ impl World {
         self.send(self.request("POST", path, Some(body))).await
     }
 
+    /// The same server for the holder of a new token with these rights.
+    pub(super) async fn for_user(&self, name: &str, rights: crate::Rights) -> Self {
+        let signer = GatewaySecrets::Text(SECRET.to_owned()).signer().await;
+        let (_, operator) = create(&self.driver, &signer, name, rights, None).await.unwrap();
+        Self { operator, ..self.clone() }
+    }
+
     pub(super) async fn audit(&self) -> Vec<AuditEntry> {
         let mut entries: Vec<AuditEntry> = self
             .driver
@@ -260,6 +278,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             ttl_us: 3_600 * SECOND_US,
             held_ttl_us: 7_200 * SECOND_US,
             derives_key: None,
+            second_person: false,
         },
         subject: Subject {
             namespace: "prod".to_owned(),

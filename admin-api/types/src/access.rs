@@ -25,6 +25,9 @@ pub struct Me {
     pub role: Role,
     /// Whether you can read stored bodies.
     pub may_see_bodies: bool,
+    /// The namespaces that you can see. Empty if you can see all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
     /// Whether this server rejects all changes.
     pub read_only: bool,
     /// The name of this deployment, for example "production". Empty if it has none.
@@ -68,6 +71,9 @@ pub struct TokenInfo {
     pub role: Role,
     /// Whether the token can read stored bodies.
     pub may_see_bodies: bool,
+    /// The namespaces that it is limited to. Empty if it has all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
     /// When it was created, in µs since the Unix epoch.
     pub created_at_us: u64,
     /// When it expires, in µs since the Unix epoch. Without it, the token never expires.
@@ -81,6 +87,40 @@ pub struct TokenInfo {
 pub struct TokenList {
     /// The tokens, sorted by id.
     pub tokens: Vec<TokenInfo>,
+}
+
+/// A browser that is signed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SessionInfo {
+    /// The id. Use it to end the session.
+    pub id: String,
+    /// The user, as in the audit log.
+    pub actor: String,
+    /// The role that it has now.
+    pub role: Role,
+    /// The IP address from which the user signed in.
+    pub address: String,
+    /// When the user last did something, up to two minutes early, in µs since the Unix epoch.
+    pub used_at_us: u64,
+}
+
+/// All sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SessionList {
+    /// The sessions, the one that was used last first.
+    pub sessions: Vec<SessionInfo>,
+}
+
+/// Revokes a token, or ends a session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EndAccess {
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = crate::operations::reason_schema))]
+    pub reason: String,
 }
 
 /// Signs a browser in.

@@ -38,6 +38,10 @@ pub enum Action {
     RaiseBudget,
     /// A link to a client's report was created.
     ShareReport,
+    /// An operator ended a user's session.
+    EndSession,
+    /// The tokens were confirmed after a loss of data.
+    ConfirmTokens,
 }
 
 /// Whether an entry was written before or after the action.
@@ -69,6 +73,12 @@ pub struct AuditEntry {
     pub action: Action,
     /// The name of the token that was used.
     pub actor: String,
+    /// Who proposed the change, if `actor` approved it as the second person.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed_by: Option<String>,
+    /// The key's namespace, or else those that the actor is limited to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
     /// The IP address of the client.
     pub address: String,
     /// The request's id. The server's logs have it too.
@@ -102,6 +112,15 @@ pub struct AuditEntry {
     /// With `grouped`, if the entry stands for a bulk change: how many keys had each result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outcomes: Vec<(OperationOutcome, usize)>,
+}
+
+impl AuditEntry {
+    /// The actor, and whose change they approved.
+    #[must_use]
+    pub fn who(&self) -> String {
+        let approved = self.proposed_by.as_ref().map(|it| format!(", approving {it}"));
+        format!("{}{}", self.actor, approved.unwrap_or_default())
+    }
 }
 
 /// What an operator recorded for a client's retries.

@@ -123,6 +123,9 @@ pub struct KeyDetail {
     pub last_rejected_at_us: Option<u64>,
     /// The stored response. None if there is no final result.
     pub response: Option<StoredResponse>,
+    /// A change that waits for a second operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<crate::operations::Proposal>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
     /// Deprecated: use `upstream_key`.

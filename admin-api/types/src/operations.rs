@@ -5,6 +5,8 @@ use strum::{EnumIter, IntoStaticStr};
 #[cfg(feature = "openapi")]
 use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
+use crate::actions::KeyAction;
+use crate::audit::Action;
 use crate::keys::{HeaderLine, KeySummary};
 
 /// The most keys in one bulk operation.
@@ -75,6 +77,26 @@ pub struct SuppliedResponse {
     /// The body.
     #[serde(default)]
     pub body: String,
+}
+
+/// A change that waits for a second operator. To approve it, send the same change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Proposal {
+    /// Who proposed it.
+    pub actor: String,
+    /// Their reason.
+    pub reason: String,
+    /// `release`, `resolve` or `forget`.
+    pub action: Action,
+    /// The version of the key that they saw.
+    pub seen: SeenKey,
+    /// Whether it also applies if a request is running.
+    pub force: bool,
+    /// The status to record.
+    pub status: Option<u16>,
+    /// The response to record. Only those who can change the key get it.
+    pub response: Option<SuppliedResponse>,
 }
 
 /// Deletes a finished key. The next request with it runs as a new one.
@@ -190,6 +212,8 @@ pub enum OperationOutcome {
     Changed,
     /// The key does not exist.
     NotFound,
+    /// The key's rule asks for a second person, who has to send the same change; nothing was changed.
+    NeedsApproval,
     /// The store did not answer. The key may have been changed, or not.
     Unknown,
 }
@@ -217,6 +241,38 @@ pub(crate) fn reason_schema() -> Object {
             r"[^\u0000-\u001f\u007f-\u009f]*$",
         )))
         .build()
+}
+
+// === impl Proposal ===
+
+impl Proposal {
+    /// What it does to the key.
+    #[must_use]
+    pub fn key_action(&self) -> KeyAction {
+        let is_it = |it: &KeyAction| it.name() == <&str>::from(self.action);
+        KeyAction::ALL.into_iter().find(is_it).unwrap_or(KeyAction::Release)
+    }
+
+    /// What it is about, in a sentence.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let what = match (self.key_action(), self.status) {
+            (_, Some(status)) => format!("record the status {status}"),
+            (KeyAction::Delete, None) => "delete the key".to_owned(),
+            (KeyAction::Release | KeyAction::Resolve, None) => "let the next retry run".to_owned(),
+        };
+        let force = if self.force { ", even while a request runs" } else { "" };
+        format!("{} wants to {what}{force}. Reason: {}", self.actor, self.reason)
+    }
+
+    /// The response as HTTP has it, if there is one.
+    #[must_use]
+    pub fn response_text(&self) -> Option<String> {
+        let SuppliedResponse { headers, body } = self.response.as_ref()?;
+        let lines: String =
+            headers.iter().map(|it| format!("{}: {}\n", it.name, it.value)).collect();
+        Some(format!("{lines}\n{body}"))
+    }
 }
 
 // === impl SeenKey ===
@@ -262,7 +318,7 @@ impl OperationOutcome {
             | Self::Resolved
             | Self::AlreadyCompleted
             | Self::Forgotten => 200,
-            Self::Live | Self::Refused | Self::TooSoon | Self::Changed => 409,
+            Self::Live | Self::Refused | Self::TooSoon | Self::Changed | Self::NeedsApproval => 409,
             Self::NotFound => 404,
             Self::Unknown => 504,
         }

@@ -161,6 +161,10 @@ pub struct ClientRule {
     pub name: ClientName,
     /// What happens if the name is missing.
     pub missing: MissingClient,
+    /// What the names begin with, before a `:`.
+    pub realm: Option<String>,
+    /// The realms of the configuration, unless it has its own. Its clients must not name themselves into one.
+    pub other_realms: Vec<String>,
 }
 
 /// Where a client's name is.

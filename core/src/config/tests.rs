@@ -68,6 +68,8 @@ fn a_minimal_configuration_gets_defaults() {
         ClientRule {
             name: ClientName::Header("x-client-id".to_owned()),
             missing: MissingClient::Reject,
+            realm: None,
+            other_realms: Vec::new(),
         }
     );
     assert_eq!((rule.terms.lease_us, rule.terms.ttl_us), (15_000_000, 86_400_000_000));

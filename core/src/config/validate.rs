@@ -3,6 +3,8 @@
 mod checks;
 mod rule;
 
+use std::collections::BTreeSet;
+
 use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
 use crate::bounds::{
     BYTES_MAX, CANDIDATES_MAX, EXECUTIONS_MAX, PREVIOUS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS,
@@ -23,6 +25,7 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
     let limits = limits(&raw.limits)?;
     let rule = |(at, it)| rule::rule(at, it, raw.mode, &raw.namespace);
     let mut rules = raw.rules.into_iter().enumerate().map(rule).collect::<Checked<Vec<_>>>()?;
+    keep_realms_apart(&mut rules);
     for (at, rule) in rules.iter_mut().enumerate() {
         if let Some(old) = &raw.previous_namespace {
             name("previous_namespace", old)?;
@@ -42,6 +45,17 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
         mark_first_responses: raw.mark_first_responses,
         rules,
     })
+}
+
+fn keep_realms_apart(rules: &mut [Rule]) {
+    let realms: BTreeSet<_> =
+        rules.iter().flat_map(Rule::clients).filter_map(|it| it.realm.clone()).collect();
+    for Rule { client, previous, .. } in rules {
+        let clients = previous.iter_mut().map(|it| &mut it.client).chain([client]);
+        for client in clients.filter(|it| it.realm.is_none()) {
+            client.other_realms.extend(realms.iter().cloned());
+        }
+    }
 }
 
 /// Each name of a rule's keys can also be in the `old` namespace.

@@ -257,14 +257,16 @@ fn tighten(record: &mut Record, terms: &Terms, env: &Env) -> bool {
     if resolved || !env.holds(Safeguard::StrictestTerms) {
         return false;
     }
-    let on_ambiguous = record.terms.on_ambiguous.max(terms.on_ambiguous);
-    let attempts_max = record.terms.attempts_max.min(terms.attempts_max);
-    let before = (record.terms.on_ambiguous, record.terms.attempts_max);
-    if before == (on_ambiguous, attempts_max) {
+    let strictest = Terms {
+        on_ambiguous: record.terms.on_ambiguous.max(terms.on_ambiguous),
+        attempts_max: record.terms.attempts_max.min(terms.attempts_max),
+        second_person: record.terms.second_person || terms.second_person,
+        ..record.terms
+    };
+    if strictest == record.terms {
         return false;
     }
-    record.terms.on_ambiguous = on_ambiguous;
-    record.terms.attempts_max = attempts_max;
+    record.terms = strictest;
     record.revision = record.revision.saturating_add(1);
     true
 }

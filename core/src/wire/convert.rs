@@ -213,6 +213,7 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
         derives_key: terms.derives_key,
+        second_person: terms.second_person,
     }
 }
 
@@ -248,6 +249,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
         derives_key: terms.derives_key,
+        second_person: terms.second_person,
     })
 }
 

@@ -254,6 +254,9 @@ pub struct Terms {
     /// Whether the upstream gets the derived key. Absent if it is unknown.
     #[prost(bool, optional, tag = "6")]
     pub derives_key: ::core::option::Option<bool>,
+    /// Whether two operators have to agree on a change of the key.
+    #[prost(bool, tag = "7")]
+    pub second_person: bool,
 }
 /// How operators identify a key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

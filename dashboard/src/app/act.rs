@@ -10,7 +10,7 @@ mod supplied;
 
 use latchkey_api::actions::KeyAction;
 use latchkey_api::keys::KeySummary;
-use latchkey_api::operations::{BULK_MAX, Operated};
+use latchkey_api::operations::{BULK_MAX, Operated, Proposal};
 use leptos::prelude::*;
 
 use super::parts::live;
@@ -35,6 +35,8 @@ pub(crate) struct Acting {
     reason: RwSignal<String>,
     force: RwSignal<bool>,
     supplied: Supplied,
+    /// What you approve. It replaces the fields for the result.
+    proposal: RwSignal<Option<Proposal>>,
     /// Whether to send no further keys.
     stopping: RwSignal<bool>,
     /// How many keys are done.
@@ -63,6 +65,7 @@ impl Acting {
             reason: RwSignal::default(),
             force: RwSignal::default(),
             supplied: Supplied::new("200"),
+            proposal: RwSignal::default(),
             stopping: RwSignal::default(),
             progress: RwSignal::default(),
             wrong: RwSignal::default(),
@@ -78,9 +81,19 @@ impl Acting {
             self.reason.set(String::new());
             self.force.set(false);
             self.supplied.reset("200");
+            self.proposal.set(None);
             self.wrong.set(None);
             self.results.set(Vec::new());
             self.open.set(true);
+        }
+    }
+
+    /// Asks whether to make the change that another operator has proposed for `key`.
+    pub(crate) fn approve(self, key: KeySummary, proposal: Proposal) {
+        if !self.busy.get_untracked() {
+            self.ask(proposal.key_action(), vec![key]);
+            self.force.set(proposal.force);
+            self.proposal.set(Some(proposal));
         }
     }
 
@@ -108,6 +121,12 @@ pub(crate) fn dialog(app: App) -> AnyView {
         })
     };
     dialog::dialog(it.open, it.busy, move || it.title(), content)
+}
+
+/// What another operator has proposed.
+pub(crate) fn proposed(proposal: &Proposal) -> AnyView {
+    let response = proposal.response_text().map(|text| view! { <pre tabindex="0">{text}</pre> });
+    view! { <p class="why">{proposal.sentence()}</p>{response} }.into_any()
 }
 
 // === impl Form ===
@@ -145,7 +164,10 @@ impl Form {
         view! {
             <form on:submit=submit>
                 {preview::preview(action, &keys)}
-                {(action == KeyAction::Resolve).then(|| supplied::fields(it.supplied, "Result"))}
+                {match it.proposal.get_untracked() {
+                    Some(proposal) => Some(proposed(&proposal)),
+                    None => (action == KeyAction::Resolve).then(|| supplied::fields(it.supplied, "Result")),
+                }}
                 {fields::reason(it.reason, "reasons", &fields::REASONS)}
                 {(running > 0 && action != KeyAction::Delete).then(|| preview::force(action, running, it.force))}
                 {live(move || it.wrong.get().map(|failure| parts::change_failed(&failure)))}

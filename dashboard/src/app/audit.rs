@@ -140,7 +140,7 @@ fn row(app: App, act: &Act) -> AnyView {
     view! {
         <tr data-number=entry.number>
             <td>{parts::ago(app, entry.at_us)}</td>
-            <th scope="row" title=format!("From {}, request {}", entry.address, entry.request)>{entry.actor.clone()}</th>
+            <th scope="row" title=format!("From {}, request {}", entry.address, entry.request)>{entry.who()}</th>
             <td>{words::action(entry.action)}{force}</td>
             <td>{subject}</td>
             <td>{end(act)}</td>

@@ -80,6 +80,7 @@ mod tests {
 
     fn me(role: Role, read_only: bool) -> Me {
         Me {
+            namespaces: Vec::new(),
             actor: "anna".to_owned(),
             role,
             may_see_bodies: false,

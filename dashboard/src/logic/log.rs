@@ -51,6 +51,8 @@ mod tests {
             intent,
             action: Action::Release,
             actor: "anna".to_owned(),
+            proposed_by: None,
+            namespaces: Vec::new(),
             address: String::new(),
             request: String::new(),
             reason: "why".to_owned(),

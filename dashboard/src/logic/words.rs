@@ -105,6 +105,7 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
         OperationOutcome::TooSoon => ("Skipped: it has just changed", Tone::Warn),
         OperationOutcome::Changed => ("Skipped: changed since you looked", Tone::Warn),
         OperationOutcome::NotFound => ("Key not found", Tone::Bad),
+        OperationOutcome::NeedsApproval => ("Needs a second operator", Tone::Warn),
         OperationOutcome::Unknown => ("Result unknown: reload the key", Tone::Warn),
     }
 }
@@ -145,6 +146,8 @@ pub const fn action(action: Action) -> &'static str {
         Action::Settle => "Settle from file",
         Action::RaiseBudget => "Raise budget",
         Action::ShareReport => "Share report",
+        Action::EndSession => "End session",
+        Action::ConfirmTokens => "Confirm token",
     }
 }
 

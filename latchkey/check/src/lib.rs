@@ -28,7 +28,7 @@ pub use lint::{Lint, Severity};
 pub use output::{Output, human, json};
 pub use write::{
     Endpoint, EndpointError, IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE,
-    Target, TargetError, Values, envoy_config, local, manifests, variables,
+    Target, TargetError, Values, envoy_config, local, manifests, needs_api_key, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.

@@ -72,6 +72,8 @@ lints! {
     ClientsAreOne = ("clients-are-one", Note):
         "All callers share keys and responses. This is right if there is only one client or \
          partner.";
+    ClientNamesShared = ("client-names-shared", Warning):
+        "Clients with the same name share their keys, also across rules. One can block the keys of the other.";
     RuleShadowed = ("rule-shadowed", Warning):
         "The first rule that matches applies, and an earlier rule matches every request that this \
          one would.";
@@ -123,6 +125,8 @@ lints! {
          responses.";
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses.";
+    ApiKeyPublic = ("api-key-public", Warning):
+        "Latchkey's manual prints this key. Any program on this machine, and any client of a proxy there, can use it.";
     ClientUnproven = ("client-unproven", Note):
         "Keys belong to a client. This check cannot see whether a filter before Latchkey overwrites \
          this header.";
@@ -196,7 +200,7 @@ lints! {
         "Executions go to this internal listener, but it does not exist.";
     InternalListenersOff = ("internal-listeners-off", Error):
         "Without this extension Envoy cannot connect to its own internal listeners.";
-    ClientsLookInternal = ("clients-look-internal", Note):
+    ClientsLookInternal = ("clients-look-internal", Warning):
         "Envoy adds `x-envoy-internal: true` to direct executions. If your service trusts this header, \
          it trusts clients from the internet.";
     HeaderLost = ("header-lost", Note):

@@ -42,6 +42,7 @@ pub(crate) fn check(
                 client(rule, &old.client, &|it| place(&format!(".previous[{at}]{it}")), found);
             }
         }
+        shared_names(&config.rules[..at], rule, &place, found);
         fingerprint(rule, &place, found);
         effect::check(config, rule, &written["rules"][at], &place, found);
         endpoint_check(rule, &place, found);
@@ -57,6 +58,33 @@ pub(crate) fn check(
             let instead = format!("put `{}` before `{}`", rule.name, by.name);
             found.add(Lint::RuleShadowed, place(".match"), what, instead);
         }
+    }
+}
+
+/// Two sources can give the same name to different clients. You choose fixed names yourself.
+fn shared_names(
+    earlier: &[Rule],
+    rule: &Rule,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    let is_sent = |it: &&ClientRule| !matches!(it.name, ClientName::Fixed(_));
+    let shares = |other: &&Rule| {
+        let own = |it: &ClientRule| {
+            rule.clients().filter(is_sent).any(|own| own.realm == it.realm && own.name != it.name)
+        };
+        other.clients().filter(is_sent).any(own)
+    };
+    if let Some(other) = earlier.iter().find(shares) {
+        let what = format!(
+            "the rules `{}` and `{}` take their clients' names from different sources",
+            other.name, rule.name
+        );
+        let instead = format!(
+            r#"`"realm": {:?}`, unless these are the same clients. For stored keys, keep the old `client` in `previous` until they have expired"#,
+            rule.name.replace(':', "-")
+        );
+        found.add(Lint::ClientNamesShared, place(".client"), what, instead);
     }
 }
 

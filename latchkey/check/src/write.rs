@@ -66,6 +66,8 @@ pub struct Values {
     pub state_tls: Option<String>,
     /// The path of the filter's WebAssembly file.
     pub filter: String,
+    /// Each client with its API key. Without any, the template's public ones stay.
+    pub api_keys: Vec<(String, String)>,
 }
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
@@ -91,6 +93,12 @@ pub fn manifests(values: &Manifests, config: Option<&Path>) -> Output {
         }
         Ok((manifests::render(values, config)?, findings))
     })
+}
+
+/// Whether the printed configuration asks clients for an API key.
+#[must_use]
+pub fn needs_api_key(config: Option<&Document>) -> bool {
+    config.is_none_or(|it| it.config().is_ok_and(|it| authentication::needs_api_key(&it)))
 }
 
 /// The environment variables that the filter reads with this configuration: its secrets, then the token.
@@ -119,13 +127,14 @@ fn printed(
 }
 
 fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
-    let Values { listen, upstream, state, state_tls, filter } = values;
+    let Values { listen, upstream, state, state_tls, filter, api_keys } = values;
     let mut edits = vec![
         (r#""127.0.0.1", port_value: 10000"#, socket(&listen.ip().to_string(), listen.port())),
         (r#""127.0.0.1", port_value: 8080"#, socket(&upstream.host, upstream.port)),
         (r#""127.0.0.1", port_value: 7070"#, socket(&state.host, state.port)),
         (r#""latchkey_plugin.wasm""#, quoted(filter)),
     ];
+    edits.extend(authentication::credentials(api_keys));
     let tls = state_tls
         .as_ref()
         .map(|directory| replace_line("    $", "$", &tls_socket(&state.host, directory)));

@@ -3,7 +3,7 @@
 use clap::Args;
 
 /// Names a key together with `--client`.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Default)]
 pub struct KeyFlags {
     /// The deployment's namespace
     #[arg(long, hide = true, requires_all = ["client", "client_key"], conflicts_with = "key")]

@@ -45,6 +45,12 @@ pub enum KeysCommand {
     /// Delete a finished key or event; the next request with it runs as a new one
     #[command(name = "delete", alias = "forget", after_long_help = AFTER)]
     Delete(DeleteArguments),
+
+    /// Make the change that another operator has proposed for a key
+    ///
+    /// Rules with `second_person` need this. To approve many keys, repeat the other operator's command.
+    #[command(after_long_help = AFTER)]
+    Approve(ApproveArguments),
 }
 
 /// Which keys, by what they have in common.
@@ -231,6 +237,26 @@ pub struct DeleteArguments {
     /// Only a key of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+/// The arguments of `keys approve`.
+#[derive(Args, Debug)]
+pub struct ApproveArguments {
+    /// The key, by one of its names as in `keys show`
+    #[arg(value_name = "KEY")]
+    pub key: String,
+
+    /// Only a key of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Only this proposal, by its id in `keys show`. Required with --yes, because its author can replace it
+    #[arg(long, value_name = "ID", required_if_eq("yes", "true"))]
+    pub proposal: Option<String>,
 
     /// Why, and where.
     #[command(flatten)]

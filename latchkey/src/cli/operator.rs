@@ -8,7 +8,7 @@ use latchkey_api::statistics::By;
 use super::keys::KeysCommand;
 use super::shared::{AFTER, ServerArguments, Watched, named};
 use super::store::StoreCommand;
-use super::token::TokenCommand;
+use super::token::{StoreArguments, TokenCommand};
 
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
@@ -101,7 +101,12 @@ pub struct ReportArguments {
 
 /// The arguments of `audit`.
 #[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct AuditArguments {
+    /// What to do instead of listing.
+    #[command(subcommand)]
+    pub command: Option<AuditCommand>,
+
     /// Only entries of this actor: a token's name
     #[arg(long, value_name = "NAME")]
     pub actor: Option<String>,
@@ -133,6 +138,66 @@ pub struct AuditArguments {
     /// The server.
     #[command(flatten)]
     pub server: ServerArguments,
+}
+
+/// The commands for the audit log.
+#[derive(Debug, Subcommand)]
+pub enum AuditCommand {
+    /// Find entries that are missing, changed or added, directly in the store or in a backup
+    #[command(after_long_help = AFTER_VERIFY)]
+    Verify(VerifyArguments),
+}
+
+/// The arguments of `audit verify`.
+#[derive(Args, Debug)]
+pub struct VerifyArguments {
+    /// A link from an earlier run, or from the server's log. The chain must still have it
+    #[arg(long, value_name = "LINK", value_parser = link)]
+    pub known: Option<String>,
+
+    /// The store.
+    #[command(flatten)]
+    pub store: StoreArguments,
+}
+
+fn link(text: &str) -> Result<String, &'static str> {
+    let is_digest = text.len() == 64 && text.bytes().all(|it| it.is_ascii_hexdigit());
+    is_digest.then(|| text.to_ascii_lowercase()).ok_or("a link has 64 hexadecimal digits")
+}
+
+const AFTER_VERIFY: &str = "\
+This opens the store directly. Use the same settings as `latchkey serve`, also the gateways' secret and
+audit_retention_days. Keep the link that it prints outside the store, and pass it to the next run. Only
+that shows whether the latest entries were deleted.
+
+Exit codes:
+  0  the log is intact
+  1  it is not
+  2  wrong usage, or an invalid setting
+  3  the store is unavailable";
+
+/// The commands for browsers that are signed in.
+#[derive(Debug, Subcommand)]
+pub enum SessionCommand {
+    /// List the sessions
+    #[command(after_long_help = AFTER)]
+    List(ServerArguments),
+
+    /// End sessions. Their users can sign in again while they have a token or a group
+    #[command(after_long_help = AFTER)]
+    End {
+        /// A session's id, or a user as the list shows them
+        #[arg(value_name = "ID_OR_USER")]
+        which: String,
+
+        /// Why, for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+
+        /// The server.
+        #[command(flatten)]
+        server: ServerArguments,
+    },
 }
 
 /// The commands for operators.
@@ -170,13 +235,17 @@ pub enum OperatorCommand {
     #[command(after_long_help = AFTER)]
     Gateways(Watched),
 
-    /// Show the audit log, newest first
+    /// Show the audit log, newest first, or verify it
     #[command(after_long_help = AFTER)]
     Audit(Box<AuditArguments>),
 
     /// Show the current user and role
     #[command(after_long_help = AFTER)]
     Me(ServerArguments),
+
+    /// List and end the sessions of the dashboard
+    #[command(subcommand, after_long_help = AFTER)]
+    Session(SessionCommand),
 
     /// Create, list and revoke tokens, directly in the store
     #[command(subcommand, after_long_help = super::token::AFTER)]

@@ -51,7 +51,7 @@ server in --server or LATCHKEY_SERVER.
 
 Exit codes:
   0  done, now or before
-  1  not done: live, changed, refused, not_found, or you did not confirm
+  1  not done: live, changed, refused, not_found, needs_approval, or you did not confirm
   2  wrong usage, or the server rejected the request (4xx)
   3  the server or its store is unavailable (5xx); nothing was changed
   4  a change was sent, and its result is unknown

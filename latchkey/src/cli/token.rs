@@ -25,6 +25,13 @@ pub enum TokenCommand {
     /// Revoke a token
     #[command(after_long_help = AFTER)]
     Revoke(RevokeArguments),
+
+    /// Accept the listed tokens again, after the store has lost data
+    ///
+    /// The store may also have lost that you revoked a token. Check `latchkey token list`, and revoke
+    /// it again first.
+    #[command(after_long_help = AFTER)]
+    Confirm(StoreArguments),
 }
 
 /// The store, with the same settings as for `serve`.
@@ -65,6 +72,10 @@ pub struct CreateArguments {
     #[arg(long)]
     pub bodies: bool,
 
+    /// Limit it to this namespace. Repeat it for several [default: all]
+    #[arg(long = "namespace", value_name = "NAME", value_parser = namespace)]
+    pub namespaces: Vec<String>,
+
     /// How long the token is valid, for example 12h or 90d, or `never`
     #[arg(long, value_name = "TIME", default_value = "90d", value_parser = life)]
     pub expires: Life,
@@ -77,6 +88,13 @@ pub struct CreateArguments {
 /// How long a token is valid, if it expires.
 #[derive(Clone, Copy, Debug)]
 pub struct Life(pub Option<Duration>);
+
+fn namespace(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() || text.len() > 128 || text.contains(char::is_control) {
+        return Err("write the `namespace` of the filter's configuration");
+    }
+    if text.contains(',') { Err("repeat --namespace for each one") } else { Ok(text.to_owned()) }
+}
 
 fn life(text: &str) -> Result<Life, humantime::DurationError> {
     if text == "never" {

@@ -11,8 +11,8 @@ use latchkey_api::Named as _;
 use latchkey_api::actions::{Effect, KeyAction};
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::operations::{
-    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Selected,
-    SuppliedResponse,
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Proposal,
+    Selected, SuppliedResponse,
 };
 
 use super::deprecated::Results;
@@ -22,7 +22,7 @@ use super::key_table::{short, table};
 use super::table::Table;
 use super::{find, print, print_json, show, terminal, text};
 use crate::cli::keys::{
-    ChangeArguments, DeleteArguments, ReleaseArguments, ResolveArguments, Which,
+    ApproveArguments, ChangeArguments, DeleteArguments, ReleaseArguments, ResolveArguments, Which,
 };
 
 /// What to do after an unknown result.
@@ -65,15 +65,59 @@ pub(super) fn delete(arguments: &DeleteArguments) -> Result<(), Failure> {
     let filters = crate::cli::keys::Filters { client: client.clone(), ..Default::default() };
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
-    several(&which, change, KeyAction::Delete, false, "", |client, mut keys, reason| {
-        // The API deletes one key at a time, and so does this command.
-        let Some(Selected { identity, seen }) = keys.pop() else {
-            return Err(Failure::NotDone("No matching keys.".to_owned()));
-        };
-        let path = format!("/keys/{identity}/{}", KeyAction::Delete.name());
-        let operated = client.post(&path, &Forget { seen, reason })?;
-        Ok(BulkOperated { results: vec![operated] })
-    })
+    several(&which, change, KeyAction::Delete, false, "", forget)
+}
+
+/// The API deletes one key at a time, and so does the command.
+fn forget(
+    client: &Client,
+    mut keys: Vec<Selected>,
+    reason: String,
+) -> Result<BulkOperated, Failure> {
+    let Some(Selected { identity, seen }) = keys.pop() else {
+        return Err(Failure::NotDone("No matching keys.".to_owned()));
+    };
+    let path = format!("/keys/{identity}/{}", KeyAction::Delete.name());
+    let operated = client.post(&path, &Forget { seen, reason })?;
+    Ok(BulkOperated { results: vec![operated] })
+}
+
+/// `keys approve`.
+pub(super) fn approve(
+    ApproveArguments { key, client: of_client, proposal: id, change }: &ApproveArguments,
+) -> Result<(), Failure> {
+    terminal::check(change)?;
+    let client = Client::new(&change.server)?;
+    let filters = crate::cli::keys::Filters { client: of_client.clone(), ..Default::default() };
+    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
+    let identity =
+        find::selected(&client, &which)?.0.pop().map(|it| it.identity).unwrap_or_default();
+    let detail = find::detail(&client, &identity, None)?.body;
+    let Some(proposal) = &detail.proposal else {
+        let why = "No change of this key waits for approval. A proposal ends after three days, with its author's token, or when the key changes.";
+        return Err(Failure::NotDone(why.to_owned()));
+    };
+    if id.as_ref().is_some_and(|it| *it != show::proposal_id(proposal)) {
+        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    }
+    let action = proposal.key_action();
+    let Proposal { seen, force, status, response, .. } = proposal.clone();
+    crate::say_aside(
+        &(show::all(&detail) + &plan(std::slice::from_ref(&detail.summary), action, force)),
+    );
+    let (keys, reason) = (vec![Selected { identity, seen }], terminal::reason(change)?);
+    terminal::confirm(change)?;
+    let operated: Result<BulkOperated, _> = match (action, status) {
+        (KeyAction::Delete, _) => forget(&client, keys, reason),
+        (_, Some(status)) => {
+            client.post("/keys/resolve", &BulkResolve { keys, reason, force, status, response })
+        }
+        (_, None) => client.post("/keys/release", &BulkRelease { keys, reason, force }),
+    };
+    let results = operated.map_err(unknown)?.results;
+    report(&results, change.server.json);
+    is_done(action, &results)
 }
 
 /// Changes the keys, up to [`BULK_MAX`] with each call of `send`.

@@ -69,7 +69,9 @@ impl Failure {
         let code = serde_json::from_value(Value::from(slug)).ok();
         let title = field("title").unwrap_or("Request failed");
         let request = field("request").unwrap_or_default();
-        let remedy = code.and_then(remedy).map(|it| format!(" {it}")).unwrap_or_default();
+        // The server names a command only if it knows a better remedy.
+        let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey token confirm`"));
+        let remedy = remedy.map(|it| format!(" {it}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));
         Some(Self::Refused { status, code, message })
@@ -104,8 +106,8 @@ const fn remedy(code: Code) -> Option<&'static str> {
              token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file.",
         ),
         Code::Forbidden => Some(
-            "`latchkey me` shows your role. To change keys, create a token with `latchkey token \
-             create --role operator`.",
+            "`latchkey me` shows your role and namespaces. To change keys, you need a token from \
+             `latchkey token create --role operator` for their namespace.",
         ),
         Code::NotFound => Some(
             "If the server has a base path (admin_base_path), add it to --server: \

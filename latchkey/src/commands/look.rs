@@ -49,6 +49,7 @@ pub(super) fn me(server: &ServerArguments) -> Result<(), Failure> {
             ("token", me.actor),
             ("role", me.role.name().to_owned()),
             ("can see bodies", text::yes_no(me.may_see_bodies)),
+            ("namespaces", text::namespaces(&me.namespaces)),
             ("server read-only", text::yes_no(me.read_only)),
             ("environment", me.environment),
             ("server version", me.version),
@@ -112,7 +113,7 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
         let mut cells = vec![
             entry.number.to_string(),
             text::time(entry.at_us),
-            entry.actor.clone(),
+            entry.who(),
             entry.address.clone(),
             format!("{}{force}", entry.action.name()),
             subject,
@@ -147,7 +148,9 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::Restore
             | Action::Settle
             | Action::RaiseBudget
-            | Action::ShareReport,
+            | Action::ShareReport
+            | Action::EndSession
+            | Action::ConfirmTokens,
         ) => "done",
     }
 }

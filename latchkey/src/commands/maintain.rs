@@ -29,11 +29,12 @@ pub(super) async fn run(command: &StoreCommand) -> Result<(), Failure> {
 async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Result<(), Failure> {
     let reason = terminal::valid_reason(reason)?;
     let (driver, location) = store::open(arguments, Absent::Tell).await?;
+    let log = store::audit_log(&driver, arguments)?;
     let failed = |error| opened::failure(&location, &error);
     let seen = loss::status(&driver).await.map_err(failed)?.loss;
     let mut text = format!("{location} has no loss to acknowledge.\n");
     if let Some(seen) = &seen {
-        let status = acknowledge_loss(&driver, &store::actor(), seen.until_us, &reason).await;
+        let status = acknowledge_loss(&driver, &log, &store::actor(), seen.until_us, &reason).await;
         if let Some(more) = status.map_err(failed)?.loss {
             let advice = "It is still losing data. Check that all servers use the same store.";
             return Err(Failure::NotDone(format!("{} {advice}", loss::sentence(&more))));

@@ -2,6 +2,8 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
+use latchkey_api::operations::Proposal;
+use sha2::{Digest as _, Sha256};
 
 use super::table::{Table, fields};
 use super::text;
@@ -22,7 +24,22 @@ pub(super) fn all(detail: &KeyDetail) -> String {
             response.status
         );
     }
+    if let Some(proposal) = &detail.proposal {
+        output +=
+            &format!("\nWaiting for a second operator: {}\n", text::shown(&proposal.sentence()));
+        for line in proposal.response_text().unwrap_or_default().lines() {
+            output += &format!("  {}\n", text::shown(line));
+        }
+        output += &format!("Proposal id: {}\n", proposal_id(proposal));
+    }
     output
+}
+
+/// Names all that a proposal says. It is long enough that its author cannot make two with one id.
+pub(super) fn proposal_id(proposal: &Proposal) -> String {
+    // Texts and numbers serialise.
+    let digest = Sha256::digest(serde_json::to_vec(proposal).unwrap_or_default());
+    latchkey_core::hex::encode(&digest[..16])
 }
 
 fn facts(detail: &KeyDetail) -> String {

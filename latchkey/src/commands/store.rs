@@ -7,8 +7,8 @@ use latchkey_state::{Driver, StoreUrl};
 
 use super::failure::Failure;
 use crate::cli::token::StoreArguments;
-use crate::config::{process_variables, resolve_store};
-use latchkey_admin_api::Actor;
+use crate::config::{process_variables, resolve_secrets, resolve_store};
+use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
 
 /// What to do if the store is a file that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,17 @@ pub(super) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Store
 
 /// Who runs these commands, in the audit log.
 pub(super) fn actor() -> Actor {
-    Actor::without_token("command line", "local")
+    Actor::without_token("command line", COMMAND_ADDRESS)
+}
+
+/// The audit log of `driver`, with the secret that the server's settings name.
+pub(super) fn audit_log(
+    driver: &Arc<Driver>,
+    arguments: &StoreArguments,
+) -> Result<AuditLog, Failure> {
+    let secrets =
+        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+    Ok(AuditLog::new(Arc::clone(driver), secrets))
 }
 
 /// Runs a command that opens a store.

@@ -15,9 +15,13 @@ use super::{print, print_json, store, text};
 use crate::cli::token::{CreateArguments, RevokeArguments, StoreArguments, TokenCommand};
 use crate::config::{process_variables, resolve_secrets};
 use latchkey_admin_api::{
-    GatewaySecrets, Signer, append_to_audit_log, audit_entry, create_token, parse_token,
-    remove_token, token_texts,
+    AuditLog, GatewaySecrets, Rights, Signer, audit_entry, create_token, parse_token, remove_token,
+    token_infos, token_texts,
 };
+
+/// What to do about tokens [in doubt](in_doubt).
+pub(super) const IN_DOUBT: &str = "The store may have lost that you revoked a token, so servers reject those from before \
+    the loss. Revoke it again with `latchkey token revoke ID`, then run `latchkey token confirm`.";
 
 /// A new token, for programs.
 #[derive(Serialize)]
@@ -33,16 +37,19 @@ pub(super) async fn run(command: &TokenCommand) -> Result<(), Failure> {
         TokenCommand::Create(arguments) => create(arguments).await,
         TokenCommand::List(store) => list(store).await,
         TokenCommand::Revoke(arguments) => revoke(arguments).await,
+        TokenCommand::Confirm(store) => confirm(store).await,
     }
 }
 
 async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
-    let CreateArguments { name, role, bodies, expires, store } = arguments;
+    let CreateArguments { name, role, bodies, namespaces, expires, store } = arguments;
     let (opened, location) = store::open(store, store::Absent::Make).await?;
     let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), &process_variables())?;
     let signer = secrets.signer().await;
-    let (info, secret) = create_token(&opened, &signer, name, *role, *bodies, expires.0).await?;
-    if let Err(error) = audit(&opened, Action::CreateToken, &info).await {
+    let rights = Rights { role: *role, may_see_bodies: *bodies, namespaces: namespaces.clone() };
+    let log = store::audit_log(&opened, store)?;
+    let (info, secret) = create_token(&opened, &signer, name, rights, expires.0).await?;
+    if let Err(error) = audit(&opened, &log, Action::CreateToken, &info).await {
         // No token without an entry in the audit log.
         let removed = remove_token(&opened, &info.id).await;
         let rest = match removed {
@@ -87,19 +94,65 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
         print_json(&serde_json::to_string(&TokenList { tokens }).unwrap_or_default());
         return Ok(());
     }
-    let mut table = Table::new(&["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES"]);
+    let mut table =
+        Table::new(&["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES", "NAMESPACES"]);
     for token in tokens {
         let (bodies, role) = (text::yes_no(token.may_see_bodies), token.role.name().to_owned());
         let (created, expires) = (text::time(token.created_at_us), expiry(&token));
-        table.add([token.id, token.name, role, bodies, created, expires]);
+        table.add([
+            token.id,
+            token.name,
+            role,
+            bodies,
+            created,
+            expires,
+            text::namespaces(&token.namespaces),
+        ]);
     }
     table.print(&format!("No tokens in {location}.\n"));
+    if !in_doubt(&opened).await?.is_empty() {
+        crate::say_aside(&format!("{IN_DOUBT}\n"));
+    }
     Ok(())
+}
+
+async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
+    let (opened, location) = store::open(arguments, store::Absent::Tell).await?;
+    let (log, tokens) = (store::audit_log(&opened, arguments)?, in_doubt(&opened).await?);
+    for token in &tokens {
+        audit(&opened, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
+    }
+    if !tokens.is_empty() {
+        opened
+            .change_stamps(|stamp, _| stamp.doubts_tokens_before_us = 0)
+            .await
+            .map_err(unavailable)?;
+    }
+    crate::say_aside(&match tokens.len() {
+        0 => format!("No token in {location} needs to be confirmed.\n"),
+        count => format!(
+            "Confirmed tokens in {location}: {count}. Servers accept them within two seconds.\n"
+        ),
+    });
+    if arguments.json {
+        print_json(&serde_json::to_string(&TokenList { tokens }).unwrap_or_default());
+    }
+    Ok(())
+}
+
+/// The tokens that servers reject until you confirm them.
+pub(super) async fn in_doubt(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
+    let stamps = driver.stamps().await.map_err(unavailable)?;
+    let before_us = stamps.iter().map(|it| it.doubts_tokens_before_us).max().unwrap_or(0);
+    let mut tokens = token_infos(driver).await.map_err(unavailable)?;
+    tokens.retain(|it| it.created_at_us < before_us);
+    Ok(tokens)
 }
 
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
     let RevokeArguments { id, store } = arguments;
     let (opened, location) = store::open(store, store::Absent::Tell).await?;
+    let log = store::audit_log(&opened, store)?;
     let known = all(&opened).await?.into_iter().find(|token| token.id == *id);
     if !remove_token(&opened, id).await.map_err(unavailable)? {
         return Err(Failure::NotDone(format!(
@@ -113,10 +166,11 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
         name: String::new(),
         role: Role::Viewer,
         may_see_bodies: false,
+        namespaces: Vec::new(),
         created_at_us: 0,
         expires_at_us: None,
     });
-    audit(&opened, Action::RevokeToken, &info).await.map_err(|error| {
+    audit(&opened, &log, Action::RevokeToken, &info).await.map_err(|error| {
         Failure::Unreachable(format!("Token {id} is revoked, but not in the audit log: {error}."))
     })?;
     crate::say_aside(&format!(
@@ -144,14 +198,19 @@ pub(super) async fn all(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
     Ok(all)
 }
 
-async fn audit(driver: &Driver, action: Action, token: &TokenInfo) -> Result<(), StoreError> {
+async fn audit(
+    driver: &Driver,
+    log: &AuditLog,
+    action: Action,
+    token: &TokenInfo,
+) -> Result<(), StoreError> {
     let entry = AuditEntry {
         phase: Phase::Outcome,
         reason: format!("{} ({})", token.name, may(token)),
         subject: Some(token.id.clone()),
         ..audit_entry(driver, &store::actor(), action)
     };
-    append_to_audit_log(driver, &[entry]).await.map(drop)
+    log.append(&[entry]).await.map(drop)
 }
 
 fn expiry(token: &TokenInfo) -> String {
@@ -161,7 +220,8 @@ fn expiry(token: &TokenInfo) -> String {
 /// What a token's bearer may do, in words.
 fn may(token: &TokenInfo) -> String {
     let bodies = if token.may_see_bodies { ", can see bodies" } else { "" };
-    format!("{}{bodies}", token.role.name())
+    let only = if token.namespaces.is_empty() { "" } else { ", only in " };
+    format!("{}{bodies}{only}{}", token.role.name(), text::shown(&token.namespaces.join(", ")))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]

@@ -21,8 +21,8 @@ pub fn process_variables() -> Variables {
 }
 
 /// The variables that other commands and gateways read, or that hold secrets.
-const OTHER_VARIABLES: [&str; 7] =
-    ["ADMIN_TOKEN", "CA_FILE", "CONFIG", "ENVOY", "SECRET", "SERVER", "TOKEN"];
+const OTHER_VARIABLES: [&str; 8] =
+    ["ADMIN_TOKEN", "API_KEYS", "CA_FILE", "CONFIG", "ENVOY", "SECRET", "SERVER", "TOKEN"];
 
 /// The variables that look like settings, but are unknown. A misspelt one can turn a protection off.
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {

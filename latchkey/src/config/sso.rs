@@ -53,10 +53,15 @@ fn issuer_url(text: &str) -> Result<IssuerUrl, String> {
 fn group(text: &str) -> Result<(String, Rights), String> {
     let invalid = || {
         format!(
-            "invalid group {text:?}. Write GROUP=viewer or GROUP=operator, and +bodies if needed."
+            "invalid group {text:?}. Write GROUP=viewer or GROUP=operator, then +bodies and @NAMESPACE if needed."
         )
     };
     let (group, rights) = text.trim().rsplit_once('=').ok_or_else(invalid)?;
+    let (rights, namespaces) = match rights.split_once('@') {
+        Some((_, "")) => return Err(invalid()),
+        Some((rights, namespace)) => (rights, vec![namespace.to_owned()]),
+        None => (rights, Vec::new()),
+    };
     let (role, may_see_bodies) = match rights.split_once('+') {
         Some((role, "bodies")) => (role, true),
         Some(_) => return Err(invalid()),
@@ -66,5 +71,5 @@ fn group(text: &str) -> Result<(String, Rights), String> {
     if group.is_empty() {
         return Err(invalid());
     }
-    Ok((group.to_owned(), Rights { role, may_see_bodies }))
+    Ok((group.to_owned(), Rights { role, may_see_bodies, namespaces }))
 }

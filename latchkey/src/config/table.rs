@@ -56,7 +56,7 @@ pub(super) const SETTINGS: [(&str, &str, &str, &str); 29] = [
         "admin_oidc_groups",
         "GROUPS",
         "",
-        "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer`",
+        "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
     ),
     ("audit_retention_days", "DAYS", "400", "How long the audit log is kept"),
     ("statistics", "BOOLEAN", "true", "Keep statistics by rule and client for a day"),

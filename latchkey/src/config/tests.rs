@@ -313,11 +313,14 @@ fn single_sign_on_needs_a_provider_a_client_and_groups() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let secret = ("LATCHKEY_ADMIN_OIDC_CLIENT_SECRET_FILE", file.path().to_str().unwrap());
     let id = ("LATCHKEY_ADMIN_OIDC_CLIENT_ID", "latchkey");
-    let groups = ("LATCHKEY_ADMIN_OIDC_GROUPS", "sre=viewer,cn=dba=operator+bodies");
+    let groups = ("LATCHKEY_ADMIN_OIDC_GROUPS", "sre=viewer,cn=dba=operator+bodies@cards");
     let issuer = ["--admin-oidc-issuer", "https://login.example"];
     let sso = config(&issuer, &[id, secret, groups], None).unwrap().admin.unwrap().settings.sso;
-    let rights = |role, may_see_bodies| Rights { role, may_see_bodies };
-    let wanted = [("sre", rights(Role::Viewer, false)), ("cn=dba", rights(Role::Operator, true))];
+    let rights = Rights::everywhere;
+    let wanted = [
+        ("sre", rights(Role::Viewer, false)),
+        ("cn=dba", Rights { namespaces: vec!["cards".to_owned()], ..rights(Role::Operator, true) }),
+    ];
     assert_eq!(sso.unwrap().groups, wanted.map(|(name, rights)| (name.to_owned(), rights)));
     let error = |issuer: &str, variables: &[(&str, &str)]| {
         error(&["--admin-oidc-issuer", issuer], variables, None)
@@ -333,8 +336,8 @@ fn single_sign_on_needs_a_provider_a_client_and_groups() {
     admin_oidc_groups (from LATCHKEY_ADMIN_OIDC_GROUPS): set admin_oidc_issuer, too.
     admin_oidc_issuer (from --admin-oidc-issuer): set admin_oidc_groups, too.
     admin_oidc_issuer (from --admin-oidc-issuer): invalid address "http://login.example". Write its issuer, for example https://login.example/realms/bank.
-    admin_oidc_groups (from LATCHKEY_ADMIN_OIDC_GROUPS): invalid group "dba=admin". Write GROUP=viewer or GROUP=operator, and +bodies if needed.
-    admin_oidc_groups (from LATCHKEY_ADMIN_OIDC_GROUPS): invalid group "sre=viewer+all". Write GROUP=viewer or GROUP=operator, and +bodies if needed.
+    admin_oidc_groups (from LATCHKEY_ADMIN_OIDC_GROUPS): invalid group "dba=admin". Write GROUP=viewer or GROUP=operator, then +bodies and @NAMESPACE if needed.
+    admin_oidc_groups (from LATCHKEY_ADMIN_OIDC_GROUPS): invalid group "sre=viewer+all". Write GROUP=viewer or GROUP=operator, then +bodies and @NAMESPACE if needed.
     "#);
 }
 

@@ -3,8 +3,10 @@
 //! If there is no room, a new connection replaces the oldest one without an authenticated request.
 //! So strangers cannot keep gateways or operators out. Operators also replace each other, so that one
 //! of them cannot keep the others out. Gateways wait instead, because they need their connections.
+//! An address that floods the listener only replaces its own connections, and delays no other.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,7 +19,13 @@ use tracing::warn;
 const GATEWAYS_MAX: u32 = 16_384;
 
 /// The maximum without an authenticated request. An unfinished TLS greeting takes 90 kB.
-const STRANGERS_MAX: usize = 1_024;
+const STRANGERS_MAX: usize = 768;
+
+/// The same for the admin API, where one takes up to 250 kB with HTTP/2.
+const ADMIN_STRANGERS_MAX: usize = 128;
+
+/// An address with more of them loses one at once, unless a gateway or an operator has used it.
+const FLOOD: usize = 64;
 
 /// How long such a connection keeps its place. When a fleet connects at once, gateways must not replace
 /// each other.
@@ -55,10 +63,19 @@ pub(super) struct Connections {
 /// Connections without an authenticated request, the oldest first. May also contain others.
 #[derive(Debug, Default)]
 pub(super) struct Strangers {
-    all: VecDeque<(Arc<Caller>, AbortHandle, Instant)>,
-    /// Those that turned out to be known.
+    all: VecDeque<Connection>,
+    /// Those that turned out to be known, and all addresses that such connections had.
     known: VecDeque<AbortHandle>,
+    known_addresses: HashSet<Option<IpAddr>>,
     warned: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Connection {
+    caller: Arc<Caller>,
+    address: Option<IpAddr>,
+    task: AbortHandle,
+    since: Instant,
 }
 
 // === impl Limits ===
@@ -89,7 +106,8 @@ impl Connections {
 
     /// Waits for room for another connection, and makes room if a stranger has it.
     pub(super) async fn enter(&self, strangers: &mut Strangers) -> Option<OwnedSemaphorePermit> {
-        let is_crowded = strangers.are_too_many().await;
+        let most = if self.replaces_known { ADMIN_STRANGERS_MAX } else { STRANGERS_MAX };
+        let is_crowded = strangers.are_too_many(most).await;
         if is_crowded || self.free.available_permits() == 0 {
             let closed = strangers.close_oldest(self.replaces_known && !is_crowded);
             if strangers.warned.is_none_or(|it| it.elapsed() > WARN) {
@@ -111,35 +129,68 @@ impl Connections {
 
 impl Strangers {
     /// Adds a connection to a listener that now has `connections`.
-    pub(super) fn add(&mut self, caller: Arc<Caller>, task: AbortHandle, connections: usize) {
-        self.all.push_back((caller, task, Instant::now()));
+    pub(super) fn add(
+        &mut self,
+        (caller, address): (Arc<Caller>, Option<IpAddr>),
+        task: AbortHandle,
+        connections: usize,
+    ) {
+        self.all.push_back(Connection { caller, address, task, since: Instant::now() });
         if self.all.len() + self.known.len() > 2 * connections + 64 {
-            self.all.retain(|(_, task, _)| !task.is_finished());
+            self.sort();
             self.known.retain(|task| !task.is_finished());
         }
     }
 
-    /// Whether the oldest one has to go. Waits while it is young.
-    async fn are_too_many(&mut self) -> bool {
-        while self.all.len() >= STRANGERS_MAX {
-            self.all.retain(|(caller, task, _)| {
-                let is_known = caller.is_known();
-                self.known.extend(is_known.then(|| task.clone()));
-                !is_known && !task.is_finished()
-            });
-            match self.all.front().filter(|_| self.all.len() >= STRANGERS_MAX) {
-                Some((.., since)) if since.elapsed() > STRANGER_GRACE => return true,
-                Some(_) => tokio::time::sleep(STRANGER_GRACE / 50).await,
-                None => {}
+    /// Leaves only open connections of strangers in `all`.
+    fn sort(&mut self) {
+        if self.known_addresses.len() > GATEWAYS_MAX as usize {
+            self.known_addresses.clear();
+        }
+        self.all.retain(|it| {
+            let is_known = it.caller.is_known();
+            if is_known {
+                self.known.push_back(it.task.clone());
+                self.known_addresses.insert(it.address);
             }
+            !is_known && !it.task.is_finished()
+        });
+    }
+
+    /// Whether the first one has to go: that of a flood, or else the oldest. Waits while that is young.
+    async fn are_too_many(&mut self, most: usize) -> bool {
+        while self.all.len() >= most {
+            self.sort();
+            if self.all.len() < most {
+                break;
+            }
+            if let Some(flooding) = self.oldest_of_flood().and_then(|at| self.all.remove(at)) {
+                self.all.push_front(flooding);
+                return true;
+            }
+            if self.all.front().is_some_and(|it| it.since.elapsed() > STRANGER_GRACE) {
+                return true;
+            }
+            tokio::time::sleep(STRANGER_GRACE / 50).await;
         }
         false
+    }
+
+    fn oldest_of_flood(&self) -> Option<usize> {
+        let mut counts = HashMap::<_, (usize, usize)>::new();
+        for (at, it) in self.all.iter().enumerate() {
+            counts.entry(it.address).or_insert((0, at)).0 += 1;
+        }
+        counts.retain(|address, (count, _)| {
+            *count > FLOOD && !self.known_addresses.contains(address)
+        });
+        counts.into_values().max().map(|(_, at)| at)
     }
 
     /// Closes the oldest connection without an authenticated request. If there is none, closes the oldest
     /// one at all, if that is allowed.
     fn close_oldest(&mut self, also_known: bool) -> bool {
-        while let Some((caller, task, _)) = self.all.pop_front() {
+        while let Some(Connection { caller, task, .. }) = self.all.pop_front() {
             if caller.is_known() {
                 self.known.push_back(task);
             } else if !task.is_finished() {
@@ -182,6 +233,24 @@ mod tests {
         assert_eq!(ended(true, [true; 4]).await, [true, false, false, false]);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_from_one_address_delays_and_replaces_no_other_connection() {
+        let (connections, mut strangers) =
+            (Connections::none(GATEWAYS_MAX, false), Strangers::default());
+        let (began, mut tasks) = (tokio::time::Instant::now(), Vec::new());
+        for number in 0..2 * STRANGERS_MAX {
+            connections.enter(&mut strangers).await;
+            let task = tokio::spawn(std::future::pending::<()>());
+            let address = IpAddr::from([127, 0, 0, if number == 0 { 1 } else { 2 }]);
+            strangers.add((Arc::default(), Some(address)), task.abort_handle(), number);
+            tasks.push(task);
+        }
+        while !tasks[1].is_finished() {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!((tasks[0].is_finished(), began.elapsed()), (false, Duration::ZERO));
+    }
+
     /// Which connections were closed for others, with room for three.
     async fn ended<const N: usize>(replaces_known: bool, known: [bool; N]) -> Vec<bool> {
         let connections = Connections::none(3, replaces_known);
@@ -197,7 +266,7 @@ mod tests {
             if known {
                 caller.accept();
             }
-            strangers.add(caller, task.abort_handle(), connections.count());
+            strangers.add((caller, None), task.abort_handle(), connections.count());
             tasks.push(task);
         }
         tasks.iter().map(|task| task.is_finished()).collect()

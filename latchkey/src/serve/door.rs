@@ -138,7 +138,11 @@ impl Door {
             });
             let caller = Arc::new(Caller::default());
             let serving = converse(stream, tls, caller.clone(), served, stop.clone(), permit);
-            strangers.add(caller, tokio::spawn(serving).abort_handle(), connections.count());
+            strangers.add(
+                (caller, peer.0),
+                tokio::spawn(serving).abort_handle(),
+                connections.count(),
+            );
         }
         drop(listener);
         connections.gone().await;

@@ -117,6 +117,15 @@ pub(super) async fn flush(endpoint: Endpoint) {
     }
 }
 
+/// Remembers which tokens are revoked, and writes them again if the store has lost that.
+pub(super) async fn revoked(driver: Arc<Driver>) {
+    let mut due = every(PROBE_INTERVAL);
+    loop {
+        due.tick().await;
+        report(driver.revoked_tokens().await.map(drop));
+    }
+}
+
 /// Writes the namespaces of gateways to the store.
 pub(super) async fn namespaces(endpoint: Endpoint, driver: Arc<Driver>) {
     let (mut due, mut known) = (every(FLUSH_INTERVAL), BTreeSet::new());

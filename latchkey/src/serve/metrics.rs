@@ -140,7 +140,7 @@ impl Metrics {
         let (counts, held, refusals, space, tokens) = tokio::join!(
             timeout(STORE_TIMEOUT, self.driver.counts()),
             timeout(STORE_TIMEOUT, self.held.by_rule()),
-            timeout(STORE_TIMEOUT, Refusals::read(&self.driver)),
+            timeout(STORE_TIMEOUT, Refusals::read(&self.driver, None)),
             timeout(STORE_TIMEOUT, self.driver.space()),
             timeout(STORE_TIMEOUT, token_infos(&self.driver)),
         );

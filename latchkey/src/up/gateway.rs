@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use latchkey_check::{Document, Endpoint, Values, human, local, variables};
+use latchkey_check::{Document, Endpoint, Values, human, local, needs_api_key, variables};
 
 use super::addresses::{chosen, free, reachable, service};
 use super::child::log;
 use super::sample;
 use crate::cli::up::UpArguments;
 use crate::embedded::{FILTER, FILTER_FILE};
-use crate::environment;
+use crate::{api_keys, environment};
 
 pub(super) const ENVOY_FILE: &str = "envoy.yaml";
 
@@ -27,7 +27,8 @@ pub(super) struct Gateway {
     pub(super) envoy_admin: SocketAddr,
     /// The filter's secrets, then its token, each with the name of its variable.
     pub(super) variables: Vec<(String, String)>,
-    pub(super) needs_api_key: bool,
+    /// If a rule wants the client's name.
+    pub(super) api_key: Option<String>,
 }
 
 impl Gateway {
@@ -59,7 +60,13 @@ impl Gateway {
         }
         let endpoint = |it: SocketAddr| Endpoint { host: it.ip().to_string(), port: it.port() };
         let filter = FILTER_FILE.to_owned();
+        let needs_key = needs_api_key(Some(&rules));
+        let api_keys = needs_key.then(|| api_keys::find(listen, Some(&folder))).transpose();
+        let api_keys = api_keys.map_err(anyhow::Error::msg)?.unwrap_or_default();
+        let api_key =
+            needs_key.then(|| api_keys.first().map_or("acme-demo-key", |it| &it.1).to_owned());
         let values = Values {
+            api_keys,
             listen,
             upstream: endpoint(upstream),
             state: endpoint(state),
@@ -84,18 +91,8 @@ impl Gateway {
             envoy.findings.exit_code(false) == 0,
             "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
         );
-        let (variables, needs_api_key) =
-            (names.into_iter().zip(secrets).collect(), envoy.needs_api_key);
-        Ok(Self {
-            folder,
-            listen,
-            upstream,
-            state,
-            dashboard,
-            envoy_admin,
-            variables,
-            needs_api_key,
-        })
+        let variables = names.into_iter().zip(secrets).collect();
+        Ok(Self { folder, listen, upstream, state, dashboard, envoy_admin, variables, api_key })
     }
 }
 

@@ -1,5 +1,8 @@
 //! Creating, listing and revoking tokens.
 
+use std::io::Write as _;
+
+use latchkey_harness::latchkey::http::{answer, connect};
 use latchkey_harness::wait::eventually;
 
 use crate::world::{World, home};
@@ -83,4 +86,55 @@ fn token_commands_use_the_servers_store() {
     assert!(!away.err.contains("hunter2"), "{away:?}");
     let wrong = home.run(&["token", "list", "--store", "postgres:x"], &[]).code(2);
     assert!(wrong.err.contains("store (from --store)"), "{wrong:?}");
+}
+
+#[test]
+fn a_second_operator_approves_what_the_first_has_proposed() {
+    let world = World::start();
+    world.hold("order-1");
+    world.retry_under("order-1", |it| it.second_person = true);
+    let ben = world.home.token("ben", "operator");
+    let line = |command| ["keys", command, "order-1", "--reason", "not charged", "--yes"];
+    let as_ben =
+        |id: &str| world.run_as(&ben, &[&line("approve")[..], &["--proposal", id]].concat(), "");
+    let id = || {
+        let shown = world.run(&["keys", "show", "order-1"]).ok().out;
+        shown.lines().find_map(|it| it.strip_prefix("Proposal id: ")).unwrap().to_owned()
+    };
+    assert!(as_ben("0").code(1).err.contains("No change"));
+    world.run(&[&line("resolve")[..], &["--status", "201"]].concat()).code(1);
+    let replaced = id();
+    assert!(world.run(&line("release")).code(1).out.contains("has replaced it"));
+    assert!(world.run(&line("release")).code(1).out.contains("your own proposal"));
+    assert!(world.run_as(&ben, &line("approve"), "").code(2).err.contains("--proposal"));
+    assert!(as_ben(&replaced).code(1).err.contains("A different proposal"));
+    let approved = as_ben(&id()).ok();
+    assert!(approved.err.contains("anna wants to let the next retry run"), "{approved:?}");
+    assert!(world.run(&["audit"]).ok().out.contains("ben, approving anna"));
+}
+
+#[test]
+fn a_token_of_another_namespace_finds_no_key() {
+    let world = World::start();
+    world.hold("order-1");
+    let line = ["token", "create", "--name", "carla", "--role", "operator", "--namespace", "cards"];
+    let carla = world.home.run(&line, &[]).ok().out;
+    world.run_as(carla.trim(), &["keys", "show", "order-1"], "").code(1);
+    assert!(world.home.run(&["token", "list"], &[]).ok().out.contains("cards"));
+}
+
+#[test]
+fn the_sessions_of_a_user_are_listed_and_ended() {
+    let world = World::start();
+    let body = format!(r#"{{"token": "{}"}}"#, world.home.token("vic", "viewer"));
+    for _ in 0..2 {
+        let mut stream = connect(world.server.admin).unwrap();
+        let head = "POST /api/v1/session HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-type: application/json";
+        write!(stream, "{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+        assert_eq!(answer(stream).status, 200);
+    }
+    assert_eq!(world.run(&["session", "list"]).ok().out.matches("vic").count(), 2);
+    let end = ["session", "end", "vic", "--reason", "has left"];
+    world.run(&end).ok();
+    world.run(&end).code(1);
 }

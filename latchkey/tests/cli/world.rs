@@ -88,10 +88,14 @@ impl World {
 
     /// Another attempt with `key`.
     pub(crate) fn retry(&self, key: &str) {
-        self.filter(
-            key,
-            FilterEvent::Claim(Claim { execution: ExecutionId([99; 16]), ..claim(key) }),
-        );
+        self.retry_under(key, |_| {});
+    }
+
+    /// The same after a change of the rule.
+    pub(crate) fn retry_under(&self, key: &str, change: impl FnOnce(&mut Terms)) {
+        let mut claim = Claim { execution: ExecutionId([99; 16]), ..claim(key) };
+        change(&mut claim.terms);
+        self.filter(key, FilterEvent::Claim(claim));
     }
 
     fn filter(&self, key: &str, event: FilterEvent) -> Reply {
@@ -133,6 +137,7 @@ fn claim(key: &str) -> Claim {
             ttl_us: HOUR_US,
             held_ttl_us: HOUR_US,
             derives_key: None,
+            second_person: false,
         },
         subject: Subject {
             namespace: "prod".to_owned(),

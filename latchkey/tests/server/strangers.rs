@@ -1,10 +1,12 @@
 //! Connections of strangers on a server that may open few files.
 
-use std::io::{Read as _, Write as _};
+use std::collections::VecDeque;
+use std::io::{Read as _, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
-use latchkey_harness::latchkey::http::connect;
+use latchkey_harness::latchkey::http::{batch_head, connect};
 use latchkey_harness::latchkey::{Home, Server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -67,31 +69,76 @@ fn strangers_get_one_response_for_each_connection() {
     assert!(response.contains("connection: close"), "{response}");
 }
 
-/// Sends `unfinished` on thousands of connections, and checks memory after a gateway was served.
-pub(crate) fn take_little_memory(server: &Server, unfinished: &[u8], gateway: impl Fn()) {
+/// 10,000 strangers each `hold` what they can, on all listeners in turn, while `gateway` is served.
+pub(crate) fn take_little_memory<T>(
+    server: &Server,
+    hold: impl Fn(SocketAddr, usize) -> T,
+    gateway: impl Fn(),
+) {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
-    let before = server.memory_kib();
-    let begin = |_| {
-        let mut stream = server.connect();
-        let _may_be_closed = stream.write_all(unfinished);
-        stream
-    };
-    let count = limit.maximum.map_or(4_000, |files| (files / 3).min(4_000));
-    let _strangers: Vec<_> = (0..count).map(begin).collect();
-    gateway();
-    let growth = server.memory_kib().saturating_sub(before) >> 10;
-    println!("{count} times {} bytes: {growth} MiB", unfinished.len());
-    // The chart allows 512.
-    assert!(growth < 160, "{growth} MiB");
+    // Tests share their files. The server has closed all but the last strangers, so the others can go.
+    let (mut strangers, mut most_kib) = (VecDeque::new(), 0);
+    for number in 0..10_000 {
+        let at = [server.address, server.admin, server.address, server.metrics][number % 4];
+        strangers.push_back(hold(at, number / 4));
+        strangers.drain(..strangers.len().saturating_sub(2_500));
+        if number % 250 == 249 {
+            gateway();
+            most_kib = most_kib.max(server.memory_kib());
+        }
+    }
+    println!("at most {most_kib} KiB");
+    assert!(most_kib < 200_000_000 / 1024, "{most_kib} KiB");
+}
+
+/// Sends `bytes`, unless the server closes the connection first.
+pub(crate) fn send<S: Write>(mut stream: S, bytes: &[u8]) -> S {
+    let _may_be_closed = stream.write_all(bytes);
+    stream
+}
+
+/// The longest unfinished requests: a head for each listener's limit, or a sign-in.
+pub(crate) fn unfinished(server: &Server, at: SocketAddr, number: usize) -> Vec<u8> {
+    let long = "a".repeat(if at == server.admin { 62_000 } else { 16_000 });
+    let head = format!("POST /api/v1/session HTTP/1.1\r\nhost: localhost\r\nx-long: {long}");
+    let rest = "\r\ncontent-type: application/json\r\ncontent-length: 4096\r\n\r\n".to_owned()
+        + &" ".repeat(4_095);
+    if at == server.admin && number % 2 == 1 { head + &rest } else { head }.into()
 }
 
 #[test]
-fn unfinished_heads_take_a_fixed_amount_of_memory() {
-    for bytes in [16_000, 62_000] {
-        let home = Home::default();
-        let server = home.serve(&[], &[]);
-        let head = format!("POST /state/v1/batch HTTP/1.1\r\nx-long: {}", "a".repeat(bytes));
-        take_little_memory(&server, head.as_bytes(), || claims(&server));
+fn ten_thousand_strangers_take_less_than_200_mb() {
+    let home = Home::default();
+    let server = home.serve(&[], &[]);
+    let hold = |at, number| send(connect(at).unwrap(), &unfinished(&server, at, number));
+    take_little_memory(&server, hold, || claims(&server));
+}
+
+#[test]
+fn a_gateway_of_one_namespace_cannot_take_the_room_of_others() {
+    let home = Home::default();
+    let file = home.path("tokens");
+    std::fs::write(
+        &file,
+        "0123456789abcdef-cards namespace=cards\n0123456789abcdef-test namespace=test",
+    )
+    .unwrap();
+    let server = home.serve(&["--token-file", file.to_str().unwrap()], &[]);
+    let head = batch_head(&["authorization: Bearer 0123456789abcdef-cards"], 4 << 20);
+    let batch = [head.as_bytes(), &vec![0; (4 << 20) - 1]].concat();
+    let begin = |_| {
+        let stream = server.connect();
+        stream.set_write_timeout(Some(Duration::from_millis(10))).unwrap();
+        send(stream, &batch)
+    };
+    let mut held = Vec::new();
+    for _ in 0..10 {
+        held.extend((0..20).map(begin));
+        assert_eq!(
+            server.batch(&["authorization: Bearer 0123456789abcdef-test"], &crate::claim(1)).status,
+            200
+        );
+        assert!(server.memory_kib() < 200_000_000 / 1024, "{} KiB", server.memory_kib());
     }
 }

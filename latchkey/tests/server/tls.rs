@@ -16,6 +16,8 @@ use rustls::client::WantsClientCert;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, ConfigBuilder, StreamOwned};
 
+use crate::strangers::{send, take_little_memory, unfinished};
+
 pub(crate) const NAME: &str = "latchkey.internal";
 
 /// An authority, which also issues the certificates of a server and of callers.
@@ -239,16 +241,54 @@ fn stopped_handshakes_block_no_others_and_end_in_time() {
     }
 }
 
+/// The start of an HTTP/2 connection, and a head of 48 KiB without its end (RFC 9113 §3.4, §6.2, §6.10).
+fn unfinished_http2() -> Vec<u8> {
+    let frame = |kind: u8, payload: &[u8]| {
+        [
+            &(payload.len() as u32).to_be_bytes()[1..],
+            &[kind, 0, 0, 0, 0, u8::from(kind != 4)],
+            payload,
+        ]
+        .concat()
+    };
+    // The header `a`, with a value of 60,000 bytes (RFC 7541 §6.2.2).
+    let first = [&[0, 1, b'a', 0x7f, 0xe1, 0xd3, 0x03][..], &[b'a'; 16_000]].concat();
+    let more = frame(9, &[b'a'; 16_000]);
+    [&b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..], &frame(4, &[]), &frame(1, &first), &more, &more]
+        .concat()
+}
+
 #[test]
-fn unfinished_greetings_take_a_fixed_amount_of_memory() {
+fn ten_thousand_strangers_with_tls_take_less_than_200_mb() {
     let (home, authority) = (Home::default(), Authority::new());
-    std::fs::write(home.path("gateways.pem"), authority.0.pem()).unwrap();
     let mut flags = authority.flags(&home);
-    flags.push(format!("--gateway-ca-file={}", home.path("gateways.pem").display()));
-    let server = serve(&home, &flags);
+    std::fs::write(home.path("ca.pem"), authority.0.pem()).unwrap();
+    flags.push(format!("--gateway-ca-file={}", home.path("ca.pem").display()));
+    let (server, identity) = (serve(&home, &flags), authority.issue());
     // Four records of 15 KiB, which begin a ClientHello of 63 KiB (RFC 8446, 4 and 5.1).
-    let record = [&[22, 3, 1, 0x3c, 0, 1, 0, 0xfc, 0][..], &[0; 0x3c00 - 4]].concat();
-    crate::strangers::take_little_memory(&server, &record.repeat(4), || {
-        authority.get(server.address, "/healthz", Some(&authority.issue())).unwrap();
+    let greeting = [&[22, 3, 1, 0x3c, 0, 1, 0, 0xfc, 0][..], &[0; 0x3c00 - 4]].concat().repeat(4);
+    let mut browser = authority.client().with_no_client_auth();
+    browser.alpn_protocols = vec![b"h2".to_vec()];
+    let browser = Arc::new(browser);
+    // Handshakes are slow, so only the last strangers make one.
+    let hold = |at, number: usize| match number.saturating_sub(2_000) / 170 {
+        1 if at != server.address => {
+            send(authority.connect(at, None).unwrap(), &unfinished(&server, at, number)).sock
+        }
+        2 if at == server.admin => {
+            let connection = ClientConnection::new(Arc::clone(&browser), NAME.try_into().unwrap());
+            send(StreamOwned::new(connection.unwrap(), connect(at).unwrap()), &unfinished_http2())
+                .sock
+        }
+        _ => send(connect(at).unwrap(), &greeting),
+    };
+    take_little_memory(&server, hold, || {
+        let claim = crate::claim(1);
+        let batch = [batch_head(&[], claim.len()).as_bytes(), &claim].concat();
+        let mut status = [0; 12];
+        send(authority.connect(server.address, Some(&identity)).unwrap(), &batch)
+            .read_exact(&mut status)
+            .unwrap();
+        assert_eq!(&status, b"HTTP/1.1 200");
     });
 }

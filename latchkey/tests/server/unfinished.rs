@@ -8,8 +8,8 @@ use latchkey_harness::latchkey::http::{answer, connect};
 
 use crate::output::claims;
 
-/// Connections of each kind.
-const REQUESTS: usize = 100;
+/// Connections of each kind. Beyond 128 strangers, the server closes the oldest.
+const REQUESTS: usize = 40;
 
 /// The memory limit for all of them, in KiB. They send much more.
 const GROWTH_MAX_KIB: u64 = 64 << 10;

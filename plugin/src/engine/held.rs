@@ -76,7 +76,7 @@ impl Ledger {
     }
 
     /// A request of `client` with `bytes` is over.
-    pub(super) fn remove(&mut self, client: &str, bytes: u64) {
+    pub(crate) fn remove(&mut self, client: &str, bytes: u64) {
         self.change(client, bytes, 0);
         for held in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
             held.executions = held.executions.saturating_sub(1);

@@ -9,6 +9,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 use latchkey_core::record::ExecutionId;
 
+use super::arriving::Arriving;
 use super::bodies::Bodies;
 use super::host::{Host, Map};
 use super::mailbox::Mailbox;
@@ -56,6 +57,7 @@ pub(super) struct Shared {
     pub(super) metrics: Metrics,
     pub(super) observations: Observations,
     pub(super) bodies: Bodies,
+    pub(super) arriving: Arriving,
     pub(super) timings: Timings,
     /// Whether any rule guards requests.
     pub(super) guards: bool,
@@ -103,6 +105,7 @@ impl Shared {
             metrics,
             observations: Observations::default(),
             bodies: Bodies::default(),
+            arriving: Arriving::default(),
             timings: Timings::default(),
             guards,
             attaches,

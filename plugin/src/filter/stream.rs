@@ -64,6 +64,8 @@ pub struct Stream {
     host: Rc<dyn Host>,
     shared: Option<Rc<Shared>>,
     state: StreamState,
+    /// What [`Shared::arriving`] has counted of its body.
+    arrived: Option<usize>,
     has_origin: bool,
     event: Option<Box<events::Event>>,
 }
@@ -80,7 +82,15 @@ impl Attributes for HostAttributes<'_> {
 
 impl Stream {
     pub(super) fn new(id: u32, host: Rc<dyn Host>, shared: Option<Rc<Shared>>) -> Self {
-        Self { id, host, shared, state: StreamState::New, has_origin: false, event: None }
+        Self {
+            id,
+            host,
+            shared,
+            state: StreamState::New,
+            arrived: None,
+            has_origin: false,
+            event: None,
+        }
     }
 
     /// The request's headers are here.
@@ -204,6 +214,7 @@ impl Stream {
 
     /// More of the request's body is here: `size` bytes in all.
     pub fn request_body(&mut self, size: usize, end_of_stream: bool) -> Turn {
+        self.uncount_body();
         match (&mut self.state, &self.shared) {
             (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
                 Turn::Continue
@@ -214,10 +225,20 @@ impl Stream {
                 let shared = Rc::clone(shared);
                 shared.bodies.came();
                 let rule = shared.config.rules.get(plan.rule());
-                match rule.filter(|rule| size > rule.request_body_max_bytes as usize) {
-                    Some(rule) => self.refuse_body(&request::too_large(rule), rule, size),
-                    None if end_of_stream => self.submit(),
-                    None => Turn::Pause,
+                match rule {
+                    Some(rule) if size > rule.request_body_max_bytes as usize => {
+                        self.refuse_body(&request::too_large(rule), rule, size)
+                    }
+                    _ if end_of_stream => self.submit(),
+                    _ if shared.arriving.add(plan.client(), size, &shared.config.limits) => {
+                        self.arrived = Some(size);
+                        Turn::Pause
+                    }
+                    _ => {
+                        shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
+                        let backoff = rule.map(|it| it.retry.backoff).unwrap_or_default();
+                        self.refuse(&responses::overloaded(backoff), rule)
+                    }
                 }
             }
             (StreamState::Submitted, Some(shared)) if shared.is_sent_on(self.id) => Turn::Continue,
@@ -233,8 +254,17 @@ impl Stream {
         }
     }
 
+    fn uncount_body(&mut self) {
+        if let (StreamState::Buffering { plan, .. }, Some(shared), Some(bytes)) =
+            (&self.state, &self.shared, self.arrived.take())
+        {
+            shared.arriving.remove(plan.client(), bytes);
+        }
+    }
+
     /// The request's trailers are here. They end the body without another body callback.
     pub fn request_trailers(&mut self) -> Turn {
+        self.uncount_body();
         match (&self.state, &self.shared) {
             (StreamState::Passed | StreamState::Bypassed | StreamState::Observed { .. }, _) => {
                 Turn::Continue
@@ -498,6 +528,7 @@ impl Stream {
     /// answered.
     pub fn over(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
+        self.uncount_body();
         self.report_event(&shared);
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
         if let StreamState::Observed { rule, observation } = state {

@@ -23,6 +23,22 @@ pub(super) fn name(
     headers: &Headers,
     attributes: &dyn Attributes,
 ) -> Result<Option<String>, Problem> {
+    let Some(name) = own_name(rule, headers, attributes)? else { return Ok(None) };
+    let name = match &rule.realm {
+        Some(realm) => format!("{realm}:{name}"),
+        None => name,
+    };
+    if name.len() > CLIENT_BYTES_MAX {
+        return Err(unclear(rule, &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes")));
+    }
+    Ok(Some(name))
+}
+
+fn own_name(
+    rule: &ClientRule,
+    headers: &Headers,
+    attributes: &dyn Attributes,
+) -> Result<Option<String>, Problem> {
     let value = match &rule.name {
         ClientName::Fixed(client) => return Ok(Some(client.clone())),
         ClientName::Header(name) => {
@@ -51,13 +67,14 @@ pub(super) fn name(
 
 /// A name that can be kept and shown. A claim that is a number has zero bytes here.
 fn text(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
-    if value.len() > CLIENT_BYTES_MAX {
-        return Err(unclear(rule, &format!("is too long. Use at most {CLIENT_BYTES_MAX} bytes")));
-    }
     let name =
         String::from_utf8(value).map_err(|_| unclear(rule, "has invalid bytes. Use UTF-8"))?;
     if name.chars().any(char::is_control) {
         return Err(unclear(rule, "is not text. Use a string without control characters"));
+    }
+    let realm = name.split_once(':').map(|(start, _)| start);
+    if rule.other_realms.iter().any(|it| Some(it.as_str()) == realm) {
+        return Err(unclear(rule, "begins with the realm of other clients. Use another name"));
     }
     Ok(name)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::budget::Limits;
+use latchkey_core::budget::{AccountId, Limits};
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ pub struct Raise {
     pub until_us: u64,
 }
 
-/// The raises by rule.
+/// The raises by namespace and rule.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Raises(BTreeMap<String, Raise>);
 
@@ -42,16 +42,19 @@ struct Last {
 }
 
 impl Raises {
-    /// The raise of `rule` that holds at `now`.
+    /// The raise of a budget that holds at `now`.
     #[must_use]
-    pub fn of(&self, rule: &str, now: StoreTime) -> Option<Raise> {
-        self.0.get(rule).copied().filter(|it| it.per_s > 0 && it.until_us > now.0)
+    pub fn of(&self, id: &AccountId, now: StoreTime) -> Option<Raise> {
+        self.0
+            .get(&key(&id.namespace, &id.rule))
+            .copied()
+            .filter(|it| it.per_s > 0 && it.until_us > now.0)
     }
 
-    /// The `limits` of `rule` with its raise.
+    /// The `limits` of a budget with its raise.
     #[must_use]
-    pub fn applied(&self, rule: &str, limits: Limits, now: StoreTime) -> Limits {
-        limits.raised(self.of(rule, now).map_or(0, |it| it.per_s))
+    pub fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
+        limits.raised(self.of(id, now).map_or(0, |it| it.per_s))
     }
 
     fn parse(text: Option<&str>) -> Self {
@@ -59,11 +62,16 @@ impl Raises {
     }
 }
 
+/// No name has a control character.
+fn key(namespace: &str, rule: &str) -> String {
+    format!("{namespace}\n{rule}")
+}
+
 impl LastRaises {
-    pub(super) fn applied(&self, rule: &str, limits: Limits, now: StoreTime) -> Limits {
+    pub(super) fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
         let mut last = self.lock();
         last.is_needed = true;
-        last.raises.applied(rule, limits, now)
+        last.raises.applied(id, limits, now)
     }
 
     /// Reads them again if retries have needed them.
@@ -85,16 +93,16 @@ impl LastRaises {
     pub(super) async fn set(
         &self,
         driver: &Driver,
-        rule: &str,
+        (namespace, rule): (&str, &str),
         raise: Raise,
     ) -> Result<(), StoreError> {
         let set = driver.update(Collection::Budgets, NAME, |text, moment| {
             let Raises(mut all) = Raises::parse(text);
             all.retain(|_, it| it.until_us > moment.now.0);
-            if all.len() >= RULES_MAX && !all.contains_key(rule) {
+            if all.len() >= RULES_MAX && !all.contains_key(&key(namespace, rule)) {
                 all.pop_first();
             }
-            all.insert(rule.to_owned(), raise);
+            all.insert(key(namespace, rule), raise);
             let until = StoreTime(all.values().map(|it| it.until_us).max().unwrap_or(0));
             // Texts and numbers serialise.
             (

@@ -68,16 +68,71 @@ impl Driver {
         before: Option<u64>,
         limit: usize,
     ) -> Result<Vec<(u64, String)>, StoreError> {
-        let texts = self.texts(Collection::Audit, before.map(name), limit).await?;
+        self.numbered(Collection::Audit, before, limit).await
+    }
+
+    /// The entries with these numbers, if they exist.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn logged(&self, numbers: &[u64]) -> Result<Vec<Option<String>>, StoreError> {
+        let names: Vec<_> = numbers.iter().copied().map(name).collect();
+        let read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
+        let text = |read| match read {
+            Err(StoreError::Unreadable(_)) => Ok(Some(String::new())),
+            read => read,
+        };
+        self.update_all(Collection::Audit, &names, read).await.into_iter().map(text).collect()
+    }
+
+    /// The links of the log's chain, like [`Self::log`]. A link's number is about the time of the one before.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn links(
+        &self,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, StoreError> {
+        self.numbered(Collection::Chain, before, limit).await
+    }
+
+    /// Adds a link unless its number is taken. Returns whether it did.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn add_link(&self, number: u64, text: String) -> Result<bool, StoreError> {
+        self.add(Collection::Chain, name(number), text, Kept::Listed).await
+    }
+
+    async fn numbered(
+        &self,
+        collection: Collection,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, StoreError> {
+        let texts = self.texts(collection, before.map(name), limit).await?;
         Ok(texts.into_iter().map(|(name, text)| (number(&name), text)).collect())
     }
 
-    /// Drops up to `limit` entries below the number `before`. Returns how many.
+    /// Drops up to `limit` entries below the number `before`, and as many of their links. Returns the larger number.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn drop_log_before(&self, before: u64, limit: usize) -> Result<usize, StoreError> {
-        let old = self.store.list(Collection::Audit, Some(name(before)), limit).await?;
+        let entries = self.drop_before(Collection::Audit, before, limit).await?;
+        // The latest link with such a number can have younger entries.
+        let Some((kept, _)) = self.links(Some(before), 1).await?.pop() else { return Ok(entries) };
+        Ok(entries.max(self.drop_before(Collection::Chain, kept, limit).await?))
+    }
+
+    async fn drop_before(
+        &self,
+        collection: Collection,
+        before: u64,
+        limit: usize,
+    ) -> Result<usize, StoreError> {
+        let old = self.store.list(collection, Some(name(before)), limit).await?;
         let delete = |(name, value): (Name, Value)| {
             let delete = Text::Delete.write(name, self.clocks.estimate(&name).now);
             Write { expected: Some(value.version), ..delete }
@@ -85,7 +140,7 @@ impl Driver {
         let mut dropped = 0;
         if !old.is_empty() {
             let writes = old.into_iter().map(delete).collect();
-            for answer in self.store.swap(Collection::Audit, writes).await {
+            for answer in self.store.swap(collection, writes).await {
                 dropped += usize::from(answer?.result == Swapped::Done);
             }
         }

@@ -228,11 +228,12 @@ impl Driver {
 }
 
 fn repeated(name: Name, record: Record) -> Incident {
-    let Subject { rule, client, request_id, label, .. } = record.subject;
+    let Subject { namespace, rule, client, request_id, label, .. } = record.subject;
     let upstream_key = record.candidate.derived_key;
     tracing::error!(identity = ?name, rule, client, request_id, upstream_key, "a request ran again, because the store had lost its key");
     Incident {
         identity: Identity(name.0),
+        namespace,
         rule,
         client,
         request_id,

@@ -434,10 +434,17 @@ fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Inciden
     ];
     let subject = step.record.as_ref().map(|record| &record.subject);
     let incident = |(happened, kind): (bool, IncidentKind)| {
-        let subject = subject.filter(|_| happened)?;
-        let (rule, client) = (subject.rule.clone(), subject.client.clone());
-        let (request_id, label) = (subject.request_id.clone(), subject.label.clone());
-        Some(Incident { identity: operation.identity, rule, client, request_id, label, kind })
+        let Subject { namespace, rule, client, request_id, label, .. } =
+            subject.filter(|_| happened)?.clone();
+        Some(Incident {
+            identity: operation.identity,
+            namespace,
+            rule,
+            client,
+            request_id,
+            label,
+            kind,
+        })
     };
     kinds.map(incident).into_iter().flatten()
 }

@@ -77,6 +77,13 @@ impl Driver {
         Loss::open_in(self.stamps.known().last.values())
     }
 
+    /// [`Stamp::doubts_tokens_before_us`] at the last check. Does not call the store.
+    #[must_use]
+    pub fn doubts_tokens_before_us(&self) -> u64 {
+        let known = self.stamps.known();
+        known.last.values().map(|it| it.doubts_tokens_before_us).max().unwrap_or(0)
+    }
+
     /// The stamps that the store has now.
     ///
     /// # Errors
@@ -129,12 +136,10 @@ impl Driver {
                 losses.extend(lost_write.zip(last[at]).map(|(StoreTime(written), seen)| {
                     Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
                 }));
-                if parts[at] == 0 {
-                    losses.extend(reports.iter().filter_map(|it| reported(&stamp, it)));
-                }
-                for loss in losses {
-                    stamp.record(loss, moment.now);
-                }
+                let reports = reports.iter().filter(|_| parts[at] == 0);
+                let unwitnessed: Vec<_> = reports.filter_map(|it| reported(&stamp, it)).collect();
+                losses.into_iter().for_each(|loss| stamp.record(loss, moment.now));
+                unwitnessed.into_iter().for_each(|loss| stamp.record_unwitnessed(loss, moment.now));
                 // At its start a server always writes, so that a backup from just before is older.
                 if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
                     stamp.advance(moment.now);

@@ -21,7 +21,7 @@ pub struct BodyReader {
 
 /// The part of a listener's memory that a request takes up, until this is dropped.
 #[derive(Debug)]
-pub struct Room(#[expect(dead_code, reason = "held, not read")] OwnedSemaphorePermit);
+pub struct Room(#[expect(dead_code, reason = "held, not read")] [Option<OwnedSemaphorePermit>; 2]);
 
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,16 +50,30 @@ impl BodyReader {
     ///
     /// # Errors
     /// See [`BodyError`].
-    pub async fn read(&self, mut request: Request, limit: u32) -> Result<(Bytes, Room), BodyError> {
+    pub async fn read(&self, request: Request, limit: u32) -> Result<(Bytes, Room), BodyError> {
+        self.read_within(None, request, limit).await
+    }
+
+    /// The same for a caller who also needs room in its own `share`.
+    pub(super) async fn read_within(
+        &self,
+        share: Option<&Arc<Semaphore>>,
+        mut request: Request,
+        limit: u32,
+    ) -> Result<(Bytes, Room), BodyError> {
         if request.body().size_hint().lower() > limit.into() {
             return Err(BodyError::TooLarge);
         }
         let end = Instant::now() + self.timeout;
         let length = request.body().size_hint().exact().and_then(|it| u32::try_from(it).ok());
         let length = length.unwrap_or(limit);
-        let room = timeout_at(end, Arc::clone(&self.room).acquire_many_owned(length)).await;
-        // The semaphore is never closed.
-        let Ok(Ok(room)) = room else { return Err(BodyError::NoRoom) };
+        let take = async |room: Option<&Arc<Semaphore>>| {
+            let Some(room) = room else { return Ok(None) };
+            let taken = timeout_at(end, Arc::clone(room).acquire_many_owned(length)).await;
+            // The semaphores are never closed.
+            taken.ok().and_then(Result::ok).map(Some).ok_or(BodyError::NoRoom)
+        };
+        let room = [take(share).await?, take(Some(&self.room)).await?];
         DefaultBodyLimit::max(limit as usize).apply(&mut request);
         match timeout_at(end, Bytes::from_request(request, &())).await {
             Ok(Ok(bytes)) => Ok((bytes, Room(room))),

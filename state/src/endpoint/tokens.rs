@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+use tokio::sync::Semaphore;
 use tracing::warn;
 
 /// The shortest token, in bytes. `openssl rand -hex 32` makes longer ones.
@@ -35,6 +36,8 @@ pub(super) struct Access {
     line: usize,
     /// Whether a refusal was logged.
     logged: AtomicBool,
+    /// Its share of the room for bodies, in bytes.
+    pub(super) bodies: Arc<Semaphore>,
 }
 
 #[derive(Clone)]
@@ -212,6 +215,7 @@ fn read_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
         expires,
         line,
         logged: AtomicBool::new(false),
+        bodies: Arc::new(Semaphore::new(super::BODIES_SHARE_BYTES)),
     };
     Ok(proofs.into_iter().map(access).collect())
 }

@@ -42,6 +42,8 @@ pub enum What {
 pub struct Listed {
     /// What the rule would have done.
     pub what: What,
+    /// The namespace.
+    pub namespace: String,
     /// The rule.
     pub rule: String,
     /// The client.
@@ -98,7 +100,7 @@ impl List {
         &mut self,
         now: StoreTime,
         what: What,
-        observation: &Observation,
+        (namespace, observation): (&str, &Observation),
         [other_request_id, request_id]: [&str; 2],
     ) {
         let Observation { rule, client, request, rejected, name, .. } = observation;
@@ -106,9 +108,11 @@ impl List {
         let name =
             if rejected.is_empty() { name.clone() } else { (rejected.to_owned() + request).into() };
         let kind = [what.statistic().position() as u8];
-        let key = framed_digest([&kind, rule.as_bytes(), client.as_bytes(), &name]);
+        let key =
+            framed_digest([&kind, namespace.as_bytes(), rule.as_bytes(), client.as_bytes(), &name]);
         let listed = Listed {
             what,
+            namespace: namespace.to_owned(),
             rule: rule.clone(),
             client: client.clone(),
             request: request.clone(),

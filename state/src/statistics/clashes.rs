@@ -23,6 +23,8 @@ const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Clash {
+    /// The key's namespace.
+    pub namespace: String,
     /// The rule of the last rejected request.
     pub rule: String,
     /// Its client.

@@ -13,7 +13,7 @@ use latchkey_statistics::latency::bucket;
 
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
-use super::{NO_RULE, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
+use super::{NO_RULE, Names, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
 /// The most pairs of rule and client that are counted separately in a minute. As many again are if they
@@ -38,6 +38,8 @@ const UNGUARDED_MAX: u64 = 100_000_000;
 /// How often each statistic was counted in each part.
 type Tally = [[u64; Statistic::COUNT]; PARTS];
 
+type ByName<T> = HashMap<Arc<str>, T>;
+
 /// What this server has counted.
 #[derive(Debug)]
 pub struct Statistics {
@@ -51,7 +53,7 @@ pub struct Statistics {
 /// A minute.
 #[derive(Debug, Default)]
 struct Span {
-    rules: HashMap<Arc<str>, HashMap<Arc<str>, Box<Tally>>>,
+    namespaces: ByName<ByName<ByName<Box<Tally>>>>,
     pairs: usize,
     /// Further pairs, which are named because they had a rejection.
     rejected: usize,
@@ -108,25 +110,25 @@ impl Statistics {
         let mut spans = self.lock();
         let span = open(&mut spans, at_s);
         for Note { counted, what } in notes {
-            let (rule, client, time) = match counted {
+            let (names, time) = match counted {
                 CountedOperation::Claim(who) => {
                     self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
-                    (&*who.rule, &*who.client, Some(Statistic::ClaimTime(bucket(took))))
+                    (who.names(), Some(Statistic::ClaimTime(bucket(took))))
                 }
                 CountedOperation::Complete(who, _) => {
-                    (&*who.rule, &*who.client, Some(Statistic::CompleteTime(bucket(took))))
+                    (who.names(), Some(Statistic::CompleteTime(bucket(took))))
                 }
-                CountedOperation::Fail(..) => (NO_RULE, OTHERS, None),
+                CountedOperation::Fail(who, _) => ([&who.namespace, NO_RULE, OTHERS], None),
                 CountedOperation::Other => continue,
             };
             for what in [*what, time].into_iter().flatten() {
-                span.add(at_s, rule, client, what, 1);
+                span.add(at_s, names, what, 1);
             }
             if let CountedOperation::Complete(who, Some(failure))
             | CountedOperation::Fail(who, Some(failure)) = counted
                 && what.is_some()
             {
-                span.add(at_s, &who.rule, &who.client, *failure, 1);
+                span.add(at_s, who.names(), *failure, 1);
             }
         }
     }
@@ -138,7 +140,12 @@ impl Statistics {
                 IncidentKind::UnknownResult => Statistic::UnknownResults,
                 IncidentKind::SuspectedDuplicate => Statistic::Duplicates,
             };
-            self.add(seconds(now), &incident.rule, &incident.client, what, 1);
+            self.add(
+                seconds(now),
+                [&incident.namespace, &incident.rule, &incident.client],
+                what,
+                1,
+            );
             if what == Statistic::Duplicates {
                 self.rejections.note_duplicate(now, incident);
             }
@@ -153,18 +160,23 @@ impl Statistics {
     }
 
     /// Counts `what` another `n` times, at `at_s` by the store's clock.
-    pub fn add(&self, at_s: u64, rule: &str, client: &str, what: Statistic, n: u64) {
-        open(&mut self.lock(), at_s).add(at_s, rule, client, what, n);
+    pub fn add(&self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
+        open(&mut self.lock(), at_s).add(at_s, names, what, n);
     }
 
     /// Counts a gateway's requests without a claim: those without a key, and those that could not
     /// claim it.
-    pub(crate) fn note_unguarded(&self, now: StoreTime, (unkeyed, state_failures): (u64, u64)) {
-        let at_s = seconds(now);
+    pub(crate) fn note_unguarded(
+        &self,
+        now: StoreTime,
+        namespace: &str,
+        (unkeyed, state_failures): (u64, u64),
+    ) {
+        let (at_s, names) = (seconds(now), [namespace, NO_RULE, OTHERS]);
         // No gateway can have counted more between two calls.
         let counted = |n: u64| n.min(UNGUARDED_MAX);
-        self.add(at_s, NO_RULE, OTHERS, Statistic::Unkeyed, counted(unkeyed));
-        self.add(at_s, NO_RULE, OTHERS, Statistic::StateFailures, counted(state_failures));
+        self.add(at_s, names, Statistic::Unkeyed, counted(unkeyed));
+        self.add(at_s, names, Statistic::StateFailures, counted(state_failures));
     }
 
     /// Which keys and clients were rejected.
@@ -191,7 +203,7 @@ fn open(spans: &mut BTreeMap<u64, Span>, at_s: u64) -> &mut Span {
 // === impl Span ===
 
 impl Span {
-    fn add(&mut self, at_s: u64, rule: &str, client: &str, what: Statistic, n: u64) {
+    fn add(&mut self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
         if n == 0 {
             return;
         }
@@ -199,13 +211,15 @@ impl Span {
         let is_further = self.pairs >= NAMED_MAX
             && self.rejected < PAIRS_MAX
             && Statistic::REJECTIONS.contains(&what);
-        let (rule, client) = if is_further { (rule, client) } else { self.place(rule, client) };
-        if !self.has(rule, client) {
+        let names @ [namespace, rule, client] = if is_further { names } else { self.place(names) };
+        if !self.has(names) {
             *if is_further { &mut self.rejected } else { &mut self.pairs } += 1;
-            let clients = self.rules.entry(Arc::from(rule)).or_default();
+            let rules = self.namespaces.entry(Arc::from(namespace)).or_default();
+            let clients = rules.entry(Arc::from(rule)).or_default();
             clients.insert(Arc::from(client), Box::new([[0; Statistic::COUNT]; PARTS]));
         }
-        let tally = self.rules.get_mut(rule).and_then(|clients| clients.get_mut(client));
+        let tally =
+            self.namespaces.get_mut(namespace).and_then(|it| it.get_mut(rule)?.get_mut(client));
         let count =
             tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what.position()));
         if let Some(count) = count {
@@ -214,25 +228,31 @@ impl Span {
         }
     }
 
-    /// What `rule` and `client` count under.
-    fn place<'n>(&self, rule: &'n str, client: &'n str) -> (&'n str, &'n str) {
-        if self.has(rule, client) || self.pairs < NAMED_MAX {
-            (rule, client)
-        } else if self.has(rule, OTHERS) || self.pairs < PAIRS_MAX - 1 {
-            (rule, OTHERS)
+    /// What `names` count under.
+    fn place<'n>(&self, names @ [namespace, rule, _]: Names<'n>) -> Names<'n> {
+        if self.has(names) || self.pairs < NAMED_MAX {
+            names
+        } else if self.has([namespace, rule, OTHERS]) || self.pairs < PAIRS_MAX - 1 {
+            [namespace, rule, OTHERS]
         } else {
-            (NO_RULE, OTHERS)
+            ["", NO_RULE, OTHERS]
         }
     }
 
-    fn has(&self, rule: &str, client: &str) -> bool {
-        self.rules.get(rule).is_some_and(|clients| clients.contains_key(client))
+    fn has(&self, [namespace, rule, client]: Names<'_>) -> bool {
+        self.namespaces.get(namespace).and_then(|it| it.get(rule)?.get(client)).is_some()
     }
 
     fn text(&self) -> String {
-        let pairs = self.rules.iter().flat_map(|(rule, clients)| {
-            clients.iter().map(move |(client, tally)| kept::pair(rule, client, &**tally))
-        });
-        kept::text(&pairs.collect::<Vec<_>>())
+        let mut pairs = Vec::new();
+        for (namespace, rules) in &self.namespaces {
+            pairs.push(kept::heading(namespace));
+            for (rule, clients) in rules {
+                pairs.extend(
+                    clients.iter().map(|(client, tally)| kept::pair(rule, client, &**tally)),
+                );
+            }
+        }
+        kept::text(&pairs)
     }
 }

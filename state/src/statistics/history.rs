@@ -18,6 +18,9 @@ pub const IDLE_DAYS: u64 = 3;
 
 const DAY_S: u64 = 24 * 60 * 60;
 
+/// The most namespaces in which one name has a history.
+const NAMESPACES_MAX: usize = 64;
+
 /// The most examples for each reason.
 const EXAMPLES_MAX: usize = 5;
 
@@ -51,8 +54,60 @@ pub struct Example {
     pub last_at_us: u64,
 }
 
-impl History {
+/// The histories of all clients with one name, by namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Histories(BTreeMap<String, History>);
+
+impl Histories {
     pub(super) fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
+        self.of(&who.namespace).into_iter().for_each(|it| it.add(now, what, who));
+    }
+
+    pub(super) fn joined(&self, wanted: impl Fn(&str) -> bool, now: StoreTime) -> History {
+        let mut all = History::default();
+        self.0
+            .iter()
+            .filter(|(namespace, _)| wanted(namespace))
+            .for_each(|(_, it)| all.merge(it, now));
+        all
+    }
+
+    fn of(&mut self, namespace: &str) -> Option<&mut History> {
+        if !self.0.contains_key(namespace) && self.0.len() < NAMESPACES_MAX {
+            self.0.insert(namespace.to_owned(), History::default());
+        }
+        self.0.get_mut(namespace)
+    }
+
+    fn has_rejections(&self) -> bool {
+        self.0.values().flat_map(|it| it.examples.values()).any(|it| !it.is_empty())
+    }
+}
+
+impl Evidence for Histories {
+    const KIND: &str = "history";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        self.0.retain(|_, it| {
+            it.merge(&History::default(), now);
+            !it.days.is_empty()
+        });
+        for (namespace, later) in &later.0 {
+            self.of(namespace).into_iter().for_each(|it| it.merge(later, now));
+        }
+    }
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(if self.has_rejections() { HISTORY_DAYS } else { IDLE_DAYS } * DAY_S * 1_000_000)
+    }
+
+    fn delay_s(&self) -> u64 {
+        if self.has_rejections() { 10 } else { 60 }
+    }
+}
+
+impl History {
+    fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
         let day = self.days.entry(seconds(now) / DAY_S).or_default();
         *day.entry(what.position()).or_default() += 1;
         if Statistic::REJECTIONS.contains(&what) {
@@ -78,10 +133,6 @@ impl History {
         examples.insert(0, example);
         examples.sort_by_key(|it| Reverse((it.last_at_us / 1_000_000 / DAY_S, it.count)));
     }
-}
-
-impl Evidence for History {
-    const KIND: &str = "history";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
         for (day, numbers) in &later.days {
@@ -96,15 +147,6 @@ impl Evidence for History {
         for examples in self.examples.values_mut() {
             examples.retain(|it| is_kept(it.last_at_us / 1_000_000 / DAY_S));
         }
-    }
-
-    fn until(&self, now: StoreTime) -> StoreTime {
-        let has_rejections = self.examples.values().any(|it| !it.is_empty());
-        now.plus(if has_rejections { HISTORY_DAYS } else { IDLE_DAYS } * DAY_S * 1_000_000)
-    }
-
-    fn delay_s(&self) -> u64 {
-        if self.examples.is_empty() { 60 } else { 10 }
     }
 }
 
@@ -122,10 +164,10 @@ mod tests {
 
     #[test]
     fn only_clients_with_rejections_are_kept_for_months() {
-        let days = |history: &History| history.until(StoreTime(0)).0 / 1_000_000 / DAY_S;
-        let mut history = History::default();
+        let days = |history: &Histories| history.until(StoreTime(0)).0 / 1_000_000 / DAY_S;
+        let mut history = Histories::default();
         assert_eq!(days(&history), 3);
-        history.show(Statistic::Held.position(), Example::default());
+        history.of("prod").unwrap().show(Statistic::Held.position(), Example::default());
         assert_eq!(days(&history), 90);
     }
 

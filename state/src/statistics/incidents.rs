@@ -64,8 +64,8 @@ mod tests {
         for rule in 0..RULES_MAX + 2 {
             let (identity, client, request_id) = (Identity([0; 32]), String::new(), String::new());
             let kind = IncidentKind::SuspectedDuplicate;
-            let (rule, label) = (rule.to_string(), String::new());
-            incidents.add(&Incident { identity, rule, client, request_id, label, kind });
+            let (namespace, rule, label) = (String::new(), rule.to_string(), String::new());
+            incidents.add(&Incident { identity, namespace, rule, client, request_id, label, kind });
         }
         let list = incidents.list();
         assert_eq!(list.len(), RULES_MAX + 1);

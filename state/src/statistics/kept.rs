@@ -24,6 +24,11 @@ pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) 
     Pair(rule.to_owned(), client.to_owned(), counts.collect())
 }
 
+/// Names the namespace of the pairs after it. It has no counts, so older servers skip it.
+pub(super) fn heading(namespace: &str) -> Pair {
+    Pair(namespace.to_owned(), String::new(), Vec::new())
+}
+
 pub(super) fn text(pairs: &[Pair]) -> String {
     // Texts and numbers serialise.
     serde_json::to_string(pairs).unwrap_or_default()
@@ -68,6 +73,8 @@ fn start_of(Name(name): &Name) -> u64 {
 pub struct Counted<'a> {
     /// When they begin, in s.
     pub at_s: u64,
+    /// The namespace. Empty if it is unknown.
+    pub namespace: &'a str,
     /// The rule.
     pub rule: &'a str,
     /// The client.
@@ -100,12 +107,16 @@ pub async fn each(
         after = listed.get(chunk - 1).map(|(name, _)| *name);
         for (name, text) in listed.iter().filter(|(name, _)| start_of(name) < range.end) {
             let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
+            let mut namespace = "";
             for Pair(rule, client, counts) in &pairs {
+                if counts.is_empty() {
+                    namespace = rule;
+                }
                 for counts in counts.chunk_by(|a, b| a.0 == b.0) {
                     let part = counts.first().map_or(0, |(part, ..)| u64::from(*part));
                     let at_s = start_of(name) + part * Width::TenSeconds.seconds();
                     if range.contains(&at_s) {
-                        visit(Counted { at_s, rule, client, counts });
+                        visit(Counted { at_s, namespace, rule, client, counts });
                     }
                 }
             }

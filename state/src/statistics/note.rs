@@ -6,8 +6,8 @@ use latchkey_core::operation::{
 };
 use latchkey_core::record::Subject;
 
-use super::Statistic;
 use super::history::key_start;
+use super::{Names, Statistic};
 
 /// What a granted claim counts as.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
@@ -29,6 +29,7 @@ pub(crate) enum CountedOperation {
 #[derive(Debug)]
 pub(crate) struct Who {
     pub(super) identity: Identity,
+    pub(super) namespace: String,
     pub(super) rule: String,
     pub(super) client: String,
     pub(super) key_start: String,
@@ -112,6 +113,7 @@ impl Who {
     fn of(identity: Identity, subject: &Subject) -> Self {
         Self {
             identity,
+            namespace: subject.namespace.clone(),
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             key_start: String::new(),
@@ -121,6 +123,10 @@ impl Who {
             ttl_us: 0,
             held_ttl_us: 0,
         }
+    }
+
+    pub(super) fn names(&self) -> Names<'_> {
+        [&self.namespace, &self.rule, &self.client]
     }
 }
 

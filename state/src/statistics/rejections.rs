@@ -4,6 +4,7 @@ use latchkey_core::identity::Identity;
 use latchkey_core::time::StoreTime;
 
 use super::clashes::Clashes;
+use super::history::Histories;
 use super::note::{CountedOperation, Who};
 use super::{Blocked, Clash, History, Note, Statistic};
 use crate::pending::{Evidence as _, Pending};
@@ -14,7 +15,7 @@ use crate::{Driver, Incident, StoreError};
 pub struct Rejections {
     clashes: Pending<Clashes>,
     keys: Pending<Blocked>,
-    clients: Pending<History>,
+    clients: Pending<Histories>,
 }
 
 impl Rejections {
@@ -46,18 +47,27 @@ impl Rejections {
         if conflicts + mismatches > 0 {
             // The label of a different request would name the key after an order that never ran.
             let label = if mismatches > 0 { String::new() } else { who.label.clone() };
-            let (rule, client) = (who.rule.clone(), who.client.clone());
+            let [namespace, rule, client] = who.names().map(str::to_owned);
             let last_at_us = now.0;
-            let clash =
-                Clash { rule, client, label, conflicts, mismatches, duplicates: 0, last_at_us };
+            let clash = Clash {
+                namespace,
+                rule,
+                client,
+                label,
+                conflicts,
+                mismatches,
+                duplicates: 0,
+                last_at_us,
+            };
             self.clashes.add(&[], now, |it| it.add(who.identity, clash));
         }
     }
 
     pub(super) fn note_duplicate(&self, now: StoreTime, incident: &Incident) {
-        let Incident { identity, rule, client, label, .. } = incident.clone();
+        let Incident { identity, namespace, rule, client, label, .. } = incident.clone();
         let last_at_us = now.0;
-        let clash = Clash { rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
+        let clash =
+            Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
         self.clashes.add(&[], now, |it| it.add(identity, clash));
     }
 
@@ -83,11 +93,16 @@ impl Rejections {
         self.keys.read(driver, &key.0).await
     }
 
-    /// What a client got.
+    /// What a client got in the namespaces that are `wanted`.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn of_client(&self, driver: &Driver, client: &str) -> Result<History, StoreError> {
-        self.clients.read(driver, client.as_bytes()).await
+    pub async fn of_client(
+        &self,
+        driver: &Driver,
+        client: &str,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<History, StoreError> {
+        Ok(self.clients.read(driver, client.as_bytes()).await?.joined(wanted, driver.moment().now))
     }
 }

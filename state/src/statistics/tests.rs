@@ -65,6 +65,7 @@ fn terms() -> Terms {
         ttl_us: 60_000_000,
         held_ttl_us: 60_000_000,
         derives_key: None,
+        second_person: false,
     }
 }
 

@@ -201,6 +201,7 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         ttl_us: TTL_US,
         held_ttl_us: HELD_TTL_US,
         derives_key: None,
+        second_person: false,
     }
 }
 

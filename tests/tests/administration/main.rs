@@ -8,4 +8,5 @@ mod page;
 mod released;
 mod signs;
 mod site;
+mod trust;
 mod upkeep;

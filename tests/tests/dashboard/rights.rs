@@ -2,10 +2,11 @@
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
-use latchkey_tests::scenario::Act;
+use latchkey_tests::scenario::{Act, check_status};
+use latchkey_tests::stage::{Options, Setup, StoreKind};
 use serde_json::Value;
 
-use super::stand::{Seat, Visit, prove};
+use super::stand::{Seat, Visit, held_once, prove, prove_with};
 
 /// Checks that nothing can be done with a held key, and that each button says why.
 async fn can_do_nothing(
@@ -100,6 +101,55 @@ async fn signing_in_again_returns_to_the_same_page() {
         anna.sees("form input[name=token]").await?;
         anna.reload().await?;
         anna.sees("form input[name=token]").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_operator_approves_a_result_and_ends_the_first_ones_access() {
+    let rule = |setup: &mut Setup| {
+        setup.rule("payments")["second_person"] = true.into();
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), rule, async |act, visit| {
+        visit.hold(act, Client::Acme, "payments", "four-eyes").await?;
+        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
+        anna.click("#keys a.key-link").await?;
+        anna.click("button[data-act=resolve]").await?;
+        anna.click("input[name=replays][value=true]").await?;
+        anna.click("dialog[open] textarea").await?;
+        anna.type_keys("4711").await?;
+        anna.submit("charged", "Resolve").await?;
+        anna.sees("[data-outcome=needs_approval]").await?;
+        anna.close().await?;
+        anna.sees("#approve[disabled]").await?;
+        check_status(&act.send(&held_once("payments", "four-eyes")).await?, 409)?;
+
+        let token =
+            act.stage.latchkey(&["token", "create", "--name", "ben", "--role", "operator"])?;
+        let ben = visit.arrive(act, "viewer", "/in-flight").await?;
+        ben.sign_in_with(token.trim()).await?;
+        ben.click("#keys a.key-link").await?;
+        ben.click("#approve").await?;
+        ensure!(ben.text("dialog[open] pre").await?.contains("4711"));
+        ben.submit("checked", "Resolve").await?;
+        ben.sees("[data-outcome=resolved]").await?;
+        ben.close().await?;
+        ensure!(*act.send(&held_once("payments", "four-eyes")).await?.body == *b"4711");
+
+        ben.follow("Access").await?;
+        for (table, button, rows) in [("sessions", "End session", 1), ("tokens", "Revoke token", 2)]
+        {
+            ben.click(&format!("#{table} button:not([aria-label$=ben])")).await?;
+            ben.submit("has left", button).await?;
+            ben.until(
+                "it is gone",
+                &format!("document.querySelectorAll('#{table} tbody tr').length == {rows}"),
+            )
+            .await?;
+            anna.sees("form input[name=token]").await?;
+        }
+        Ok(())
     })
     .await;
 }

@@ -43,7 +43,7 @@ pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
             let severity = if rule == "payments" { severity(age) } else { 0.0 };
             for (what, share) in shares(load(at_s), severity) {
                 let count = keys * share * (0.8 + 0.4 * random.f64()) + random.f64();
-                statistics.add(at_s, rule, client, what, count as u64);
+                statistics.add(at_s, ["demo", rule, client], what, count as u64);
             }
         }
         statistics.flush(&driver).await?;

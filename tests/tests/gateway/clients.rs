@@ -275,3 +275,24 @@ async fn a_client_header_must_be_one_line_of_text() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_of_two_realms_share_no_key_and_stored_keys_keep_their_names() {
+    let realm = |setup: &mut Setup| {
+        setup.rule("orders")["client"] = json!({ "header": "x-partner", "realm": "partners" });
+        setup.rule("direct")["client"] = json!({ "header": "x-other" });
+        Ok(())
+    };
+    play_scripted(&EVERY_MODE[..1], realm, async |act, upstream, _| {
+        let name = "order-900";
+        number_responses(upstream, name);
+        let partner = post("orders", name).header("x-partner", "acme");
+        for (request, number) in [(&partner, 1), (&post("payments", name), 2)] {
+            check_number(act, request, number, false).await?;
+            check_number(act, request, number, true).await?;
+        }
+        let impostor = post("direct", name).header("x-other", "partners:acme");
+        check_problem(&act.send(&impostor).await?, 400, UNKNOWN)
+    })
+    .await;
+}

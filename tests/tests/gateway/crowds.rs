@@ -11,6 +11,8 @@ use latchkey_tests::scenario::{
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::json;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 /// Some 300 responses in one turn overflow the stack of Envoy's V8.
@@ -128,4 +130,33 @@ async fn two_thousand_duplicates_that_wait_get_their_response() {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_thousand_claims_that_time_out_together_get_a_response() {
     on_one_worker(StoreKind::Sqlite, a_crowd_of_claims_times_out).await;
+}
+
+/// Sends 999,000 of a million bytes on each of 600 connections. Half of 128 MiB has room for 67.
+async fn a_client_finishes_no_body(act: &mut Act<'_>) -> anyhow::Result<()> {
+    let heap = async || act.stage.first_gateway().statistic("server.memory_allocated").await;
+    let head = "POST /payments HTTP/1.1\r\nhost: a\r\nx-api-key: globex-demo-key\r\n\
+                idempotency-key: half\r\ncontent-length: 1000000\r\n\r\n";
+    let (bytes, mut connections) = ([head.as_bytes(), &vec![b'a'; 999_000]].concat(), Vec::new());
+    for _ in 0..600 {
+        let mut connection = TcpStream::connect(act.gateway()).await?;
+        let _may_be_closed = connection.write_all(&bytes).await;
+        connections.push(connection);
+    }
+    counts(act, "overloads", 600 - 70).await?;
+    until("Envoy holds less than 200 MB", async || Ok((heap().await? < 200_000_000).then_some(())))
+        .await?;
+    let large =
+        |name, client| pay("/payments/document", name).client(client).bytes(vec![b'a'; 999_000]);
+    check_status(&act.send(&large("other", Client::Acme)).await?, 201)?;
+    drop(connections);
+    until("the client has its share again", async || {
+        Ok((act.send(&large("later", Client::Globex)).await?.status == 201).then_some(()))
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unfinished_bodies_take_only_their_clients_share() {
+    on_one_worker(StoreKind::Sqlite, a_client_finishes_no_body).await;
 }

@@ -33,8 +33,9 @@ fn validate(
     let filter = tools.filter.canonicalize()?;
     let mut latchkey = program(&tools.latchkey);
     latchkey.arg("envoy-config").args(flags).arg("--filter").arg(filter);
-    let printed = latchkey.current_dir(folder).output()?;
-    let stderr = String::from_utf8_lossy(&printed.stderr);
+    let printed = latchkey.env("LATCHKEY_API_KEYS", SECRET).current_dir(folder).output()?;
+    let stderr = String::from_utf8_lossy(&printed.stderr)
+        .replace("latchkey: the configuration contains API keys, so keep it private\n", "");
     let is_known =
         stderr.is_empty() || stderr.starts_with(finding) && stderr.matches("at: ").count() == 1;
     ensure!(printed.status.success() && is_known, "envoy-config: {stderr}");
@@ -53,7 +54,11 @@ const SECRET: &str = "00112233445566778899aabbccddeeff";
 #[test]
 fn the_check_reads_standard_input() -> anyhow::Result<()> {
     let latchkey = Tools::find()?.latchkey;
-    let mut printing = program(&latchkey).arg("envoy-config").stdout(Stdio::piped()).spawn()?;
+    let mut printing = program(&latchkey)
+        .arg("envoy-config")
+        .env("LATCHKEY_API_KEYS", SECRET)
+        .stdout(Stdio::piped())
+        .spawn()?;
     let printed = printing.stdout.take().context("no output")?;
     let checked = program(&latchkey).args(["check", "--envoy", "-"]).stdin(printed).output()?;
     let stdout = String::from_utf8_lossy(&checked.stdout);

@@ -130,7 +130,9 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
     }
     let printed = print.output()?;
     let stderr = String::from_utf8_lossy(&printed.stderr);
-    ensure!(printed.status.success() && stderr.is_empty(), "envoy-config: {stderr}");
+    let is_known = stderr.is_empty()
+        || stderr.starts_with("warning[api-key-public]") && stderr.matches("at: ").count() == 1;
+    ensure!(printed.status.success() && is_known, "envoy-config: {stderr}");
     let printed = resources::read(&String::from_utf8(printed.stdout)?)?;
 
     let name = format!("{name}-{version}");

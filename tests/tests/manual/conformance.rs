@@ -81,6 +81,17 @@ fn every_row_names_existing_tests() {
 }
 
 #[test]
+fn every_threat_names_an_existing_test() {
+    let page = include_str!("../../../docs/security.md");
+    let table =
+        page.split("\n## ").find(|it| it.starts_with("Who can do what")).expect("a section");
+    let files = files();
+    for row in table.lines().filter(|it| it.starts_with("| ") && !it.starts_with("| who")) {
+        assert!(matches!(named(row)[..], [(file, test)] if exists(&files, file, test)), "{row}");
+    }
+}
+
+#[test]
 fn every_profile_names_existing_tests() {
     let profiles = PAGE.split("\n## ").find(|it| it.starts_with("Profiles")).expect("a section");
     let (files, named) = (files(), named(profiles));

@@ -11,12 +11,12 @@ use anyhow::Context as _;
 use latchkey_tests::manual;
 use latchkey_tests::tools::{Tools, program, redis_server};
 
-use crate::{RELEASE, can_run, for_this_machine, output};
+use crate::{RELEASE, can_run, exposure, for_this_machine, output};
 
 const PAGE: &str = include_str!("../../../docs/install.md");
 
 /// A user with all rights in a network of their own, whose processes end with the first one.
-const ALONE: [&str; 8] =
+pub(crate) const ALONE: [&str; 8] =
     ["unshare", "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"];
 
 #[test]
@@ -25,6 +25,8 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
         return Ok(());
     }
     let commands = for_this_machine(&manual::commands(PAGE, "Docker Compose")?.concat());
+    let public = "curl -i http://localhost:10000/payments -H x-api-key:acme-demo-key -d amount=1";
+    let commands = format!("{commands}\n{public}\necho\npython3 {} compose", exposure::SCRIPT);
 
     let folder = tempfile::tempdir()?;
     let (programs, home) = (folder.path().join("programs"), folder.path().join("home"));
@@ -53,5 +55,7 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     assert_eq!(count("{\"payment\": 1}"), 2, "{printed}");
     assert_eq!(count("idempotent-replayed: true"), 1, "{printed}");
     assert!(printed.starts_with("lk_"), "no token: {printed}");
+    assert_eq!(count("HTTP/1.1 401"), 1, "the example's key works: {printed}");
+    exposure::assert_listed(&printed);
     Ok(())
 }

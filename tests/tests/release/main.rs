@@ -4,6 +4,7 @@
 
 mod chart;
 mod compose;
+mod exposure;
 mod git;
 mod image;
 mod own_envoy;

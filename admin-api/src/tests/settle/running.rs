@@ -126,8 +126,14 @@ async fn only_a_token_with_the_secret_records_responses() {
     world.driver.add(Collection::Settlements, name, forged, kept).await.unwrap();
     assert_eq!(finish(&world).await["summary"], "1 failed.");
 
-    let unsigned =
-        create(&world.driver, &Signer::default(), "eve", Role::Operator, false, None).await;
+    let unsigned = create(
+        &world.driver,
+        &Signer::default(),
+        "eve",
+        crate::Rights::everywhere(Role::Operator, false),
+        None,
+    )
+    .await;
     world.operator = unsigned.unwrap().1;
     let file = "order,status\n0,paid\n";
     let start = start_of(file, &preview(&world, file, &choices("{}")).await);

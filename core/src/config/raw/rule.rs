@@ -85,6 +85,10 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) on_mismatch: OnMismatch,
     /// Whether a request with an unknown outcome may run again.
     pub(in crate::config) on_ambiguous: OnAmbiguous,
+    /// Whether a second operator has to approve each release, resolve and delete of its keys. Stored keys
+    /// without a result get this with their next retry.
+    #[serde(default)]
+    pub(in crate::config) second_person: bool,
     /// What happens to a request if the state is unavailable.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
@@ -222,6 +226,11 @@ pub(in crate::config) struct Client {
     /// All requests are from one client with this name.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
+    /// Keeps these clients apart from those of other rules. With `partners`, `acme` becomes `partners:acme`.
+    /// Rules without a realm reject such names. No `:`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) realm: Option<String>,
     /// What happens to a request without a name. `reject` by default. Not with `fixed`. Anonymous
     /// clients can get each other's responses.
     pub(in crate::config) missing: Option<MissingClient>,

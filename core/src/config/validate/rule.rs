@@ -121,6 +121,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         ttl_us: lease_us.max(raw.ttl_s * 1_000_000),
         held_ttl_us: lease_us.max(raw.held_ttl_s * 1_000_000),
         derives_key: Some(raw.key.upstream == UpstreamKey::Derived),
+        second_person: raw.second_person,
     })
 }
 
@@ -150,7 +151,14 @@ fn client(path: At<'_>, raw: raw::Client) -> Checked<ClientRule> {
             return error(path("client"), one);
         }
     };
-    Ok(ClientRule { name: client, missing: raw.missing.unwrap_or_default() })
+    if let Some(realm) = &raw.realm {
+        name(&path("client.realm"), realm)?;
+        if realm.contains(':') {
+            return error(path("client.realm"), "contains `:`, which ends a realm. Remove it");
+        }
+    }
+    let missing = raw.missing.unwrap_or_default();
+    Ok(ClientRule { name: client, missing, realm: raw.realm, other_realms: Vec::new() })
 }
 
 fn fingerprints(path: At<'_>, raw: raw::Fingerprint, key: &KeyRule) -> Checked<Vec<Recipe>> {

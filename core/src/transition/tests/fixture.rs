@@ -52,6 +52,7 @@ pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         ttl_us: TTL,
         held_ttl_us: HELD_TTL,
         derives_key: None,
+        second_person: false,
     }
 }
 

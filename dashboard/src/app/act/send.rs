@@ -70,7 +70,8 @@ impl Form {
             action: it.action.get_untracked(),
             reason: it.reason.get_untracked().trim().to_owned(),
             force: it.force.get_untracked(),
-            result: it.supplied.result(),
+            result: (it.proposal.get_untracked().and_then(|it| Some((it.status?, it.response))))
+                .unwrap_or_else(|| it.supplied.result()),
         };
         let keys: Vec<_> = it.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
         let tries = if keys.len() > BULK_MAX { TRIES } else { 1 };

@@ -3,12 +3,14 @@
 use latchkey_api::access::LinkTemplate;
 use latchkey_api::actions::{Effect, KeyAction};
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
+use latchkey_api::operations::Proposal;
 use leptos::prelude::*;
 
+use super::super::act;
 use super::super::location::href;
 use super::super::parts::{self, live};
 use super::Page;
-use crate::logic::actions::{button, hindrance, needs_decision};
+use crate::logic::actions::{barred, button, hindrance, needs_decision};
 use crate::logic::links;
 use crate::logic::route::Route;
 use crate::logic::words;
@@ -62,9 +64,24 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         }
     });
     view! {
+        {detail.proposal.as_ref().map(|proposal| approval(it, key, proposal))}
         {question}
         {upstream(it, key)}
         <div class="actions" role="group" aria-label="Actions">{buttons.collect_view()}{later}</div>
+    }
+    .into_any()
+}
+
+/// A change that waits for a second operator.
+fn approval(it: Page, key: &KeySummary, proposal: &Proposal) -> AnyView {
+    let may_approve =
+        it.app.me().is_some_and(|me| barred(&me).is_none() && me.actor != proposal.actor);
+    let approved = (key.clone(), proposal.clone());
+    let approve = move |_| it.app.acting.approve(approved.0.clone(), approved.1.clone());
+    view! {
+        <h2>"Needs a second operator"</h2>
+        {act::proposed(proposal)}
+        <p><button type="button" class="primary" id="approve" disabled=!may_approve on:click=approve>"Approve\u{2026}"</button></p>
     }
     .into_any()
 }

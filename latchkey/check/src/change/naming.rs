@@ -57,7 +57,10 @@ impl Retry<'_> {
         let key = self.key(&new.key).or(fallback.cloned());
         let fields = [
             ("namespace", old.namespace != new.namespace),
-            ("client", old.client.name != new.client.name),
+            (
+                "client",
+                (&old.client.name, &old.client.realm) != (&new.client.name, &new.client.realm),
+            ),
             ("client.missing", is_anonymous(old) && !is_anonymous(new)),
             ("key.scope", old.key.scope != new.key.scope),
             // The other place can hold another value.

@@ -136,6 +136,7 @@ impl RuleChange<'_, '_> {
             ("held_ttl_s", before.held_ttl_us != after.held_ttl_us, "old"),
             ("retry.attempts_max", before.attempts_max != after.attempts_max, "lower"),
             ("on_ambiguous", before.on_ambiguous != after.on_ambiguous, "stricter"),
+            ("second_person", before.second_person != after.second_person, "old"),
             ("key.upstream", self.old.key.upstream != new.key.upstream, "old"),
         ];
         for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {

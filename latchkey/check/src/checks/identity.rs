@@ -9,9 +9,13 @@ use super::order::is_authentication;
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{Filter, Overlap, Route, overlap};
+use crate::write::is_local;
 
 /// Envoy writes the client's certificate to this header.
 const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
+
+/// Those of `deploy/envoy.yaml`.
+const PUBLIC_KEYS: [&str; 2] = ["acme-demo-key", "globex-demo-key"];
 
 /// Filters that never set a client's name.
 const KNOWN: [&str; 14] = [
@@ -43,6 +47,7 @@ enum Proof {
 }
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    public_keys(case, found);
     for (at, rule) in case.config.rules.iter().enumerate() {
         // An old name still gives access to stored responses.
         for client in rule.clients() {
@@ -58,6 +63,22 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             }
         }
     }
+}
+
+fn public_keys(case: &Case<'_>, found: &mut Findings) {
+    let filters = case.guard.before().iter().filter(|it| it.kind == "ApiKeyAuth");
+    let mut credentials = filters.filter_map(Filter::config).flat_map(|it| it.items("credentials"));
+    let is_public = |it: &Node<'_>| it.text("key").is_some_and(|key| PUBLIC_KEYS.contains(&key));
+    let Some(public) = credentials.find(is_public) else { return };
+    let address = case.guard.manager.listener.text("address.socket_address.address");
+    let (lint, what) = match address.is_some_and(is_local) {
+        true => (Lint::ApiKeyPublic, "an API key is the example's"),
+        false => {
+            (Lint::ClientForgeable, "other machines can use the example's API key, which is public")
+        }
+    };
+    let instead = "your own keys. `latchkey envoy-config` takes them from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY";
+    found.add(lint, case.place(public.path()), what, instead);
 }
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{ClientName, Config, Host, PathMatch, Rule};
 
 use super::template::{Edits, quoted, string};
-use super::{BOOTSTRAP, UPSTREAM};
+use super::{BOOTSTRAP, UPSTREAM, between};
 
 /// Around the template's authentication.
 const FILTER: [&str; 2] = ["          # Authentication must come", "          - name: latchkey\n"];
@@ -28,6 +28,15 @@ pub(super) fn needs_api_key(config: &Config) -> bool {
 fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     rule.clients()
         .filter_map(|it| if let ClientName::Header(name) = &it.name { Some(&**name) } else { None })
+}
+
+/// Replaces the template's public keys, if there are others.
+pub(super) fn credentials(api_keys: &[(String, String)]) -> Option<(&'static str, String)> {
+    let line = |(client, key): &(String, String)| {
+        format!("{ROUTE_INDENT}- {{ key: {}, client: {} }}\n", quoted(key), string(client))
+    };
+    let public = between("credentials:\n", "              forwarding:");
+    (!api_keys.is_empty()).then(|| (public, api_keys.iter().map(line).collect()))
 }
 
 pub(super) fn edit(config: &Config, edits: &mut Edits) {

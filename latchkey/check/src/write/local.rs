@@ -1,6 +1,5 @@
 //! The gateway of `latchkey up`.
 
-use super::authentication::needs_api_key;
 use super::template::replace_all;
 use super::{LOG_END, LOG_START, Values, between, render};
 use crate::{Document, Findings, InputError, check};
@@ -22,8 +21,6 @@ pub struct Local {
     pub text: String,
     /// What `latchkey check` finds in it.
     pub findings: Findings,
-    /// Whether clients need one of the template's API keys, because a rule wants their name.
-    pub needs_api_key: bool,
 }
 
 /// Makes it, with Envoy's admin endpoint at `admin_port`.
@@ -36,7 +33,6 @@ pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Loca
         ("port_value: 9901 } }\n\noverload", format!("port_value: {admin_port} }} }}\n\noverload")),
     ];
     let text = replace_all(&render(values, Some(config))?, &edits);
-    let needs_api_key = needs_api_key(&config.config()?);
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
-    Ok(Local { findings: check(None, Some(&envoy))?, text: envoy.text, needs_api_key })
+    Ok(Local { findings: check(None, Some(&envoy))?, text: envoy.text })
 }

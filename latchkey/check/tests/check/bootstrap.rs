@@ -29,9 +29,9 @@ impl Bootstrap {
         all
     }
 
-    /// `deploy/envoy.yaml`, whose rule executes directly.
+    /// `deploy/envoy.yaml` with private API keys. Its rule executes directly.
     pub(crate) fn plain() -> Self {
-        Self(serde_saphyr::from_str(BOOTSTRAP).unwrap())
+        Self(serde_saphyr::from_str(&BOOTSTRAP.replace("-demo-key", "-own-key")).unwrap())
     }
 
     /// The value at a path. It is created if it is missing.

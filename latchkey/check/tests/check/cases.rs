@@ -19,6 +19,20 @@ const CASES: &[Case] = &[
     }),
     ("clients-anonymous", |it| it.rule(|rule| rule["client"]["missing"] = json!("anonymous"))),
     ("clients-are-one", |it| it.rule(|rule| rule["client"] = json!({ "fixed": "partner" }))),
+    ("client-names-shared", |it| {
+        it.filters(0)[0]["typed_config"]["key_sources"] = json!([{ "header": "x-partner" }]);
+        it.configure(|config| {
+            let mut partner = config["rules"][0].clone();
+            (partner["name"], partner["match"]["path_prefix"]) = (json!("partner"), json!("/partner"));
+            partner["client"] = json!({ "header": "x-partner" });
+            config["rules"].as_array_mut().unwrap().push(partner);
+        });
+    }),
+    ("api-key-public", public_key),
+    ("client-forgeable", |it| {
+        public_key(it);
+        it.listener(0)["address"]["socket_address"]["address"] = json!("0.0.0.0");
+    }),
     ("rule-shadowed", |it| it.configure(|config| {
         let mut narrower = config["rules"][0].clone();
         narrower["name"] = json!("refunds");
@@ -268,6 +282,10 @@ const CASES: &[Case] = &[
     }),
     ("not-judged", |it| *it.at("static_resources.clusters.2.load_assignment") = Value::Null),
 ];
+
+fn public_key(it: &mut Bootstrap) {
+    it.filters(0)[0]["typed_config"]["credentials"][1]["key"] = json!("globex-demo-key");
+}
 
 /// A filter that is off on a route.
 fn off(filter: &str) -> Value {

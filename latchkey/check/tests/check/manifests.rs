@@ -69,7 +69,7 @@ fn changed(config: &str, platform: Platform, target: &str) -> String {
     let notes: Vec<_> =
         after.stderr.lines().filter_map(|it| Some(it.split_once("]: ")?.0)).collect();
     let is_marked = config.contains(r#""direct": true"#) && platform != Platform::IstioSidecar;
-    assert_eq!(notes, Vec::from_iter(is_marked.then_some("note[clients-look-internal")));
+    assert_eq!(notes, Vec::from_iter(is_marked.then_some("warning[clients-look-internal")));
     let lines = after.stdout.lines().filter(|line| before.lines().all(|it| it != *line));
     lines.map(|line| format!("{}\n", line.trim_start())).collect()
 }

@@ -59,7 +59,10 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     let from = Opened::at(locate(arguments, Absent::Tell)?).await?;
     from.verify(false).await?;
     // Before the entries, so that the backup has everything until this time.
-    let stamp = from.stamp().await?;
+    let mut stamp = from.stamp().await?;
+    // A server may start on this file one day. It cannot know which tokens were revoked until then.
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    stamp.doubts_tokens_before_us = stamp.at_us.max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
     let (filling, keys) = fill(&from, &to).await?;

@@ -37,6 +37,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     opened.read("Checking", look).await?;
     let loss = stamp.as_ref().and_then(|it| it.open_loss()).map(loss::view);
     let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
+    let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
     let (created, written) = stamp.map(|it| (it.born_us, it.at_us)).unzip();
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let mut text = fields(&[
@@ -61,6 +62,10 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     problems.extend(loss.as_ref().map(|it| format!("{} {}", loss::sentence(it), loss::ADVICE)));
     if problems.is_empty() {
         text += "No damage, and no open loss.\n";
+    }
+    if doubts_tokens {
+        text +=
+            "A server on this store rejects older tokens until you run `latchkey token confirm`.\n";
     }
     let json = json!({
         "id": id, "created_at_us": created, "written_at_us": written, "keys": keys, "open_keys": open,

@@ -18,12 +18,12 @@ use serde_json::json;
 
 use super::opened::Opened;
 use crate::cli::token::StoreArguments;
-use crate::commands::store::{Absent, actor, locate};
+use crate::commands::store::{Absent, actor, audit_log, locate};
 use crate::commands::table::Table;
 use crate::commands::{Failure, tokens};
 use crate::loss;
 use crate::text::time;
-use latchkey_admin_api::{append_to_audit_log, audit_entry};
+use latchkey_admin_api::audit_entry;
 
 /// What the operator has to know.
 #[derive(Default, Serialize)]
@@ -35,6 +35,8 @@ struct Report {
     /// Revoked since the backup, and left out.
     revoked_tokens: Vec<AuditEntry>,
     restored_tokens: Vec<TokenInfo>,
+    /// Whether servers reject them until `latchkey token confirm`.
+    tokens_need_confirmation: bool,
 }
 
 #[derive(Serialize)]
@@ -58,6 +60,7 @@ pub(super) async fn restore(
     let to = Opened::at(locate(arguments, Absent::Make)?).await?;
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
+    let log = audit_log(&driver, arguments)?;
     let filling = to.ask(Filling::begin(&*to.store)).await?;
     let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
@@ -76,7 +79,7 @@ pub(super) async fn restore(
     match filling {
         Some(filling) => {
             let now = driver.moment().now;
-            stamp.record(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
+            stamp.record_unwitnessed(Loss::new(stamp.id, Cause::Older, at_us, now.0), now);
             to.ask(filling.finish(&stamp)).await?;
         }
         None if is_own => to.ask(driver.change_stamps(|it, _| it.restored(at_us))).await?,
@@ -89,7 +92,7 @@ pub(super) async fn restore(
         reason,
         ..audit_entry(&driver, &actor(), Action::Restore)
     };
-    to.ask(append_to_audit_log(&driver, &[entry])).await?;
+    to.ask(log.append(&[entry])).await?;
 
     let losses = to.ask(driver.stamps()).await?.into_iter().filter_map(|it| it.loss);
     let loss =
@@ -99,6 +102,7 @@ pub(super) async fn restore(
         removed.into_iter().filter(|it| it.action == Action::RevokeToken).collect();
     report.restored_tokens = tokens::all(&driver).await?;
     report.restored_tokens.retain(|it| !tokens_before.contains(it));
+    report.tokens_need_confirmation = !tokens::in_doubt(&driver).await?.is_empty();
     super::report(arguments.json, &json!(report), &(text + &report.text()));
     Ok(())
 }
@@ -110,7 +114,7 @@ async fn record_loss(driver: &Driver, backup: &Stamp) -> Result<(), StoreError> 
         None => Some(Loss::new(backup.id, Cause::Empty, backup.born_us, backup.at_us)),
     };
     let Some(found) = found else { return Ok(()) };
-    driver.change_stamps(|stamp, moment| stamp.record(found.clone(), moment.now)).await
+    driver.change_stamps(|stamp, moment| stamp.record_unwitnessed(found.clone(), moment.now)).await
 }
 
 /// The tokens that operators have revoked, and the keys that they have deleted.
@@ -191,7 +195,8 @@ impl Report {
             keys("Keys without an outcome. They may have ended since, so ask the service before you release one", &self.without_outcome),
             keys("Keys that ran again while they were missing. Undo the duplicates in the service", &self.ran_twice),
             list("Tokens that were revoked since. They stay revoked", ["ID", "NAME"], revoked),
-            list("Tokens that are valid again. If you revoked one in the missing time, run `latchkey token revoke ID` again", ["ID", "NAME"], restored),
+            list("Tokens that are back", ["ID", "NAME"], restored),
+            if self.tokens_need_confirmation { format!("\n{}\n", tokens::IN_DOUBT) } else { String::new() },
         ]
         .concat()
     }

@@ -68,6 +68,7 @@ fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Optio
         ttl_us: number(ttl)?,
         held_ttl_us: number(held_ttl)?,
         derives_key: None,
+        second_person: false,
     })
 }
 

@@ -244,6 +244,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
             ttl_us: DAY_US,
             held_ttl_us: DAY_US,
             derives_key: None,
+            second_person: false,
         },
         subject: subject(number),
         gateway: "bench".to_owned(),

@@ -59,6 +59,7 @@ impl Config {
             ttl_us: u64::from(RETENTION) * TICK_US,
             held_ttl_us: u64::from(RETENTION) * TICK_US,
             derives_key: None,
+            second_person: false,
         }
     }
 

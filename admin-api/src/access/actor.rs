@@ -1,0 +1,86 @@
+//! The sender of a request, and what they may do where.
+
+use latchkey_api::access::{Role, TokenInfo};
+use latchkey_api::problem::Code;
+
+use super::tokens::Token;
+use crate::problem::{ApiResult, Refusal};
+use crate::scope::Scope;
+use crate::settings::Rights;
+use crate::visitor::Visitor;
+
+/// The sender of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Actor {
+    pub(crate) name: String,
+    /// Those of the token, or of each group. A role in one namespace gives nothing in another.
+    rights: Vec<Rights>,
+    /// Whether the token or session was made with the gateways' secret.
+    pub(crate) is_signed: bool,
+    /// The IP address.
+    pub(crate) address: String,
+    /// The request's id.
+    pub(crate) request: String,
+}
+
+impl Actor {
+    pub(crate) const fn new(name: String, rights: Vec<Rights>, is_signed: bool) -> Self {
+        Self { name, rights, is_signed, address: String::new(), request: String::new() }
+    }
+
+    /// An operator who needs no token.
+    #[must_use]
+    pub fn without_token(name: &str, address: &str) -> Self {
+        let rights = vec![Rights::everywhere(Role::Operator, true)];
+        Self { address: address.to_owned(), ..Self::new(name.to_owned(), rights, true) }
+    }
+
+    /// The same, for a request of `visitor`.
+    pub(crate) fn at(self, visitor: &Visitor) -> Self {
+        Self { address: visitor.address(), request: visitor.request.clone(), ..self }
+    }
+
+    /// The highest role in any namespace.
+    pub(crate) fn role(&self) -> Role {
+        let is_operator = self.rights.iter().any(|it| it.role == Role::Operator);
+        if is_operator { Role::Operator } else { Role::Viewer }
+    }
+
+    /// Whether they may open responses in any namespace.
+    pub(crate) fn may_see_bodies(&self) -> bool {
+        self.rights.iter().any(|it| it.may_see_bodies)
+    }
+
+    pub(crate) fn sees(&self) -> Scope {
+        self.scope(|_| true)
+    }
+
+    pub(crate) fn changes(&self) -> Scope {
+        self.scope(|it| it.role == Role::Operator)
+    }
+
+    pub(crate) fn opens(&self) -> Scope {
+        self.scope(|it| it.may_see_bodies)
+    }
+
+    /// Rejects operators who lack a namespace. Tokens, sessions and the store belong to all.
+    pub(crate) fn check_everywhere(&self) -> ApiResult<()> {
+        if self.changes() == Scope::ALL {
+            return Ok(());
+        }
+        let why =
+            "This concerns all namespaces, and you have only some. Ask an operator who has all.";
+        Err(Refusal::new(Code::Forbidden, why))
+    }
+
+    fn scope(&self, counts: impl Fn(&&Rights) -> bool) -> Scope {
+        Scope::of(self.rights.iter().filter(counts).map(|it| &it.namespaces))
+    }
+}
+
+impl From<Token> for Actor {
+    fn from(token: Token) -> Self {
+        let TokenInfo { name, role, may_see_bodies, namespaces, .. } = token.info;
+        Self::new(name, vec![Rights { role, may_see_bodies, namespaces }], token.is_signed)
+    }
+}

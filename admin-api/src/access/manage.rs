@@ -1,0 +1,109 @@
+//! Operators list and end tokens and sessions. No request creates a token.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use latchkey_api::access::{EndAccess, SessionInfo, SessionList, TokenInfo, TokenList};
+use latchkey_api::audit::Action;
+use latchkey_core::hex;
+use latchkey_state::Name;
+
+use super::tokens;
+use crate::Admin;
+use crate::audited::audited;
+use crate::extract::{Operator, OperatorRole};
+use crate::json::Body;
+use crate::problem::{ApiResult, Refusal};
+
+/// How much of a session's name is its id. The name is a digest, so you cannot sign in with it.
+const ID_BYTES: usize = 6;
+
+/// List tokens, without their secrets
+///
+/// You need the role `operator` in all namespaces. You create tokens on the command line.
+#[utoipa::path(
+    get, path = "/tokens", tag = "access",
+    responses((status = 200, body = TokenList), Refusal),
+)]
+pub(crate) async fn tokens(
+    State(admin): State<Arc<Admin>>,
+    OperatorRole(actor): OperatorRole,
+) -> ApiResult<Json<TokenList>> {
+    actor.check_everywhere()?;
+    Ok(Json(TokenList { tokens: tokens::infos(&admin.driver).await? }))
+}
+
+/// Revoke a token
+///
+/// All servers reject it and its sessions within two seconds.
+#[utoipa::path(
+    post, path = "/tokens/{id}/revoke", tag = "access", request_body = EndAccess,
+    params(("id" = String, Path)), responses((status = 200, body = TokenInfo), Refusal),
+)]
+pub(crate) async fn revoke_token(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+    Body(EndAccess { reason }, _room): Body<EndAccess>,
+) -> ApiResult<Json<TokenInfo>> {
+    actor.check_everywhere()?;
+    let token = tokens::infos(&admin.driver).await?.into_iter().find(|it| it.id == id);
+    let token = token.ok_or_else(|| Refusal::not_found("token"))?;
+    let about = (Action::RevokeToken, id.clone(), Some(token.name.clone()));
+    audited(&admin, (&actor, &reason), about, tokens::remove(&admin.driver, &id)).await?;
+    admin.access.look_again(&admin.driver).await;
+    Ok(Json(token))
+}
+
+/// List the browsers that are signed in
+///
+/// You need the role `operator` in all namespaces.
+#[utoipa::path(
+    get, path = "/sessions", tag = "access",
+    responses((status = 200, body = SessionList), Refusal),
+)]
+pub(crate) async fn list_sessions(
+    State(admin): State<Arc<Admin>>,
+    OperatorRole(actor): OperatorRole,
+) -> ApiResult<Json<SessionList>> {
+    actor.check_everywhere()?;
+    let mut sessions: Vec<_> = sessions(&admin).await?.into_iter().map(|(_, it)| it).collect();
+    sessions.sort_by_key(|it| Reverse(it.used_at_us));
+    Ok(Json(SessionList { sessions }))
+}
+
+/// End a session
+///
+/// The user can sign in again, unless you revoke their token or take them out of their group.
+#[utoipa::path(
+    post, path = "/sessions/{id}/end", tag = "access", request_body = EndAccess,
+    params(("id" = String, Path)), responses((status = 200, body = SessionInfo), Refusal),
+)]
+pub(crate) async fn end_session(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+    Body(EndAccess { reason }, _room): Body<EndAccess>,
+) -> ApiResult<Json<SessionInfo>> {
+    actor.check_everywhere()?;
+    let session = sessions(&admin).await?.into_iter().find(|(_, it)| it.id == id);
+    let (name, session) = session.ok_or_else(|| Refusal::not_found("session"))?;
+    let about = (Action::EndSession, id, Some(session.actor.clone()));
+    audited(&admin, (&actor, &reason), about, admin.access.sessions.delete(&admin.driver, name))
+        .await?;
+    Ok(Json(session))
+}
+
+/// Those that still have rights.
+async fn sessions(Admin { access, driver, .. }: &Admin) -> ApiResult<Vec<(Name, SessionInfo)>> {
+    let mut sessions = Vec::new();
+    for it in access.sessions.list(driver).await? {
+        let Some(actor) = access.by_proof(driver, it.proof).await? else { continue };
+        let (id, role) = (hex::encode(&it.name.0[..ID_BYTES]), actor.role());
+        let (actor, address, used_at_us) = (actor.name, it.address, it.used_at_us);
+        sessions.push((it.name, SessionInfo { id, actor, role, address, used_at_us }));
+    }
+    Ok(sessions)
+}

@@ -1,0 +1,43 @@
+//! Which namespaces a user has.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+/// All namespaces, or some.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Scope(Option<BTreeSet<String>>);
+
+impl Scope {
+    pub(crate) const ALL: Self = Self(None);
+
+    /// All that `lists` name. An empty list stands for all namespaces.
+    pub(crate) fn of<'a>(lists: impl IntoIterator<Item = &'a Vec<String>>) -> Self {
+        let mut names = BTreeSet::new();
+        for list in lists {
+            if list.is_empty() {
+                return Self::ALL;
+            }
+            names.extend(list.iter().cloned());
+        }
+        Self(Some(names))
+    }
+
+    pub(crate) fn has(&self, namespace: &str) -> bool {
+        self.0.as_ref().is_none_or(|names| names.contains(namespace))
+    }
+
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        other.0.as_ref().map_or(self.0.is_none(), |names| names.iter().all(|it| self.has(it)))
+    }
+
+    /// The namespaces, unless it has all.
+    pub(crate) const fn only(&self) -> Option<&BTreeSet<String>> {
+        self.0.as_ref()
+    }
+
+    /// As the API lists them: empty if it has all.
+    pub(crate) fn list(&self) -> Vec<String> {
+        self.0.iter().flatten().cloned().collect()
+    }
+}

@@ -1,0 +1,62 @@
+//! The API keys in a printed configuration. The example's are public, so they stay on this machine.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use crate::environment;
+
+const VARIABLE: &str = "LATCHKEY_API_KEYS";
+
+/// The client of a key without a name.
+const CLIENT: &str = "acme";
+
+const KEY_BYTES_MIN: usize = 16;
+
+/// Each client with its key, for a gateway at `listen`. None if the example's will do. If other machines can
+/// connect and you have set no keys, the secrets' file in `folder` gets a random one.
+pub(crate) fn find(
+    listen: SocketAddr,
+    folder: Option<&Path>,
+) -> Result<Vec<(String, String)>, String> {
+    if let Some(text) = std::env::var(VARIABLE).ok().filter(|it| !it.trim().is_empty()) {
+        return parse(&text);
+    }
+    if listen.ip().is_loopback() {
+        return Ok(Vec::new());
+    }
+    let Some(file) = folder.map(|it| it.join(environment::FILE)) else {
+        return Err(format!(
+            "other machines can reach {listen}, and the example's API keys are public. Set {VARIABLE} to CLIENT:KEY,CLIENT:KEY"
+        ));
+    };
+    let kept = environment::keep(&file, &[VARIABLE.to_owned()]);
+    let kept =
+        kept.map_err(|error| format!("cannot write {}: {error}. Set {VARIABLE}", file.display()))?;
+    crate::say_aside(&format!(
+        "latchkey: other machines can reach {listen}, so clients need a key from {VARIABLE} in {}\n",
+        file.display()
+    ));
+    parse(&kept.concat())
+}
+
+fn parse(text: &str) -> Result<Vec<(String, String)>, String> {
+    let mut keys = Vec::<(String, String)>::new();
+    for (at, entry) in (1..).zip(text.split(',').map(str::trim)).filter(|(_, it)| !it.is_empty()) {
+        let (client, key) = entry.rsplit_once(':').unwrap_or((CLIENT, entry));
+        let is_key = key.len() >= KEY_BYTES_MIN && key.bytes().all(|it| it.is_ascii_graphic());
+        let why = if client.is_empty() || client.contains(char::is_whitespace) {
+            Some("the client's name is empty, or has a space")
+        } else if !is_key {
+            Some("a key needs 16 or more ASCII characters, and no space")
+        } else {
+            keys.iter().any(|(_, known)| known == key).then_some("an earlier entry has this key")
+        };
+        if let Some(why) = why {
+            return Err(format!(
+                "entry {at} of {VARIABLE} is invalid: {why}. Write CLIENT:KEY,CLIENT:KEY, and create each key with `openssl rand -hex 16`"
+            ));
+        }
+        keys.push((client.to_owned(), key.to_owned()));
+    }
+    if keys.is_empty() { Err(format!("{VARIABLE} has no key. Write CLIENT:KEY")) } else { Ok(keys) }
+}
