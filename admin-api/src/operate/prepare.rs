@@ -42,7 +42,7 @@ pub(crate) struct Change {
 
 /// What the store gets.
 pub(super) enum Step {
-    Apply(Event),
+    Apply(Box<Event>),
     /// With the sentence for the operator.
     Propose(Box<Proposal>, &'static str),
     /// Nothing, because this is the result.
@@ -103,7 +103,7 @@ pub(crate) async fn prepare(
     let event =
         Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
     if !record.terms.second_person {
-        return Ok(Change { step: Step::Apply(event), ..change });
+        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
     }
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
     let response = what.outcome().and_then(supplied::as_supplied);
@@ -119,7 +119,7 @@ pub(crate) async fn prepare(
         }
         (Some(first), None) => {
             change.proposed_by = Some(first.actor);
-            Step::Apply(event)
+            Step::Apply(Box::new(event))
         }
         (None, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
     };

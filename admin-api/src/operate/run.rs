@@ -12,7 +12,7 @@ use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::Operation;
+use latchkey_core::operation::{Event, Operation};
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
@@ -87,7 +87,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     for Intent { change: Change { identity, step, .. }, .. } in &intents {
         match step {
             Step::Apply(event) => {
-                operations.push(Operation { identity: *identity, event: event.clone() })
+                operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
             Step::Propose(it, _) => proposing.push(proposal::write(&admin, *identity, it)),
             Step::Skip(_) => {}
