@@ -6,6 +6,7 @@
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 
 mod connection;
+mod direct;
 mod first_format;
 mod inventory;
 mod keys;
@@ -49,7 +50,7 @@ impl RedisStore {
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let masters = Masters::new(Settings::read(url)?);
         masters.connect().await?;
-        let bulk = masters.another();
+        let bulk = masters.another(true);
         masters.supervise();
         masters.watch_policy();
         bulk.supervise();

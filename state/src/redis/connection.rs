@@ -15,6 +15,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
+use super::direct::Direct;
 use super::settings::{Address, Settings};
 use crate::StoreError;
 use crate::link::IF_FAR;
@@ -27,9 +28,10 @@ pub(super) struct Connection {
     /// The other end is in the task that reads and writes, and ends it when this is dropped.
     task: oneshot::Sender<()>,
     failed: AtomicBool,
+    direct: Direct,
 }
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Connection {
@@ -56,15 +58,32 @@ impl Connection {
                 _ = dropped => {}
             }
         });
-        let this = Self { address: address.clone(), redis, task, failed: AtomicBool::new(false) };
+        let failed = AtomicBool::new(false);
+        let this =
+            Self { address: address.clone(), redis, task, failed, direct: Direct::default() };
         // The library takes any error for a wrong login, also that of a server with too many clients.
-        let auth =
-            login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
-        let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
-        for answer in join_all(auth.iter().chain(&select).map(|it| this.send(it))).await {
+        for answer in join_all(greeting(login, database).iter().map(|it| this.send(it))).await {
             answer.map_err(|error| this.explain(&error))?;
         }
         Ok(this)
+    }
+
+    /// Like [`Self::open`], with a second connection for [`Self::send_directly`] if Redis accepts one.
+    pub(super) async fn open_two(
+        settings: &Settings,
+        address: &Address,
+        login: &Login,
+    ) -> Result<Self, StoreError> {
+        let direct = async {
+            let direct = Direct::new(stream(settings.tls().ok()?, address).await.ok()?);
+            for command in greeting(login, settings.database) {
+                checked(direct.send(&command).await?).ok()?;
+            }
+            Some(direct)
+        };
+        let (this, direct) =
+            tokio::join!(Self::open(settings, address, login, settings.database), direct);
+        Ok(Self { direct: direct.unwrap_or_default(), ..this? })
     }
 
     /// The result of `talk`. A connection that is mute until `deadline` is not used again.
@@ -97,8 +116,15 @@ impl Connection {
 
     /// Sends `command` once.
     pub(super) async fn send(&self, command: &Cmd) -> RedisResult<Value> {
-        let answer = self.redis.clone().send_packed_command(command).await?;
-        if let Value::ServerError(error) = answer { Err(error.into()) } else { Ok(answer) }
+        checked(self.redis.clone().send_packed_command(command).await)
+    }
+
+    /// The same, but over the direct connection if that is free.
+    pub(super) async fn send_directly(&self, command: &Cmd) -> RedisResult<Value> {
+        match self.direct.send(command).await {
+            Some(answer) => checked(answer),
+            None => self.send(command).await,
+        }
     }
 
     pub(super) const fn address(&self) -> &Address {
@@ -108,6 +134,16 @@ impl Connection {
     pub(super) fn explain(&self, error: &RedisError) -> StoreError {
         explain(&self.address, error)
     }
+}
+
+fn greeting(login: &Login, database: i64) -> Vec<Cmd> {
+    let auth = login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
+    let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
+    auth.into_iter().chain(select).collect()
+}
+
+fn checked(answer: RedisResult<Value>) -> RedisResult<Value> {
+    if let Ok(Value::ServerError(error)) = answer { Err(error.into()) } else { answer }
 }
 
 async fn stream(tls: Option<TlsConnector>, address: &Address) -> RedisResult<Box<dyn Stream>> {

@@ -56,16 +56,20 @@ impl<K: Clone + Eq + Hash> Links<K> {
     }
 
     /// The connection for `key`, made by `connect` unless one works.
-    pub(super) async fn get(
+    pub(super) async fn get<F: Future<Output = Connected> + Send + 'static>(
         &self,
         key: K,
-        connect: impl Future<Output = Connected> + Send + 'static,
+        connect: impl FnOnce() -> F,
     ) -> Connected {
         let connected = {
             // Nothing panics while it is locked.
             let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
             links.retain(|_, link| !link.is_over());
-            links.entry(key).or_insert_with(|| Link::new(connect, &self.runtime)).connected.clone()
+            links
+                .entry(key)
+                .or_insert_with(|| Link::new(connect(), &self.runtime))
+                .connected
+                .clone()
         };
         connected.await
     }

@@ -32,19 +32,24 @@ struct Inner {
     sentinels: Arc<Sentinels>,
     servers: Links<Address>,
     masters: Links<usize>,
+    is_bulk: bool,
 }
 
 impl Masters {
     pub(super) fn new(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         let sentinels = Arc::new(Sentinels::new(Arc::clone(&settings)));
-        Self(Arc::new(Inner { settings, sentinels, servers: Links::new(), masters: Links::new() }))
+        Self::with(settings, sentinels, false)
     }
 
-    /// The same masters, over other connections.
-    pub(super) fn another(&self) -> Self {
-        let (settings, sentinels) = (Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels));
-        Self(Arc::new(Inner { settings, sentinels, servers: Links::new(), masters: Links::new() }))
+    fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>, is_bulk: bool) -> Self {
+        let (servers, masters) = (Links::new(), Links::new());
+        Self(Arc::new(Inner { settings, sentinels, servers, masters, is_bulk }))
+    }
+
+    /// The same masters, over other connections. Those for large writes need no direct one.
+    pub(super) fn another(&self, is_bulk: bool) -> Self {
+        Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels), is_bulk)
     }
 
     pub(super) fn time_limit(&self) -> &TimeLimit {
@@ -62,7 +67,7 @@ impl Masters {
         keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
             let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
             Some(async move {
-                let fresh = all.each_ref().map(Self::another);
+                let fresh = all.each_ref().map(|it| it.another(it.0.is_bulk));
                 let connected = try_join_all(fresh.iter().map(Self::connect)).await;
                 for (old, fresh) in
                     all.iter().zip(&fresh).filter(|_| connected.is_ok() || has_moved)
@@ -141,7 +146,7 @@ impl Masters {
 
     /// A connection to the master of `group`.
     pub(super) async fn master(&self, group: usize) -> Connected {
-        self.0.masters.get(group, self.clone().find(group)).await
+        self.0.masters.get(group, || self.clone().find(group)).await
     }
 
     /// Asks all hosts at once. The first way that ends at a master is taken, since some of them may be
@@ -191,12 +196,18 @@ impl Masters {
         let connect = async move {
             let settings = &this.0.settings;
             let login = settings.login()?;
-            let open = Connection::open(settings, &address, &login, settings.database);
+            let open = async {
+                if this.0.is_bulk {
+                    Connection::open(settings, &address, &login, settings.database).await
+                } else {
+                    Connection::open_two(settings, &address, &login).await
+                }
+            };
             let server = timeout_at(this.deadline(), open).await.map_err(|_| late())??;
             server.until(this.deadline(), policy::check(&server, settings)).await?;
             Ok(Arc::new(server))
         };
-        self.0.servers.get(key, connect).await
+        self.0.servers.get(key, || connect).await
     }
 
     /// For one step of connecting.

@@ -60,7 +60,7 @@ impl Call {
 
     /// Runs the script once.
     pub(super) async fn run(&self, redis: &Connection) -> RedisResult<Reply> {
-        let answer = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
+        let answer = redis.send_directly(&self.command("EVALSHA", SCRIPT.get_hash())).await;
         let unknown = ErrorKind::Server(ServerErrorKind::NoScript);
         match answer {
             // Redis loses scripts when it restarts. Nothing ran, so it is safe to send again.
@@ -70,8 +70,10 @@ impl Call {
     }
 
     fn command(&self, name: &str, script: &str) -> Cmd {
-        let mut command = redis::cmd(name);
-        command.arg(script).arg(self.keys.len()).arg(&self.keys).arg(&self.args);
+        let all = || self.keys.iter().chain(&self.args);
+        let bytes = name.len() + script.len() + 20 + all().map(Vec::len).sum::<usize>();
+        let mut command = Cmd::with_capacity(3 + all().count(), bytes);
+        command.arg(name).arg(script).arg(self.keys.len()).arg(&self.keys).arg(&self.args);
         command
     }
 }

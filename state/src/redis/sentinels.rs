@@ -60,7 +60,7 @@ impl Sentinels {
         name: &str,
         deadline: Instant,
     ) -> Result<(u64, Address), StoreError> {
-        let link = self.links.get(at.clone(), connect(Arc::clone(&self.settings), at.clone()));
+        let link = self.links.get(at.clone(), || connect(Arc::clone(&self.settings), at.clone()));
         let sentinel = timeout_at(deadline, link).await.map_err(|_| late())??;
         let talk = async {
             // During a failover, only the second one has the new address.

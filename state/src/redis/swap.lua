@@ -13,6 +13,7 @@
 -- Returns the time in s and the µs on top of it. Then, for each write, 1 if it is done, 0 if it is
 -- void, else the present entry, false if it is missing, or an error.
 
+-- Numbers for Redis are text, which saves formatting them.
 local call = redis.call
 local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
@@ -24,7 +25,7 @@ local function swap(at)
   local list, entry = KEYS[2 * at - 1], KEYS[2 * at]
   local expected, new, kept = ARGV[arg - 1], ARGV[arg], ARGV[arg + 1]
   -- The whole entry is read only to return it: Lua hashes every byte of a string.
-  if expected == '' or call('GETRANGE', entry, 0, 7) ~= expected then
+  if expected == '' or call('GETRANGE', entry, '0', '7') ~= expected then
     local present = call('GET', entry)
     if present or expected ~= '' then return present end
   end
@@ -32,7 +33,7 @@ local function swap(at)
   if kept == 'unchanged' then
     return 1
   elseif kept == 'listed' then
-    call('ZADD', list, 0, entry)
+    call('ZADD', list, '0', entry)
     call('SET', entry, new)
   elseif kept == 'deleted' then
     call('DEL', entry)

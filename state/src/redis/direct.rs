@@ -1,0 +1,97 @@
+//! A connection for one command at a time, without a task of its own.
+//!
+//! A caller that finds it free saves two changes of task and the library's general parser.
+
+use std::sync::Mutex;
+
+use futures_util::FutureExt as _;
+use redis::{Cmd, RedisResult, Value};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+
+use super::connection::Stream;
+
+type Wire = BufReader<Box<dyn Stream>>;
+
+/// A caller that gives up closes it, so its reply cannot answer another command. The next renewal brings a new one.
+#[derive(Default)]
+pub(super) struct Direct(Mutex<Option<Wire>>);
+
+impl Direct {
+    pub(super) fn new(stream: Box<dyn Stream>) -> Self {
+        Self(Mutex::new(Some(BufReader::new(stream))))
+    }
+
+    /// Sends a command whose reply has no array inside an array. `None` if it was not sent.
+    pub(super) async fn send(&self, command: &Cmd) -> Option<RedisResult<Value>> {
+        let mut wire = self.0.lock().ok()?.take()?;
+        // No task reads while it is idle, so nobody has seen yet whether Redis has closed it.
+        if wire.fill_buf().now_or_never().is_some() {
+            return None;
+        }
+        let reply = exchange(&mut wire, command.get_packed_command()).await;
+        if let (Ok(_), Ok(mut free)) = (&reply, self.0.lock()) {
+            *free = Some(wire);
+        }
+        Some(reply)
+    }
+}
+
+async fn exchange(wire: &mut Wire, command: Vec<u8>) -> RedisResult<Value> {
+    wire.write_all(&command).await?;
+    wire.flush().await?;
+    let mut line = command;
+    let length = match next(wire, &mut line).await? {
+        Ok(value) => return Ok(value),
+        Err(length) => length,
+    };
+    let mut values = Vec::new();
+    for _ in 0..length {
+        values.push(next(wire, &mut line).await?.map_err(|_| invalid())?);
+    }
+    Ok(Value::Array(values))
+}
+
+/// A value, or the length of an array (<https://redis.io/docs/latest/develop/reference/protocol-spec/>).
+async fn next(wire: &mut Wire, line: &mut Vec<u8>) -> RedisResult<Result<Value, u32>> {
+    line.clear();
+    wire.read_until(b'\n', line).await?;
+    let [kind, text @ .., b'\r', b'\n'] = &line[..] else { return Err(invalid()) };
+    let number = std::str::from_utf8(text).ok().and_then(|it| it.parse::<u32>().ok());
+    Ok(match (kind, number) {
+        (b'*', Some(length)) => Err(length),
+        (b'$', None) if text == b"-1" => Ok(Value::Nil),
+        (b':', Some(number)) => Ok(Value::Int(number.into())),
+        (b'$', Some(length)) => {
+            let mut bytes = vec![0; length as usize];
+            wire.read_exact(&mut bytes).await?;
+            wire.read_u16().await?;
+            Ok(Value::BulkString(bytes))
+        }
+        _ => Ok(redis::parse_redis_value(line)?),
+    })
+}
+
+fn invalid() -> redis::RedisError {
+    std::io::Error::other("the reply broke off, or is not one of Redis").into()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::duplex;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_late_reply_does_not_answer_the_next_command() {
+        let (stream, _redis) = duplex(1024);
+        let direct = Direct::new(Box::new(stream));
+        assert!(direct.send(&redis::cmd("TIME")).now_or_never().is_none());
+        assert!(matches!(direct.send(&redis::cmd("TIME")).now_or_never(), Some(None)));
+    }
+
+    #[tokio::test]
+    async fn nothing_is_sent_after_redis_has_closed_the_connection() {
+        let direct = Direct::new(Box::new(duplex(1024).0));
+        assert!(direct.send(&redis::cmd("TIME")).await.is_none());
+    }
+}
