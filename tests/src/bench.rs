@@ -68,6 +68,8 @@ pub struct Deployment {
     pub build: Option<&'static Path>,
     /// Whether gateways and server use mutual TLS.
     pub tls: bool,
+    /// Whether gateways have `state.stream`.
+    pub stream: bool,
 }
 
 /// How much is measured.
@@ -101,7 +103,7 @@ struct Sample {
     deployment: Deployment,
     case: Case,
     measured: Measured,
-    /// Calls of the gateway to the state endpoint, each of which carries a batch.
+    /// Batches that the server has answered.
     state_calls: u64,
     /// CPU time by process.
     cpu: Vec<(&'static str, Duration)>,
@@ -132,7 +134,7 @@ impl Case {
 pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Report> {
     let mut sites = Vec::new();
     for (at, &deployment) in deployments.iter().enumerate() {
-        let Deployment { store, build, tls } = deployment;
+        let Deployment { store, build, tls, stream } = deployment;
         let peer = plan.peer && at == 0;
         let options = Options { bench: true, build, peer, tls, ..Options::on(store) };
         let mut cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
@@ -145,6 +147,9 @@ pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Repor
         }
         let set_up = |setup: &mut Setup| {
             setup.workers = plan.workers;
+            if stream {
+                setup.filter["state"]["stream"] = true.into();
+            }
             // An older build may not know it.
             if at == 0 { add_rules(setup) } else { Ok(()) }
         };
@@ -158,7 +163,8 @@ pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Repor
     for round in 1..=plan.rounds {
         for &size in &plan.sizes {
             eprintln!("round {round} of {}: {size}", plan.rounds);
-            for site in &sites {
+            // A load warms up the machine for the next, so each deployment is the first in turn.
+            for site in sites.iter().cycle().skip(round as usize - 1).take(sites.len()) {
                 samples.extend(site.measure(round, size, plan.duration, &mut run).await?);
             }
         }

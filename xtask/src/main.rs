@@ -39,10 +39,11 @@ Latchkey's commands
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]
-                    [--workers N] [--tls]
+                    [--workers N] [--tls] [--stream]
         Measures requests through Envoy alone and through Latchkey, and prints tables of medians.
         --compare  also another proxy that knows idempotency keys, at several sizes of load
-        --against  also another build of Latchkey
+        --against  also another build of Latchkey, which is then the base of the last ratios
+        --stream   also with state.stream
   cargo xtask bench outage|hostile|network|scale|store [--help]
         Measures retries in an outage, payments under attack, long links, many gateways, or the admin
         API with many keys. --help builds the benchmark and lists its options.

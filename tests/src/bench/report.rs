@@ -27,6 +27,8 @@ pub(super) struct Row {
     state_calls: f64,
     /// Next to Envoy alone: requests per second, Envoy's CPU time, and that of all processes.
     to_bare: [f64; 3],
+    /// Next to the same request through the base on the same store: p50, and all CPU time.
+    to_base: [f64; 2],
 }
 
 /// The processes whose time is counted, in the order of the table's columns.
@@ -56,15 +58,18 @@ impl fmt::Display for Report {
             writeln!(
                 f,
                 "\n**{size}**\n\n| through | request | per s | p50 ms | p99 ms | Envoy µs | server µs \
-                 | store µs | state calls | per s ÷ bare | Envoy ÷ bare | all ÷ bare |\n\
+                 | store µs | state calls | per s ÷ bare | Envoy ÷ bare | all ÷ bare | p50 ÷ base | all ÷ base |\n\
                  |---|---|{}",
-                "---:|".repeat(10)
+                "---:|".repeat(12)
             )?;
             for row in self.rows.iter().filter(|row| row.size == *size) {
                 row.fmt(f)?;
             }
         }
-        writeln!(f, "\nCPU time in µs and state calls are per request. Bare is Envoy alone.")
+        writeln!(
+            f,
+            "\nCPU time in µs and state calls are per request. Bare is Envoy alone. The base is the other build, or else this one with its defaults."
+        )
     }
 }
 
@@ -105,14 +110,20 @@ impl Row {
         let time = |share: f64| {
             Duration::from_secs_f64(of(&|it| it.measured.quantile(share).as_secs_f64()))
         };
-        let to_bare = |value: fn(&Sample) -> f64| {
+        let ratio = |is_base: &dyn Fn(&Sample) -> bool, value: fn(&Sample) -> f64| {
             of(&|it| {
-                let bare = samples.iter().find(|bare| {
-                    bare.case.proxy == Proxy::Bare && bare.round == it.round && bare.size == it.size
-                });
-                bare.map_or(f64::NAN, |bare| value(it) / value(bare))
+                let mut round =
+                    samples.iter().filter(|base| (base.round, base.size) == (it.round, it.size));
+                round.find(|base| is_base(base)).map_or(f64::NAN, |base| value(it) / value(base))
             })
         };
+        let to_bare = |value| ratio(&|it| it.case.proxy == Proxy::Bare, value);
+        let build = samples.iter().find_map(|it| it.deployment.build);
+        let base = (
+            Deployment { build, tls: false, stream: false, ..one.deployment },
+            Case { proxy: Proxy::Direct, ..one.case },
+        );
+        let to_base = |value| ratio(&|it| (it.deployment, it.case) == base, value);
         let cpu = PROCESSES.into_iter().filter_map(|process| {
             one.cpu_s(process)?;
             let used = of(&|it| it.cpu_s(process).unwrap_or(f64::NAN));
@@ -132,6 +143,10 @@ impl Row {
                 to_bare(Sample::envoy_s),
                 to_bare(Sample::all_s),
             ],
+            to_base: [
+                to_base(|it| it.measured.quantile(0.5).as_secs_f64()),
+                to_base(Sample::all_s),
+            ],
         }
     }
 
@@ -144,9 +159,10 @@ impl Row {
         };
         let build = if self.deployment.build.is_some() { ", other build" } else { "" };
         let tls = if self.deployment.tls { ", TLS" } else { "" };
+        let stream = if self.deployment.stream { ", stream" } else { "" };
         match self.case.proxy {
             Proxy::Bare => "Envoy alone".to_owned(),
-            Proxy::Direct => format!("Latchkey, {store}{build}{tls}"),
+            Proxy::Direct => format!("Latchkey, {store}{build}{tls}{stream}"),
             Proxy::AtOnce => format!("Latchkey, {store}, at once"),
             Proxy::Listener => format!("Latchkey, {store}, internal listener"),
             Proxy::Observed => format!("Latchkey, {store}, observe mode"),
@@ -173,7 +189,7 @@ impl fmt::Display for Row {
             }
         }
         write!(f, " {:.2} |", self.state_calls)?;
-        for ratio in self.to_bare {
+        for ratio in self.to_bare.iter().chain(&self.to_base) {
             write!(f, " {ratio:.2} |")?;
         }
         writeln!(f)

@@ -10,9 +10,6 @@ use super::load::{Keys, Load};
 use super::{Case, Deployment, Proxy, Sample, Size};
 use crate::stage::{Gateway, Service, Setup, Stage};
 
-/// Where Envoy counts calls to the state endpoint.
-const STATE_CALLS: &str = "cluster.latchkey.upstream_rq_total";
-
 /// A running deployment and its loads.
 pub(super) struct Site {
     pub(super) deployment: Deployment,
@@ -58,7 +55,7 @@ impl Site {
             };
             let gateway = self.gateway(case.proxy);
             let processes = self.processes(case.proxy, gateway);
-            let calls_before = gateway.statistic(STATE_CALLS).await?;
+            let calls_before = self.stage.counted("batches").await?;
             let before = CpuTime::of(&processes);
             let load = Load { to: gateway.address(), proxy: case.proxy, keys, body: size.body };
             let measured = load.run(size.connections, duration).await;
@@ -72,7 +69,7 @@ impl Site {
             if !case.replayed {
                 executed.clone_from(&measured.by_connection);
             }
-            let state_calls = gateway.statistic(STATE_CALLS).await? - calls_before;
+            let state_calls = self.stage.counted("batches").await? - calls_before;
             let deployment = self.deployment;
             samples.push(Sample { round, size, deployment, case, measured, state_calls, cpu });
         }

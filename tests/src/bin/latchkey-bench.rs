@@ -27,9 +27,9 @@ struct Cost {
     /// Rounds, over which medians are taken.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     rounds: u32,
-    /// Seconds that each load lasts in each round.
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    seconds: u64,
+    /// Seconds that each load lasts in each round. Many short rounds give steadier ratios.
+    #[arg(long, default_value = "3", value_parser = seconds)]
+    seconds: Duration,
     /// Connections, each with one request at a time; more than one number for each in turn.
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u16).range(1..=4096))]
     #[arg(default_value = "64", default_value_if("compare", "true", "1,8,64,256"))]
@@ -54,6 +54,9 @@ struct Cost {
     /// Also measures with mutual TLS between gateways and server.
     #[arg(long)]
     tls: bool,
+    /// Also measures with `state.stream`.
+    #[arg(long)]
+    stream: bool,
     /// Where to put a picture of it, as SVG.
     #[arg(long, value_name = "FILE")]
     picture: Option<PathBuf>,
@@ -171,25 +174,42 @@ async fn main() -> ExitCode {
 }
 
 async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
-    let Cost { rounds, seconds, connections, body, workers, store, compare, against, tls, picture } =
-        cost;
+    let Cost {
+        rounds,
+        seconds,
+        connections,
+        body,
+        workers,
+        store,
+        compare,
+        against,
+        tls,
+        stream,
+        picture,
+    } = cost;
     let size =
         |connections: u16, body: u32| Size { connections: connections.into(), body: body as usize };
     let sizes = body.iter().flat_map(|body| connections.iter().map(|it| size(*it, *body)));
-    let duration = Duration::from_secs(seconds);
-    let plan = Plan { rounds, duration, sizes: sizes.collect(), peer: compare, workers };
+    let plan = Plan { rounds, duration: seconds, sizes: sizes.collect(), peer: compare, workers };
     // Needed until the program ends.
     let build = against.map(|folder| &*folder.leak() as &Path);
-    let kinds =
-        [Some((None, false)), build.map(|it| (Some(it), false)), tls.then_some((None, true))];
-    let deployments = kinds
-        .into_iter()
-        .flatten()
-        .flat_map(|(build, tls)| store.iter().map(move |&store| Deployment { store, build, tls }));
+    let usual =
+        store.iter().map(|&store| Deployment { store, build: None, tls: false, stream: false });
+    let others = usual.clone().flat_map(|it| {
+        [Deployment { build, ..it }, Deployment { tls, ..it }, Deployment { stream, ..it }]
+            .into_iter()
+            .filter(move |other| *other != it)
+    });
+    let deployments = usual.chain(others);
     let report = bench::run(plan, &deployments.collect::<Vec<_>>()).await?;
     println!("{report}");
     save(picture, || report.picture())?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|it| (0.1..=3600.0).contains(it));
+    seconds.map(Duration::from_secs_f64).ok_or("expected 0.1 to 3600")
 }
 
 /// Writes a picture where one is wanted.
