@@ -79,6 +79,8 @@ pub struct StateEndpoint {
     pub token_optional: bool,
     /// For one call, in ms.
     pub timeout_ms: u32,
+    /// Whether calls use [a stream](crate::wire::stream) when they can.
+    pub stream: bool,
 }
 
 /// Bounds per worker. A detached execution has no connection that Envoy's own limits count.

@@ -9,6 +9,7 @@ mod convert;
 mod first_format;
 pub mod seal;
 mod stored;
+pub mod stream;
 
 #[expect(missing_docs, reason = "generated from proto/record.proto, which has the comments")]
 #[rustfmt::skip]
@@ -31,6 +32,9 @@ use crate::operation::Reply;
 
 /// Where filters call. It changes with the messages, so that an older server does not ignore a part of them.
 pub const BATCH_PATH: &str = "/state/v2/batch";
+
+/// Where filters report requests that they only observe, and events that they refuse.
+pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
 /// The longest text that a subject, a secret's id or a gateway's name may have, in bytes. Keys
 /// are the longest of them.

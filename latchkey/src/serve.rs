@@ -336,6 +336,7 @@ impl Server {
             ended = &mut serving => return Err(task_ended(Some(ended))),
         }
         let _ = stop.send(true);
+        self.endpoint.end_streams(true);
         let drained = tokio::select! {
             drained = tokio::time::timeout(DRAIN, &mut serving) => drained.is_ok(),
             () = signals.next() => false,

@@ -23,6 +23,14 @@ impl Context for RootShell {
         self.0.call_ended(token, headers, body_size);
     }
 
+    fn on_grpc_stream_message(&mut self, token: u32, size: usize) {
+        self.0.message(token, size);
+    }
+
+    fn on_grpc_stream_close(&mut self, token: u32, status: u32) {
+        self.0.stream_closed(token, status);
+    }
+
     fn on_done(&mut self) -> bool {
         self.0.over()
     }

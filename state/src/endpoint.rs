@@ -19,10 +19,13 @@ use axum::body::Bytes;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
 use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::{Gateway, Sighting};
+use latchkey_core::wire::stream::{METHOD, SERVICE};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -40,6 +43,7 @@ mod meters;
 mod problem;
 mod refusal;
 mod reports;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -55,13 +59,10 @@ use batch::Batch;
 use refusal::Refusal;
 use tokens::Access;
 
-pub use latchkey_core::wire::BATCH_PATH;
+pub use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH};
 
 /// Where filters of 0.1.0 call. Their messages are a part of the present ones.
 const BATCH_PATH_V1: &str = "/state/v1/batch";
-
-/// Where filters report requests that they only observe, and events that they refuse.
-pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
 /// The media type of requests and replies.
 pub const PROTOBUF: &str = "application/x-protobuf";
@@ -108,6 +109,8 @@ struct Inner {
     /// Whether statistics are kept.
     notes: bool,
     bodies: BodyReader,
+    /// Each change ends the open streams. True also ends later ones.
+    going_away: watch::Sender<bool>,
 }
 
 // === impl Endpoint ===
@@ -132,6 +135,7 @@ impl Endpoint {
             statistics: Statistics::default(),
             notes,
             bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
+            going_away: watch::Sender::new(false),
         }))
     }
 
@@ -141,7 +145,13 @@ impl Endpoint {
             .route(BATCH_PATH, post(answer))
             .route(BATCH_PATH_V1, post(answer))
             .route(OBSERVATIONS_PATH, post(observe))
+            .route(&format!("/{SERVICE}/{METHOD}"), post(stream::open))
             .with_state(self.clone())
+    }
+
+    /// Asks filters to end their streams, so that Envoy picks a server again. With `is_last`, also all later ones.
+    pub fn end_streams(&self, is_last: bool) {
+        self.0.going_away.send_modify(|it| *it |= is_last);
     }
 
     /// The lines of the token file that expire, and when they do.
@@ -203,19 +213,36 @@ impl Endpoint {
         <[_; 5]>::from(flushed).into_iter().collect()
     }
 
-    async fn read(
+    fn tokens(&self) -> Tokens {
+        self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The room for bodies of a caller that is limited to namespaces.
+    fn share(access: Option<&Access>) -> Option<&Arc<Semaphore>> {
+        access.filter(|it| it.is_limited()).map(|it| &it.bodies)
+    }
+
+    async fn read<'a>(
         &self,
         request: Request,
-        access: Option<&Access>,
-    ) -> Result<(Bytes, Room), BodyError> {
-        let share = access.filter(|it| it.is_limited()).map(|it| &it.bodies);
-        self.0.bodies.read_within(share, request, REQUEST_BYTES_MAX).await
+        tokens: &'a Tokens,
+    ) -> Result<(Option<&'a Access>, (Bytes, Room)), Refusal> {
+        let (head, body) = request.into_parts();
+        let access = check(&head, tokens, PROTOBUF)?;
+        let request = Request::from_parts(head, body);
+        Ok((
+            access,
+            self.0.bodies.read_within(Self::share(access), request, REQUEST_BYTES_MAX).await?,
+        ))
     }
 
     async fn observe(&self, request: Request) -> Result<(), Refusal> {
-        let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
-        let access = check(&request, &tokens)?;
-        let (body, _room) = self.read(request, access).await?;
+        let tokens = self.tokens();
+        let (access, (body, _room)) = self.read(request, &tokens).await?;
+        self.note(body, access).await
+    }
+
+    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<(), Refusal> {
         let mut reported = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
             return Err(Refusal::Namespace(reported.namespace));
@@ -246,9 +273,18 @@ impl Endpoint {
     }
 
     async fn reply(&self, request: Request) -> Result<Vec<u8>, Refusal> {
-        let tokens = self.0.tokens.read().unwrap_or_else(PoisonError::into_inner).clone();
-        let access = check(&request, &tokens)?;
-        let (body, _room) = self.read(request, access).await?;
+        let tokens = self.tokens();
+        let (access, (body, _room)) = self.read(request, &tokens).await?;
+        self.apply(body, access).await
+    }
+
+    fn count(&self, result: &Result<Vec<u8>, Refusal>) {
+        self.0
+            .meters
+            .batch(result.as_ref().map_or_else(Refusal::result, |_| BatchResult::Answered));
+    }
+
+    async fn apply(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, Refusal> {
         let (batch, gateway) = Batch::decode(body)?;
         if let Some(access) = access {
             batch.check(access)?;
@@ -305,12 +341,16 @@ fn log_unknown(certificate: &[String], has_token: bool) {
 }
 
 /// Checks a request's headers and its caller. Returns what limits the caller.
-fn check<'a>(request: &Request, tokens: &'a Tokens) -> Result<Option<&'a Access>, Refusal> {
-    let headers = request.headers();
+fn check<'a>(
+    head: &Parts,
+    tokens: &'a Tokens,
+    media_type: &str,
+) -> Result<Option<&'a Access>, Refusal> {
+    let headers = &head.headers;
     if headers.contains_key(ORIGIN) {
         return Err(Refusal::Browser);
     }
-    let caller = request.extensions().get::<Arc<Caller>>();
+    let caller = head.extensions.get::<Arc<Caller>>();
     let names = caller.map_or(&[][..], |it| it.names());
     let authorization = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let access = tokens.admit(authorization, names, SystemTime::now());
@@ -321,7 +361,7 @@ fn check<'a>(request: &Request, tokens: &'a Tokens) -> Result<Option<&'a Access>
     if let Some(caller) = caller {
         caller.accept();
     }
-    if headers.get(CONTENT_TYPE).is_none_or(|value| value != PROTOBUF) {
+    if headers.get(CONTENT_TYPE).is_none_or(|value| value != media_type) {
         return Err(Refusal::WrongMediaType);
     }
     Ok(access)
@@ -329,9 +369,7 @@ fn check<'a>(request: &Request, tokens: &'a Tokens) -> Result<Option<&'a Access>
 
 async fn answer(State(endpoint): State<Endpoint>, request: Request) -> Response {
     let result = endpoint.reply(request).await;
-    endpoint
-        .meters()
-        .batch(result.as_ref().map_or_else(Refusal::result, |_| BatchResult::Answered));
+    endpoint.count(&result);
     match result {
         Ok(reply) => ([(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF))], reply).into_response(),
         Err(refusal) => refusal.into_response(),

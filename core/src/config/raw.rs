@@ -92,6 +92,10 @@ pub(super) struct State {
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
+    /// Whether calls use a long stream when they can, which is faster than HTTP calls. Experimental: Envoy
+    /// can crash if the filter's VM fails and the server ends a stream before the VM is reloaded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) stream: bool,
 }
 
 /// Limits per worker.

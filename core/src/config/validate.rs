@@ -78,8 +78,8 @@ fn state(raw: raw::State) -> Checked<StateEndpoint> {
         name("state.token_env", env)?;
     }
     range("state.timeout_ms", raw.timeout_ms, STATE_TIMEOUT_MIN_MS, STATE_TIMEOUT_MAX_MS)?;
-    let raw::State { cluster, token_env, token_optional, timeout_ms } = raw;
-    Ok(StateEndpoint { cluster, token_env, token_optional, timeout_ms })
+    let raw::State { cluster, token_env, token_optional, timeout_ms, stream } = raw;
+    Ok(StateEndpoint { cluster, token_env, token_optional, timeout_ms, stream })
 }
 
 fn limits(raw: &raw::Limits) -> Checked<Limits> {

@@ -18,7 +18,7 @@ pub(super) fn state_routes(endpoint: &Endpoint, health: Arc<StoreHealth>) -> Rou
     let probes = Router::new()
         .route("/healthz", get(async || "the process is running\n"))
         .route("/readyz", get(ready))
-        .with_state(health);
+        .with_state((health, endpoint.clone()));
     with_problems(endpoint.router().merge(probes))
 }
 
@@ -32,11 +32,18 @@ pub(super) fn compressed(routes: Router) -> Router {
 }
 
 /// Kubernetes cuts off pods that are not ready. With `?exclude=full`, a full store keeps serving its keys.
-async fn ready(State(health): State<Arc<StoreHealth>>, RawQuery(query): RawQuery) -> Response {
+async fn ready(
+    State((health, endpoint)): State<(Arc<StoreHealth>, Endpoint)>,
+    RawQuery(query): RawQuery,
+) -> Response {
     let ready = match query.as_deref() {
         Some("exclude=full") => health.serves_old_keys(Instant::now()),
         _ => health.ready(Instant::now()),
     };
+    if ready.is_err() {
+        // Envoy now sends its calls elsewhere, but it does not move streams.
+        endpoint.end_streams(false);
+    }
     match ready {
         Ok(()) => "the store answers\n".into_response(),
         Err(why) => problem(

@@ -105,8 +105,11 @@ pub(super) async fn start(program: &Path, gateway: &Gateway) -> Result<Child> {
 /// Waits until the outcomes of running requests are stored. Otherwise their keys would need a decision.
 pub(super) async fn drain(admin: SocketAddr) {
     let is_busy = async || {
-        let active = ask(admin, "stats?filter=upstream_rq_(pending_)?active").await;
-        active.is_some_and(|it| it.lines().any(|line| !line.ends_with(": 0")))
+        let active =
+            ask(admin, "stats?filter=upstream_rq_(pending_)?active|executions_in_flight").await;
+        // Streams to the server are always active.
+        let counts = |line: &str| !line.ends_with(": 0") && !line.starts_with("cluster.latchkey.");
+        active.is_some_and(|it| it.lines().any(counts))
     };
     ask(admin, "drain_listeners").await;
     if is_busy().await {

@@ -15,6 +15,8 @@ pub enum Buffer {
     ResponseBody = 1,
     /// The body of the call-out that has ended.
     CallBody = 4,
+    /// The message that has arrived on a gRPC stream.
+    Message = 5,
     /// The filter's configuration.
     Configuration = 7,
 }
@@ -103,6 +105,14 @@ pub trait Host {
         body: &[u8],
         timeout_ms: u32,
     ) -> Option<u32>;
+    /// Opens a gRPC stream to the server for the root whose callback runs, and gives its token.
+    fn open_stream(&self, cluster: &str, authorization: Option<&str>) -> Option<u32>;
+    /// Sends a message on a gRPC stream. Returns false if it has ended.
+    fn send_message(&self, token: u32, message: &[u8]) -> bool;
+    /// Tells the server that no more messages follow.
+    fn close_stream(&self, token: u32);
+    /// Resets a gRPC stream, which then has no more callbacks. Never in the callback of its message.
+    fn cancel_stream(&self, token: u32);
     /// Tells the host that a context has finished. Call it once, after `on_done` has returned
     /// false.
     fn done(&self);

@@ -5,6 +5,7 @@
 //! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
 
 mod backlog;
+mod state_streams;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,10 +14,13 @@ use latchkey_core::config::{Config, SecretRef};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
 use latchkey_core::problem::should_retry;
-use latchkey_core::wire::{TEXT_BYTES_MAX, state_v1 as wire};
+use latchkey_core::wire::{
+    BATCH_PATH, OBSERVATIONS_PATH, TEXT_BYTES_MAX, state_v1 as wire, stream,
+};
 use sha2::{Digest, Sha256};
 
 use self::backlog::{ACTS_PER_TURN, Backlog};
+use self::state_streams::{Ended, StateStreams};
 use super::host::{Buffer, Host, Map, response};
 use super::observations::Taken;
 use super::reply;
@@ -71,6 +75,8 @@ struct Running {
     engine: Engine,
     token: Option<String>,
     pending: BTreeMap<u32, Pending>,
+    state_streams: StateStreams,
+    is_reporting: bool,
     /// Acts on streams and calls to upstreams that wait for their turn, oldest first.
     backlog: Backlog,
     /// `on_done` has answered false, and the host waits for `done`.
@@ -109,6 +115,26 @@ impl Root {
         }
     }
 
+    /// A message has arrived on a stream to the server.
+    pub fn message(&mut self, token: u32, size: usize) {
+        let Some(running) = &mut self.running else { return };
+        let message = self.host.buffer(Buffer::Message, size);
+        // A message that was cut short is not the reply.
+        let message = if message.len() == size { message.as_slice() } else { &[] };
+        if let Some(call) = running.state_streams.message(token, message, self.host.now_us()) {
+            running.finish(call);
+        }
+    }
+
+    /// A stream to the server has ended, with this gRPC status.
+    pub fn stream_closed(&mut self, token: u32, status: u32) {
+        if let Some(running) = &mut self.running
+            && let Some(call) = running.state_streams.closed(self.host.as_ref(), token, status)
+        {
+            running.finish(call);
+        }
+    }
+
     /// Streams have put something into the mailbox.
     pub fn woken(&mut self, queue: u32) {
         // One turn empties the mailbox, however many messages wait.
@@ -121,9 +147,12 @@ impl Root {
     /// Time has passed.
     pub fn tick(&mut self) {
         if let Some(running) = &mut self.running {
+            let (cluster, token) = (&running.shared.config.state.cluster, running.token.as_deref());
+            let late = running.state_streams.tick(self.host.as_ref(), cluster, token);
+            let late: Vec<_> = late.into_iter().filter_map(|it| running.ended(it)).collect();
             running.report_observations();
             running.reject_without_body();
-            running.feed([Input::Tick]);
+            running.feed(late.into_iter().chain([Input::Tick]));
         }
     }
 
@@ -185,6 +214,8 @@ impl Running {
             engine,
             token: token.map(|token| format!("Bearer {token}")),
             pending: BTreeMap::new(),
+            state_streams: StateStreams::default(),
+            is_reporting: false,
             backlog: Backlog::default(),
             owes_done: false,
             tick_ms: TICK_MS,
@@ -229,8 +260,7 @@ impl Running {
     fn run(&mut self, command: Command) -> Option<Input> {
         match command {
             Command::CallState { batch, body, timeout_ms } => {
-                let token = self.call_state(latchkey_core::wire::BATCH_PATH, &body, timeout_ms);
-                self.expect(token, Pending::State { batch })
+                self.call_state(Pending::State { batch }, &body, timeout_ms)
             }
             Command::CallUpstream { execution, call } => {
                 self.next_step(execution);
@@ -372,8 +402,7 @@ impl Running {
 
     /// No request waits for this call.
     fn report_observations(&mut self) {
-        let is_reporting = |it: &Pending| matches!(it, Pending::Observations(_));
-        if self.pending.values().any(is_reporting) {
+        if self.is_reporting {
             return;
         }
         let namespace = &self.shared.config.namespace;
@@ -381,20 +410,19 @@ impl Running {
         else {
             return;
         };
-        let timeout_ms = self.shared.config.state.timeout_ms;
-        match self.call_state("/state/v1/observations", &body, timeout_ms) {
-            Some(token) => {
-                self.pending.insert(token, Pending::Observations(taken));
-            }
-            None => self.reported(taken, false),
+        self.is_reporting = true;
+        self.call_state(Pending::Observations(taken), &body, self.shared.config.state.timeout_ms);
+    }
+
+    fn call_state(&mut self, pending: Pending, body: &[u8], timeout_ms: u32) -> Option<Input> {
+        let (kind, path) = if matches!(pending, Pending::Observations(_)) {
+            (stream::OBSERVATIONS, OBSERVATIONS_PATH)
+        } else {
+            (stream::BATCH, BATCH_PATH)
+        };
+        if self.state_streams.send(self.host.as_ref(), (kind, body), pending, timeout_ms) {
+            return None;
         }
-    }
-
-    fn reported(&self, taken: Taken, arrived: bool) {
-        self.shared.observations.ended(&self.shared.metrics, taken, arrived, self.owes_done);
-    }
-
-    fn call_state(&self, path: &str, body: &[u8], timeout_ms: u32) -> Option<u32> {
         let cluster = self.shared.config.state.cluster.as_str();
         let mut headers = vec![
             (":method", "POST"),
@@ -406,7 +434,8 @@ impl Running {
             headers.push(("authorization", token));
         }
         let headers = headers.into_iter().map(|(name, value)| (name, value.as_bytes()));
-        self.host.call(cluster, headers.collect(), body, timeout_ms)
+        let token = self.host.call(cluster, headers.collect(), body, timeout_ms);
+        self.expect(token, pending)
     }
 
     fn call_upstream(&self, call: &Call) -> Option<u32> {
@@ -422,7 +451,7 @@ impl Running {
                 self.pending.insert(token, pending);
                 None
             }
-            None => ended(pending, CallResult::NotDispatched),
+            None => self.ended((pending, CallResult::NotDispatched)),
         }
     }
 
@@ -434,17 +463,42 @@ impl Running {
         let (status, headers) = response(pairs);
         // A body that was cut short is not the answer.
         let status = status.filter(|_| body.len() == body_size);
-        match pending {
-            Pending::Observations(taken) => self.reported(taken, status == Some(200)),
-            Pending::Upstream { execution } => self.next_step(execution),
-            Pending::State { .. } => {}
+        if let Pending::Upstream { execution } = pending {
+            self.next_step(execution);
+        } else if status == Some(200) && self.shared.config.state.stream {
+            self.state_streams.want();
         }
-        self.feed(ended(pending, CallResult::Ended { status, headers, body }));
+        self.finish((pending, CallResult::Ended { status, headers, body }));
+    }
+
+    fn finish(&mut self, call: Ended) {
+        let input = self.ended(call);
+        self.feed(input);
+    }
+
+    /// What the engine has to know about a call that has ended.
+    fn ended(&mut self, (pending, answer): Ended) -> Option<Input> {
+        match pending {
+            Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),
+            Pending::Upstream { execution } => Some(Input::UpstreamAnswered { execution, answer }),
+            Pending::Observations(taken) => {
+                self.is_reporting = false;
+                let arrived = matches!(answer, CallResult::Ended { status: Some(200), .. });
+                self.shared.observations.ended(
+                    &self.shared.metrics,
+                    taken,
+                    arrived,
+                    self.owes_done,
+                );
+                None
+            }
+        }
     }
 
     /// Whether nothing is under way.
     fn drain(&mut self) -> bool {
         self.engine.drain();
+        self.state_streams.drain(self.host.as_ref());
         self.owes_done = !self.is_idle();
         !self.owes_done
     }
@@ -452,16 +506,9 @@ impl Running {
     fn is_idle(&self) -> bool {
         self.engine.is_idle()
             && self.pending.is_empty()
+            && self.state_streams.is_empty()
             && self.backlog.is_empty()
             && self.shared.observations.is_empty()
-    }
-}
-
-fn ended(pending: Pending, answer: CallResult) -> Option<Input> {
-    match pending {
-        Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),
-        Pending::Upstream { execution } => Some(Input::UpstreamAnswered { execution, answer }),
-        Pending::Observations(_) => None,
     }
 }
 

@@ -8,6 +8,7 @@
 
 use std::time::{Duration, Instant};
 
+use latchkey_core::wire::stream;
 use proxy_wasm::hostcalls;
 use proxy_wasm::types::LogLevel;
 
@@ -95,6 +96,9 @@ unsafe extern "C" {
         grpc_status: i32,
     ) -> u32;
     fn proxy_set_effective_context(context: u32) -> u32;
+    fn proxy_grpc_send(token: u32, message: *const u8, size: usize, end: bool) -> u32;
+    fn proxy_grpc_close(token: u32) -> u32;
+    fn proxy_grpc_cancel(token: u32) -> u32;
     fn proxy_done() -> u32;
     fn proxy_define_metric(kind: u32, name: *const u8, size: usize, id: *mut u32) -> u32;
     fn proxy_increment_metric(id: u32, offset: i64) -> u32;
@@ -319,6 +323,38 @@ impl Host for Envoy {
         let text = |(name, value)| (name, unsafe { std::str::from_utf8_unchecked(value) });
         let headers = headers.into_iter().map(text).collect();
         hostcalls::dispatch_http_call(cluster, headers, Some(body), Vec::new(), timeout).ok()
+    }
+
+    fn open_stream(&self, cluster: &str, authorization: Option<&str>) -> Option<u32> {
+        // Envoy parses this as a `GrpcService` first, which some names are too. So it gets a real one:
+        // 1 `envoy_grpc` with 1 `cluster_name`. Lengths below 128 take one byte, and are valid UTF-8.
+        let length = |more| {
+            u8::try_from(cluster.len()).ok()?.checked_add(more).filter(u8::is_ascii).map(char::from)
+        };
+        let service = format!("\n{}\n{}{cluster}", length(2)?, length(0)?);
+        let metadata = authorization.map(|it| ("authorization", it.as_bytes()));
+        hostcalls::open_grpc_stream(
+            &service,
+            stream::SERVICE,
+            stream::METHOD,
+            Vec::from_iter(metadata),
+        )
+        .ok()
+    }
+
+    fn send_message(&self, token: u32, message: &[u8]) -> bool {
+        // SAFETY: as above.
+        unsafe { proxy_grpc_send(token, message.as_ptr(), message.len(), false) == OK }
+    }
+
+    fn close_stream(&self, token: u32) {
+        // SAFETY: no pointers.
+        unsafe { proxy_grpc_close(token) };
+    }
+
+    fn cancel_stream(&self, token: u32) {
+        // SAFETY: no pointers.
+        unsafe { proxy_grpc_cancel(token) };
     }
 
     fn done(&self) {

@@ -66,23 +66,32 @@ impl BodyReader {
         }
         let end = Instant::now() + self.timeout;
         let length = request.body().size_hint().exact().and_then(|it| u32::try_from(it).ok());
-        let length = length.unwrap_or(limit);
-        let take = async |room: Option<&Arc<Semaphore>>| {
-            let Some(room) = room else { return Ok(None) };
-            let taken = timeout_at(end, Arc::clone(room).acquire_many_owned(length)).await;
-            // The semaphores are never closed.
-            taken.ok().and_then(Result::ok).map(Some).ok_or(BodyError::NoRoom)
-        };
-        let room = [take(share).await?, take(Some(&self.room)).await?];
+        let room = self.room(share, length.unwrap_or(limit), end).await?;
         DefaultBodyLimit::max(limit as usize).apply(&mut request);
         match timeout_at(end, Bytes::from_request(request, &())).await {
-            Ok(Ok(bytes)) => Ok((bytes, Room(room))),
+            Ok(Ok(bytes)) => Ok((bytes, room)),
             Ok(Err(BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(
                 _,
             )))) => Err(BodyError::TooLarge),
             Ok(Err(_)) => Err(BodyError::Incomplete),
             Err(_) => Err(BodyError::TooSlow),
         }
+    }
+
+    /// Waits for room for `length` bytes, until `end`.
+    pub(super) async fn room(
+        &self,
+        share: Option<&Arc<Semaphore>>,
+        length: u32,
+        end: Instant,
+    ) -> Result<Room, BodyError> {
+        let take = async |room: Option<&Arc<Semaphore>>| {
+            let Some(room) = room else { return Ok(None) };
+            let taken = timeout_at(end, Arc::clone(room).acquire_many_owned(length)).await;
+            // The semaphores are never closed.
+            taken.ok().and_then(Result::ok).map(Some).ok_or(BodyError::NoRoom)
+        };
+        Ok(Room([take(share).await?, take(Some(&self.room)).await?]))
     }
 }
 

@@ -22,6 +22,8 @@ use crate::faulty::{Fault, Faulty};
 use crate::statistics::{Statistic, Width, read};
 use crate::{Driver, StoreClock};
 
+mod streams;
+
 const NOW: StoreTime = StoreTime(1_000_000_000);
 const TOKEN: &str = "0123456789abcdef";
 

@@ -9,6 +9,7 @@ mod invariants;
 mod server;
 mod settings;
 mod simulation;
+mod state_streams;
 mod steps;
 mod stream;
 mod upstream;

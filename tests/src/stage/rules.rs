@@ -10,10 +10,14 @@ pub const EXECUTE_TIMEOUT_MS: u64 = 20_000;
 /// The filter's configuration, with one rule for each book. If the outcome is unknown, `/payments`
 /// holds the key and `/orders` runs it again. `/direct` skips the internal listener.
 pub(super) fn configuration() -> Value {
+    let mut state = json!({ "cluster": "latchkey" });
+    if std::env::var_os("LATCHKEY_STREAM").is_some() {
+        state["stream"] = true.into();
+    }
     json!({
         "namespace": "demo",
         "secrets": [{ "id": "1", "env": "LATCHKEY_SECRET" }],
-        "state": { "cluster": "latchkey" },
+        "state": state,
         "rules": [
             rule("payments", &json!({ "cluster": "latchkey_execute" }), "hold"),
             rule("orders", &json!({ "cluster": "latchkey_execute" }), "reexecute"),

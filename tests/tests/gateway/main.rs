@@ -44,6 +44,7 @@ mod senders;
 mod server_log;
 mod services;
 mod slow_store;
+mod state_streams;
 mod state_tls;
 mod streams;
 mod traces;

@@ -95,12 +95,16 @@ impl Gateway {
             assert_eq!(root.map(|root| root.executions_in_flight()), Some(0), "it has given up");
             let under_way = self.envoy.calls.borrow().values().any(|call| call.root == id);
             assert!(!under_way, "its calls are cancelled");
+            assert!(
+                self.envoy.state_streams.borrow().values().all(|it| it.root != id),
+                "a stream is open"
+            );
             self.envoy.roots.borrow_mut().remove(&id);
         }
     }
 
     /// Runs a callback of a root that is still there, and does what it asked for.
-    fn root(&mut self, id: u32, callback: impl FnOnce(&mut Root)) {
+    pub(super) fn root(&mut self, id: u32, callback: impl FnOnce(&mut Root)) {
         let Some(root) = self.roots.get_mut(&id) else { return };
         self.envoy.enter(Running::Root(id), || callback(root));
         self.settle_acts();
@@ -295,6 +299,9 @@ impl Gateway {
                 }
             }
         }
+        if let Some(stream) = call.stream {
+            return self.reply(stream, answer);
+        }
         let pairs = answer.pairs(self.settings.manner);
         let (count, size) = (pairs.len(), answer.body.len());
         *self.envoy.ended.borrow_mut() = (pairs, answer.body.clone());
@@ -309,6 +316,7 @@ impl Gateway {
                 self.end_call(token, &Upstream::timeout());
             }
         }
+        self.tick_state_streams();
         let roots: Vec<u32> = self.roots.keys().copied().collect();
         for id in roots {
             self.root(id, Root::tick);

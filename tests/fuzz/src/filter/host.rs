@@ -5,10 +5,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH, stream};
 use latchkey_plugin::filter::host::{Buffer, Host, Map, MetricType};
 use latchkey_plugin::responses::HttpResponse;
 
-use super::stream::{Fate, Model, Pairs, Reply, header};
+use super::state_streams::{Next, StateStream};
+use super::stream::{Fate, Model, Pairs, Reply, header, pair};
 
 /// The callback that runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub(super) struct Call {
     pub(super) headers: Pairs,
     pub(super) body: Vec<u8>,
     pub(super) until_us: u64,
+    /// The gRPC stream on which it is a message.
+    pub(super) stream: Option<u32>,
 }
 
 impl Call {
@@ -72,6 +76,7 @@ pub(super) struct Envoy {
     pub(super) streams: RefCell<BTreeMap<u32, Model>>,
     pub(super) roots: RefCell<BTreeMap<u32, RootModel>>,
     pub(super) calls: RefCell<BTreeMap<u32, Rc<Call>>>,
+    pub(super) state_streams: RefCell<BTreeMap<u32, StateStream>>,
     /// Streams that were answered or resumed: Envoy acts once the callback has returned.
     pub(super) acts: RefCell<VecDeque<u32>>,
     pub(super) faults: Cell<Faults>,
@@ -109,6 +114,7 @@ impl Envoy {
         self.streams.take();
         self.roots.take();
         self.calls.take();
+        self.state_streams.take();
         self.granted.take();
         self.faults.take();
     }
@@ -194,7 +200,7 @@ impl Host for Envoy {
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {
         match buffer {
             Buffer::Configuration => self.configuration.borrow().clone(),
-            Buffer::CallBody => self.read(&self.ended.borrow().1, max),
+            Buffer::CallBody | Buffer::Message => self.read(&self.ended.borrow().1, max),
             Buffer::RequestBody => self.stream(|stream| self.read(&stream.body, max)),
             Buffer::ResponseBody => self.stream(|stream| self.read(&stream.response_body, max)),
         }
@@ -333,13 +339,55 @@ impl Host for Envoy {
         let until_us = self.now_us.get() + u64::from(timeout_ms) * 1_000;
         let (cluster, headers, body) = (cluster.to_owned(), headers.collect(), body.to_vec());
         let token = self.fresh_id();
-        let call = Call { root, cluster, headers, body, until_us };
+        let call = Call { root, cluster, headers, body, until_us, stream: None };
         if !call.is_to_server() {
             self.execute(token, &call.headers);
         }
         self.outgoing.borrow_mut().push(token);
         self.calls.borrow_mut().insert(token, Rc::new(call));
         Some(token)
+    }
+
+    fn open_stream(&self, _: &str, _: Option<&str>) -> Option<u32> {
+        let Running::Root(root) = self.running.get() else { panic!("this is a root's to do") };
+        let token = Some(self.fresh_id()).filter(|_| !self.faults.get().dispatch)?;
+        self.state_streams.borrow_mut().insert(token, StateStream { root, next: Next::EmptyReply });
+        Some(token)
+    }
+
+    fn send_message(&self, token: u32, message: &[u8]) -> bool {
+        let mut streams = self.state_streams.borrow_mut();
+        let to = streams.get_mut(&token).expect("the stream is open");
+        assert!(matches!(to.next, Next::Nothing | Next::Receiving), "one call at a time");
+        let (path, body) = match message {
+            [stream::BATCH, body @ ..] => (BATCH_PATH, body.to_vec()),
+            [stream::OBSERVATIONS, body @ ..] => (OBSERVATIONS_PATH, body.to_vec()),
+            _ => {
+                assert_eq!(message, [stream::PING]);
+                to.next = Next::EmptyReply;
+                return true;
+            }
+        };
+        to.next = Next::Reply;
+        let (id, cluster, headers) =
+            (self.fresh_id(), "state".to_owned(), vec![pair(":path", path.as_bytes())]);
+        let call =
+            Call { root: to.root, cluster, headers, body, until_us: u64::MAX, stream: Some(token) };
+        self.outgoing.borrow_mut().push(id);
+        self.calls.borrow_mut().insert(id, Rc::new(call));
+        true
+    }
+
+    fn close_stream(&self, token: u32) {
+        let mut streams = self.state_streams.borrow_mut();
+        let next = &mut streams.get_mut(&token).expect("the stream is open").next;
+        assert_eq!(std::mem::replace(next, Next::End), Next::Nothing);
+    }
+
+    fn cancel_stream(&self, token: u32) {
+        let stream = self.state_streams.borrow_mut().remove(&token).expect("the stream is open");
+        assert_ne!(stream.next, Next::Receiving, "Envoy still uses it");
+        self.calls.borrow_mut().retain(|_, call| call.stream != Some(token));
     }
 
     fn done(&self) {

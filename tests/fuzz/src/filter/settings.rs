@@ -28,6 +28,8 @@ pub(super) struct Settings {
     pub(super) crowds: bool,
     /// Whether a second gateway, crashes and late calls are possible.
     pub(super) fleet: bool,
+    /// Whether calls to the server use streams.
+    pub(super) stream: bool,
     /// Each bit makes one limit tight.
     narrow: u8,
     pub(super) response_body_max_bytes: usize,
@@ -60,6 +62,7 @@ impl Settings {
             holds: flag(4),
             crowds: narrow >> 5 & 7 == 7,
             fleet: flag(6),
+            stream: flag(7),
             narrow,
             response_body_max_bytes,
         }
@@ -79,7 +82,7 @@ impl Settings {
         json!({
             "namespace": "fuzz",
             "secrets": [{"id": "s", "env": "S"}],
-            "state": {"cluster": "state", "timeout_ms": STATE_TIMEOUT_MS},
+            "state": {"cluster": "state", "timeout_ms": STATE_TIMEOUT_MS, "stream": self.stream},
             "limits": {
                 "executions_max": narrow(0, 2, 4096),
                 "bytes_max": narrow(1, 200, 1 << 20),

@@ -68,11 +68,13 @@ struct Simulation {
 }
 
 /// Runs a scenario, and checks the invariants. Six seeds in a row cover all ways to execute, each
-/// with duplicates that wait and that are rejected.
+/// with duplicates that wait and that are rejected. The next six use streams to the server.
 pub fn simulate(seed: u64, scenario: Scenario, policy: OnAmbiguous) -> Summary {
     let manner = [Manner::Direct, Manner::Cluster, Manner::Attached][(seed % 3) as usize];
+    let mut settings = Settings::fleet(manner, seed % 2 == 1, policy == OnAmbiguous::Hold);
+    settings.stream = seed / 6 % 2 == 1;
     let mut it = Simulation {
-        world: World::new(Settings::fleet(manner, seed % 2 == 1, policy == OnAmbiguous::Hold)),
+        world: World::new(settings),
         scenario,
         random: Rng::with_seed(seed),
         now_us: 0,

@@ -1,0 +1,22 @@
+//! The stream from a worker to the server. It carries the bodies of HTTP calls as gRPC messages, one call at a time.
+//!
+//! A request is one byte for its kind, then the body. A reply is an HTTP status in two bytes, big-endian, then the
+//! body. The server's first message is an empty reply, which shows that no proxy buffers the stream.
+
+/// The gRPC service.
+pub const SERVICE: &str = "latchkey.state.v2.State";
+
+/// Its method.
+pub const METHOD: &str = "Calls";
+
+/// A request that only checks the stream.
+pub const PING: u8 = 0;
+
+/// A `BatchRequest`.
+pub const BATCH: u8 = 1;
+
+/// `Observations`.
+pub const OBSERVATIONS: u8 = 2;
+
+/// The status of a message that is no reply. It asks the filter to end the stream after its current call.
+pub const GO_AWAY: u16 = 410;

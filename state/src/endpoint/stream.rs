@@ -1,0 +1,134 @@
+//! Calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
+//!
+//! The framing is gRPC's (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>). Envoy also sends it over
+//! HTTP/1.1, so the cluster needs no setting.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::body::{Body, BodyDataStream, Bytes};
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt as _;
+use futures_util::stream::{iter, unfold};
+use latchkey_core::wire::stream::{BATCH, GO_AWAY, OBSERVATIONS, PING};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, Refusal, check};
+
+const GRPC: &str = "application/grpc";
+
+/// A flag for compression, and the length.
+const PREFIX_BYTES: usize = 5;
+
+/// The time limit for the next message. Filters send one every second.
+const IDLE: Duration = Duration::from_secs(60);
+
+/// How long calls are accepted after [`GO_AWAY`]. They were sent before it arrived.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// One worker's stream.
+struct Calls {
+    endpoint: Endpoint,
+    head: Parts,
+    body: BodyDataStream,
+    /// What has arrived and was not read.
+    rest: Bytes,
+    going_away: watch::Receiver<bool>,
+    ends_at: Option<Instant>,
+}
+
+pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    if let Err(refusal) = check(&head, &endpoint.tokens(), GRPC) {
+        return refusal.into_response();
+    }
+    let mut going_away = endpoint.0.going_away.subscribe();
+    if *going_away.borrow() {
+        going_away.mark_changed();
+    }
+    let body = body.into_data_stream();
+    let calls = Calls { endpoint, head, body, rest: Bytes::new(), going_away, ends_at: None };
+    // With an async closure, optimised builds fail with a cycle (E0391).
+    let replies = unfold(calls, |mut calls| async move { Some((calls.next().await?, calls)) });
+    let messages = iter([message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
+    ([(CONTENT_TYPE, GRPC)], Body::from_stream(messages)).into_response()
+}
+
+impl Calls {
+    /// The next message for the filter. `None` ends the stream.
+    async fn next(&mut self) -> Option<Bytes> {
+        let ends_at = self.ends_at.unwrap_or_else(|| Instant::now() + IDLE);
+        if Instant::now() >= ends_at {
+            return None;
+        }
+        while self.rest.is_empty() {
+            tokio::select! {
+                biased;
+                _ = self.going_away.changed(), if self.ends_at.is_none() => {
+                    self.ends_at = Some(Instant::now() + GRACE);
+                    return Some(message(GO_AWAY, &[]));
+                }
+                bytes = timeout_at(ends_at, self.body.next()) => self.rest = bytes.ok()??.ok()?,
+            }
+        }
+        let until = Instant::now() + REQUEST_TIMEOUT;
+        let [0, a, b, c, d, kind] = *self.read(PREFIX_BYTES + 1, until).await.ok()? else {
+            return None;
+        };
+        let length = u32::from_be_bytes([a, b, c, d]).checked_sub(1)?;
+        let result = self.call(kind, length, until).await;
+        if kind == BATCH {
+            self.endpoint.count(&result);
+        }
+        Some(match result {
+            Ok(reply) => message(200, &reply),
+            Err(refusal) => {
+                // The rest of the request may be unread. Filters end a stream after a failure anyway.
+                self.ends_at = Some(Instant::now());
+                message(refusal.status().as_u16(), refusal.detail().as_bytes())
+            }
+        })
+    }
+
+    async fn call(&mut self, kind: u8, length: u32, until: Instant) -> Result<Vec<u8>, Refusal> {
+        // The token may have ended since the last message.
+        let tokens = self.endpoint.tokens();
+        let access = check(&self.head, &tokens, GRPC)?;
+        if length > REQUEST_BYTES_MAX {
+            return Err(Refusal::TooLarge);
+        }
+        let _room = self.endpoint.0.bodies.room(Endpoint::share(access), length, until).await?;
+        let body = self.read(length as usize, until).await?;
+        match kind {
+            PING => Ok(Vec::new()),
+            BATCH => self.endpoint.apply(body, access).await,
+            OBSERVATIONS => self.endpoint.note(body, access).await.map(|()| Vec::new()),
+            _ => Err(Refusal::Undecodable(format!("unknown kind {kind}"))),
+        }
+    }
+
+    async fn read(&mut self, length: usize, until: Instant) -> Result<Bytes, Refusal> {
+        if length <= self.rest.len() {
+            return Ok(self.rest.split_to(length));
+        }
+        let mut bytes = Vec::with_capacity(length);
+        loop {
+            bytes.extend_from_slice(&self.rest.split_to(self.rest.len().min(length - bytes.len())));
+            if bytes.len() == length {
+                return Ok(bytes.into());
+            }
+            let more = timeout_at(until, self.body.next()).await.map_err(|_| Refusal::TooSlow)?;
+            self.rest = more.and_then(Result::ok).ok_or(Refusal::BrokenOff)?;
+        }
+    }
+}
+
+fn message(status: u16, body: &[u8]) -> Bytes {
+    // Replies have at most a few MiB.
+    let length = u32::try_from(body.len() + 2).unwrap_or(u32::MAX);
+    [&[0][..], &length.to_be_bytes(), &status.to_be_bytes(), body].concat().into()
+}
