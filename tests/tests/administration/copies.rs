@@ -82,6 +82,7 @@ async fn a_restore_lists_the_gap_open_keys_duplicates_and_tokens() {
     let redis = RedisServer::start(&[]).await;
     on(&redis.url(""), async |site| {
         let token = site.json("latchkey token create --name gone --role viewer")?;
+        let kept = site.json("latchkey token create --name kept --role viewer")?;
         let paid = site.pay(CONTINUES, "order", 20).await?;
         site.holds("unknown").await?;
         let backup = site.json("latchkey store backup backup")?;
@@ -91,7 +92,8 @@ async fn a_restore_lists_the_gap_open_keys_duplicates_and_tokens() {
         let report = site.json("latchkey store restore backup")?;
         ensure!(report["keys"] == 0 && report["loss"].is_null(), "{report}");
         ensure!(report["revoked_tokens"][0]["subject"] == token["id"], "{report}");
-        ensure!(site.json("latchkey token list")?["tokens"][0].is_null());
+        let listed = site.json("latchkey token list")?;
+        ensure!(listed["tokens"][0]["id"] == kept["id"] && listed["tokens"][1].is_null());
 
         redis.tell("FLUSHALL").await;
         site.shows("store_loss_open", 1).await?;
@@ -108,7 +110,9 @@ async fn a_restore_lists_the_gap_open_keys_duplicates_and_tokens() {
             report["keys"] == 20 && report["loss"]["from_us"] == backup["until_us"],
             "{report}"
         );
-        ensure!(report["restored_tokens"][0]["id"] == token["id"], "{report}");
+        // The revoked one is back too, unless the server has seen its revocation before the loss.
+        let mut restored = report["restored_tokens"].as_array().into_iter().flatten();
+        ensure!(restored.any(|it| it["id"] == kept["id"]), "{report}");
         let held = site.stage.executions("unknown").await?.remove(0).key;
         ensure!(
             report["without_outcome"][0]["upstream_key"].as_str() == held.as_deref(),
