@@ -1,6 +1,6 @@
 //! Calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
 //!
-//! The framing is gRPC's (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>). Envoy also sends it over
+//! The framing is gRPC's (`PROTOCOL-HTTP2.md` in its sources). Envoy also sends it over
 //! HTTP/1.1, so the cluster needs no setting.
 
 use std::convert::Infallible;

@@ -24,7 +24,7 @@ impl Direct {
     /// Sends a command whose reply has no array inside an array. `None` if it was not sent.
     pub(super) async fn send(&self, command: &Cmd) -> Option<RedisResult<Value>> {
         let mut wire = self.0.lock().ok()?.take()?;
-        // No task reads while it is idle, so nobody has seen yet whether Redis has closed it.
+        // No task reads while it is idle, so Redis may have closed it unnoticed.
         if wire.fill_buf().now_or_never().is_some() {
             return None;
         }
@@ -51,7 +51,7 @@ async fn exchange(wire: &mut Wire, command: Vec<u8>) -> RedisResult<Value> {
     Ok(Value::Array(values))
 }
 
-/// A value, or the length of an array (<https://redis.io/docs/latest/develop/reference/protocol-spec/>).
+/// A value, or the length of an array, in the protocol RESP2.
 async fn next(wire: &mut Wire, line: &mut Vec<u8>) -> RedisResult<Result<Value, u32>> {
     line.clear();
     wire.read_until(b'\n', line).await?;

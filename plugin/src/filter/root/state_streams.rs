@@ -28,7 +28,7 @@ const PATIENCE_US: u64 = 5_000_000;
 const PAUSE_US: u64 = 1_000_000;
 const LONG_PAUSE_US: u64 = 60_000_000;
 
-/// The gRPC status for HTTP's 404 (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>).
+/// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
 const UNIMPLEMENTED: u32 = 12;
 
 /// A call that has ended.
