@@ -1,5 +1,7 @@
 //! Authorities and the certificates that they issue.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use rcgen::string::Ia5String;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 
@@ -23,8 +25,10 @@ impl Authority {
     /// When there is no randomness.
     pub fn new() -> anyhow::Result<Self> {
         let mut params = CertificateParams::default();
-        // With the name of a certificate that it signs, that one would look self-signed.
-        params.distinguished_name.push(DnType::CommonName, "authority");
+        // Envoy 1.36 tries only one of the authorities that share a name.
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let name = format!("authority {}", COUNT.fetch_add(1, Ordering::Relaxed));
+        params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::generate()?)?))
     }
