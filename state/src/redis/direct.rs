@@ -16,6 +16,12 @@ type Wire = BufReader<Box<dyn Stream>>;
 #[derive(Default)]
 pub(super) struct Direct(Mutex<Option<Wire>>);
 
+/// What a line of a reply begins.
+enum Part {
+    Value(Value),
+    Array { length: u32 },
+}
+
 impl Direct {
     pub(super) fn new(stream: Box<dyn Stream>) -> Self {
         Self(Mutex::new(Some(BufReader::new(stream))))
@@ -41,33 +47,34 @@ async fn exchange(wire: &mut Wire, command: Vec<u8>) -> RedisResult<Value> {
     wire.flush().await?;
     let mut line = command;
     let length = match next(wire, &mut line).await? {
-        Ok(value) => return Ok(value),
-        Err(length) => length,
+        Part::Value(value) => return Ok(value),
+        Part::Array { length } => length,
     };
     let mut values = Vec::new();
     for _ in 0..length {
-        values.push(next(wire, &mut line).await?.map_err(|_| invalid())?);
+        let Part::Value(value) = next(wire, &mut line).await? else { return Err(invalid()) };
+        values.push(value);
     }
     Ok(Value::Array(values))
 }
 
-/// A value, or the length of an array, in the protocol RESP2.
-async fn next(wire: &mut Wire, line: &mut Vec<u8>) -> RedisResult<Result<Value, u32>> {
+/// Reads the protocol RESP2.
+async fn next(wire: &mut Wire, line: &mut Vec<u8>) -> RedisResult<Part> {
     line.clear();
     wire.read_until(b'\n', line).await?;
     let [kind, text @ .., b'\r', b'\n'] = &line[..] else { return Err(invalid()) };
     let number = std::str::from_utf8(text).ok().and_then(|it| it.parse::<u32>().ok());
     Ok(match (kind, number) {
-        (b'*', Some(length)) => Err(length),
-        (b'$', None) if text == b"-1" => Ok(Value::Nil),
-        (b':', Some(number)) => Ok(Value::Int(number.into())),
+        (b'*', Some(length)) => Part::Array { length },
+        (b'$', None) if text == b"-1" => Part::Value(Value::Nil),
+        (b':', Some(number)) => Part::Value(Value::Int(number.into())),
         (b'$', Some(length)) => {
             let mut bytes = vec![0; length as usize];
             wire.read_exact(&mut bytes).await?;
             wire.read_u16().await?;
-            Ok(Value::BulkString(bytes))
+            Part::Value(Value::BulkString(bytes))
         }
-        _ => Ok(redis::parse_redis_value(line)?),
+        _ => Part::Value(redis::parse_redis_value(line)?),
     })
 }
 
