@@ -115,6 +115,7 @@ fn allow_many_files() -> u32 {
     files.and_then(|files| files.try_into().ok()).unwrap_or(u32::MAX)
 }
 
+/// A runtime without a scheduler for several threads is no faster, and neither is spinning while the store works.
 fn runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder

@@ -57,7 +57,10 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
             ("debug", "--workspace --test help --bin latchkey --bin latchkey-demo --bin payments")
         }
         Profile::Test => ("debug", "--workspace --test help --bins"),
-        Profile::Release => ("release", "--bins -p latchkey -p latchkey-tests --release"),
+        Profile::Release => (
+            "release",
+            "-p latchkey -p latchkey-tests --bin latchkey --bin latchkey-bench --bin payments --release",
+        ),
         Profile::Shipped => ("shipped", "--bins -p latchkey -p latchkey-dist --profile shipped"),
     };
     let mut native = wasm::build(&workspace, &flags);

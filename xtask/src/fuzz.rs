@@ -100,6 +100,9 @@ fn build(name: &str, folder: &Path) -> Outcome<PathBuf> {
         .args(["--release", "--target", triple, "--target-dir"])
         .arg(folder)
         .env("CARGO_ENCODED_RUSTFLAGS", FLAGS.join("\x1f"))
+        .env("CARGO_PROFILE_RELEASE_LTO", "false")
+        .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16")
+        .env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only")
         .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
         .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true");
     run_to_end(&mut build, "build the fuzz target, which needs a C++ compiler")?;

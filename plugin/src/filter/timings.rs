@@ -1,4 +1,6 @@
 //! Where a request's time went, for access logs and traces. Envoy makes no spans for a filter's calls.
+//!
+//! There is no switch, because a filter without any filter state is not measurably faster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
