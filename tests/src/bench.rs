@@ -18,24 +18,24 @@ mod store;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::stage::{Options, PEER_PATH, Setup, Stage, StoreKind};
+use crate::stage::{PEER_PATH, StoreKind};
 pub use hostile::{Hostile, HostilePlan, hostile};
 use load::Measured;
 pub use network::{NetworkPlan, network};
 pub use outage::{Outage, OutagePlan, outage};
 pub use report::Report;
 pub use scale::{ScalePlan, scale};
-use site::{Site, add_rules};
+use site::Site;
 pub use store::{Filler, StorePlan, StoreReport, store};
 
-/// The duration of the warm-up, which opens connections and fills caches.
+/// The longest warm-up of a load, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The largest body of a request that the peer surely replays, in bytes.
 const PEER_REPLAY_BODY_MAX: usize = 10_000;
 
-/// What a request goes through.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a request goes through, in the order of the tables.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Proxy {
     /// Envoy without the filter.
     Bare,
@@ -132,38 +132,27 @@ impl Case {
 /// # Errors
 /// When a stage does not start, or a response is wrong.
 pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Report> {
-    let mut sites = Vec::new();
-    for (at, &deployment) in deployments.iter().enumerate() {
-        let Deployment { store, build, tls, stream } = deployment;
-        let peer = plan.peer && at == 0;
-        let options = Options { bench: true, build, peer, tls, ..Options::on(store) };
-        let mut cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
-        if at == 0 {
-            cases.insert(0, Case::first(Proxy::Bare));
-            cases.extend([Proxy::AtOnce, Proxy::Listener, Proxy::Observed].map(Case::first));
-        }
-        if peer {
-            cases.extend([Case::first(Proxy::Peer), Case::replayed(Proxy::Peer)]);
-        }
-        let set_up = |setup: &mut Setup| {
-            setup.workers = plan.workers;
-            if stream {
-                setup.filter["state"]["stream"] = true.into();
-            }
-            // An older build may not know it.
-            if at == 0 { add_rules(setup) } else { Ok(()) }
-        };
-        sites.push(Site { deployment, stage: Stage::start_with(options, set_up).await?, cases });
+    // More rules and loads make an Envoy slower, so the deployments that are compared do not get them.
+    let mut others =
+        [Proxy::Bare, Proxy::AtOnce, Proxy::Listener, Proxy::Observed].map(Case::first).to_vec();
+    if plan.peer {
+        others.extend([Case::first(Proxy::Peer), Case::replayed(Proxy::Peer)]);
     }
-    let mut run = 0;
-    for site in &sites {
-        site.measure(0, plan.sizes[0], WARM_UP, &mut run).await?;
+    let mut sites = vec![Site::start(deployments[0], others, plan.workers).await?];
+    for &deployment in deployments {
+        let cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
+        sites.push(Site::start(deployment, cases, plan.workers).await?);
     }
-    let mut samples = Vec::new();
-    for round in 1..=plan.rounds {
-        for &size in &plan.sizes {
-            eprintln!("round {round} of {}: {size}", plan.rounds);
-            // A load warms up the machine for the next, so each deployment is the first in turn.
+    let (mut samples, mut run) = (Vec::new(), 0);
+    // One size after the other: a heavy load changes the times of a light one that follows it.
+    for &size in &plan.sizes {
+        eprintln!("{size}: warm-up");
+        for site in &sites {
+            site.measure(0, size, WARM_UP.min(plan.duration), &mut run).await?;
+        }
+        for round in 1..=plan.rounds {
+            eprintln!("{size}: round {round} of {}", plan.rounds);
+            // A load warms up the machine for the next, so each site is the first in turn.
             for site in sites.iter().cycle().skip(round as usize - 1).take(sites.len()) {
                 samples.extend(site.measure(round, size, plan.duration, &mut run).await?);
             }

@@ -1,36 +1,50 @@
 //! CPU time of processes, from Linux.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rustix::param::clock_ticks_per_second;
-
 /// What each process has used so far, if the system reports it.
-pub(super) struct CpuTime(Vec<(&'static str, Duration)>);
+pub(super) struct CpuTime(Vec<(&'static str, Threads)>);
+
+/// CPU time by thread.
+type Threads = BTreeMap<u32, Duration>;
 
 // === impl CpuTime ===
 
 impl CpuTime {
     pub(super) fn of(processes: &[(&'static str, u32)]) -> Self {
-        Self(processes.iter().filter_map(|(name, pid)| Some((*name, used(*pid)?))).collect())
+        let all = processes.iter().map(|(name, pid)| (*name, threads(*pid)));
+        Self(all.filter(|(_, threads)| !threads.is_empty()).collect())
     }
 
-    /// What was used since then.
+    /// What was used since then, by the threads that still run.
     pub(super) fn since(&self, before: &Self) -> Vec<(&'static str, Duration)> {
+        let more = |now: &Threads, before: &Threads| {
+            let before = |id| before.get(id).copied().unwrap_or_default();
+            now.iter().map(|(id, used)| used.saturating_sub(before(id))).sum()
+        };
         let pairs = self.0.iter().zip(&before.0);
-        pairs.map(|((name, now), (_, before))| (*name, now.saturating_sub(*before))).collect()
+        pairs.map(|((name, now), (_, before))| (*name, more(now, before))).collect()
     }
 }
 
-/// User and system time of a process and its children: Postgres has one for each connection.
-fn used(pid: u32) -> Option<Duration> {
-    let processes = std::fs::read_dir("/proc").ok()?.flatten();
-    let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let of_it = |it: u32| {
-        let (parent, ticks) = stat(it)?;
-        (it == pid || parent == pid).then_some(ticks)
+/// The threads of a process and of its children: Postgres has one for each connection.
+///
+/// `schedstat` begins with nanoseconds on the CPU (`sched-stats.rst` in Linux). `stat` counts in steps of 10 ms,
+/// which is too coarse for short rounds.
+fn threads(pid: u32) -> Threads {
+    let family = numbers("/proc").filter(|it| *it == pid || parent(*it) == Some(pid));
+    let used = |id| {
+        let text = std::fs::read_to_string(format!("/proc/{id}/task/{id}/schedstat")).ok()?;
+        Some((id, Duration::from_nanos(text.split(' ').next()?.parse().ok()?)))
     };
-    let ticks: u64 = pids.filter_map(of_it).sum();
-    Some(Duration::from_secs(ticks) / u32::try_from(clock_ticks_per_second()).ok()?)
+    family.flat_map(|it| numbers(&format!("/proc/{it}/task"))).filter_map(used).collect()
+}
+
+/// The entries of a folder whose names are numbers.
+fn numbers(folder: &str) -> impl Iterator<Item = u32> + use<> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
 }
 
 /// The memory that a process has now, if the system reports it.
@@ -49,13 +63,10 @@ fn memory(pid: u32, field: &str) -> Option<u64> {
     Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
 }
 
-/// A process's parent, and the time that it and all its threads have used, in ticks.
-fn stat(pid: u32) -> Option<(u32, u64)> {
+fn parent(pid: u32) -> Option<u32> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The program's name can contain `) `. Fields 4, 14 and 15 are counted with the id and the name.
-    let (_, fields) = stat.rsplit_once(") ")?;
-    let field = |nth: usize| fields.split(' ').nth(nth)?.parse::<u64>().ok();
-    Some((u32::try_from(field(1)?).ok()?, field(11)? + field(12)?))
+    // The program's name can contain `) `. The parent follows it and the state.
+    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -65,9 +76,9 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn work_uses_time() {
-        let before = used(std::process::id()).unwrap();
-        let started = std::time::Instant::now();
-        while used(std::process::id()).unwrap() <= before {
+        let now = || CpuTime::of(&[("test", std::process::id())]);
+        let (before, started) = (now(), std::time::Instant::now());
+        while now().since(&before)[0].1.is_zero() {
             assert!(started.elapsed() < crate::wait::DEADLINE, "busy, and no time was used");
         }
     }

@@ -38,8 +38,9 @@ pub(super) const PROCESSES: [&str; 3] = ["envoy", "server", "store"];
 
 impl Report {
     pub(super) fn new(plan: Plan, samples: &[Sample]) -> Self {
-        let first_round = samples.iter().take_while(|it| it.round == 1);
-        let rows = first_round.map(|it| Row::new(it, samples)).collect();
+        let first_round = samples.iter().filter(|it| it.round == 1);
+        let mut rows: Vec<_> = first_round.map(|it| Row::new(it, samples)).collect();
+        rows.sort_by_key(|it| it.case.proxy);
         Self { plan, rows }
     }
 

@@ -8,17 +8,17 @@ use serde_json::json;
 use super::cpu::CpuTime;
 use super::load::{Keys, Load};
 use super::{Case, Deployment, Proxy, Sample, Size};
-use crate::stage::{Gateway, Service, Setup, Stage};
+use crate::stage::{Gateway, Options, Service, Setup, Stage};
 
 /// A running deployment and its loads.
 pub(super) struct Site {
-    pub(super) deployment: Deployment,
-    pub(super) stage: Stage,
-    pub(super) cases: Vec<Case>,
+    deployment: Deployment,
+    stage: Stage,
+    cases: Vec<Case>,
 }
 
 /// Adds rules like `direct` for [`Proxy::AtOnce`] and [`Proxy::Observed`].
-pub(super) fn add_rules(setup: &mut Setup) -> anyhow::Result<()> {
+fn add_rules(setup: &mut Setup) -> anyhow::Result<()> {
     let like_direct = setup.rule("direct").clone();
     let rules = setup.filter["rules"].as_array_mut().context("no rules")?;
     for (proxy, field, value) in [
@@ -37,6 +37,26 @@ pub(super) fn add_rules(setup: &mut Setup) -> anyhow::Result<()> {
 // === impl Site ===
 
 impl Site {
+    pub(super) async fn start(
+        deployment: Deployment,
+        cases: Vec<Case>,
+        workers: u32,
+    ) -> anyhow::Result<Self> {
+        let Deployment { store, build, tls, stream } = deployment;
+        let has = |proxy| cases.contains(&Case::first(proxy));
+        let options =
+            Options { bench: true, build, peer: has(Proxy::Peer), tls, ..Options::on(store) };
+        let set_up = |setup: &mut Setup| {
+            setup.workers = workers;
+            if stream {
+                setup.filter["state"]["stream"] = true.into();
+            }
+            if has(Proxy::AtOnce) { add_rules(setup) } else { Ok(()) }
+        };
+        let stage = Stage::start_with(options, set_up).await?;
+        Ok(Self { deployment, stage, cases })
+    }
+
     /// Every load once. `run` counts loads, so that each has keys of its own.
     pub(super) async fn measure(
         &self,
