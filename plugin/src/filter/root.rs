@@ -465,7 +465,11 @@ impl Running {
         let status = status.filter(|_| body.len() == body_size);
         if let Pending::Upstream { execution } = pending {
             self.next_step(execution);
-        } else if status == Some(200) && self.shared.config.state.stream {
+        } else if status == Some(200)
+            && self.shared.config.state.stream
+            // Heartbeats are too rare to be worth a stream and its pings.
+            && self.engine.executions_in_flight() > 0
+        {
             self.state_streams.want();
         }
         self.finish((pending, CallResult::Ended { status, headers, body }));
