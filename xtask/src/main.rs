@@ -66,7 +66,7 @@ Latchkey's commands
 
 Environment
   LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git
-  LATCHKEY_ENVOY         an Envoy 1.40 binary to use instead of the one on the path
+  LATCHKEY_ENVOY         a supported Envoy to use instead of the one on the path
   LATCHKEY_REDIS_SERVER  a redis-server or valkey-server binary, likewise
   LATCHKEY_POSTGRES      the program `postgres`, with Postgres' other programs next to it, likewise
   LATCHKEY_PEER          an idempotent-proxy-server to use instead of the one that is fetched

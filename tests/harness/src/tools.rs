@@ -75,6 +75,17 @@ pub fn envoy(version: &str) -> anyhow::Result<PathBuf> {
     fetched(&["envoy", version])
 }
 
+/// Whether the Envoy under test is older than 1.`minor`.
+///
+/// # Errors
+/// When it does not print its version.
+pub fn envoy_is_before(minor: u32) -> anyhow::Result<bool> {
+    // It prints `… version: HASH/1.40.0/Clean/RELEASE/BoringSSL`.
+    let text = output(Command::new(Tools::find()?.envoy).arg("--version"))?;
+    let version = text.split_once("version: ").and_then(|(_, it)| it.split('.').nth(1));
+    Ok(version.context("Envoy has no version")?.parse::<u32>()? < minor)
+}
+
 /// What `cargo xtask tool` has for these arguments.
 ///
 /// # Errors

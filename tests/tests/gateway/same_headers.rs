@@ -39,7 +39,7 @@ const SENT: [(&str, &[u8]); 14] = [
 fn at_the_edge(setup: &mut Setup, percent: &str) -> anyhow::Result<()> {
     let edge = include_str!("same_headers/edge.yaml").replace("PERCENT", percent);
     setup.ingress.insert_before("http_filters:", &edge)?;
-    setup.ingress.insert_before("- name: latchkey", crate::traces::parts()?.1)?;
+    setup.ingress.insert_before("- name: latchkey", &crate::traces::parts()?.1)?;
     setup.ingress.replace("scripted, timeout: 0s", "scripted, timeout: 50s")?;
     setup.inner.insert_before("- name: payments", "- name: no_collector")?;
     let (_, printed) =

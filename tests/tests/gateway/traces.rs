@@ -7,9 +7,10 @@ use latchkey_core::hex;
 use latchkey_core::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_tests::client::Request;
-use latchkey_tests::scenario::{EVERY_MODE, check_status, play_scripted};
+use latchkey_tests::scenario::{EVERY_MODE, Mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
+use latchkey_tests::tools::envoy_is_before;
 use latchkey_tests::wait::until;
 use prost::Message;
 
@@ -63,9 +64,15 @@ impl Span {
     }
 }
 
-/// The settings for tracing, and the filter.
-pub(crate) fn parts() -> anyhow::Result<(&'static str, &'static str)> {
-    TRACE.split_once("http_filters:\n").context("no filters")
+/// The settings for tracing, and the filter. Older Envoys get what the file's comments say.
+pub(crate) fn parts() -> anyhow::Result<(&'static str, String)> {
+    let (mut tracing, filter) = TRACE.split_once("http_filters:\n").context("no filters")?;
+    if envoy_is_before(37)? {
+        tracing = tracing.split_once("  custom_tags:").context("no tags")?.0;
+    }
+    let older = filter.replace("%SPAN_ID%", "0000000000000001");
+    let older = older.replace("OVERWRITE_IF_EXISTS_OR_ADD", "ADD_IF_ABSENT");
+    Ok((tracing, if envoy_is_before(38)? { older } else { filter.to_owned() }))
 }
 
 fn traced(setup: &mut Setup) -> anyhow::Result<()> {
@@ -74,7 +81,7 @@ fn traced(setup: &mut Setup) -> anyhow::Result<()> {
         "http_filters:",
         &tracing.replace("cluster: collector", "cluster: scripted"),
     )?;
-    setup.ingress.insert_before("- name: latchkey", filter)
+    setup.ingress.insert_before("- name: latchkey", &filter)
 }
 
 /// The span in `trace`, once the collector has it.
@@ -98,7 +105,7 @@ async fn span(collector: &Scripted, trace: &str) -> anyhow::Result<Span> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trace_has_the_times_of_state_and_service_and_marks_replays() {
-    play_scripted(&EVERY_MODE, traced, async |act, upstream, _| {
+    play_scripted(&EVERY_MODE, traced, async |act, upstream, mode| {
         upstream.respond_with("traces", &[response(200, &[], "")]);
         upstream.respond_with("paid", &[response(201, &[], "made")]);
         let [first, retry] = ["1", "2"].map(|it| it.repeat(32));
@@ -109,9 +116,16 @@ async fn a_trace_has_the_times_of_state_and_service_and_marks_replays() {
         }
 
         let executed = span(upstream, &first).await?;
-        let parent = format!("00-{first}-{}-01", hex::encode(&executed.id));
+        let gateways_span = hex::encode(&executed.id);
+        // In attached mode, Envoy's router writes the header.
+        let is_child = mode == Mode::Attached || !envoy_is_before(38)?;
+        let parent = if is_child { &gateways_span } else { CLIENTS_SPAN };
+        let parent = format!("00-{first}-{parent}-01");
         let received = upstream.received("paid", 1)?;
         ensure!(received[0].header("traceparent") == Some(&parent), "{received:?}, not {parent}");
+        if envoy_is_before(37)? {
+            return Ok(());
+        }
         let tags = executed.tags();
         ensure!(
             [tags["rule"], tags["outcome"], tags["attempt"]] == ["payments", "executed", "1"],
