@@ -92,8 +92,10 @@ pub(super) struct State {
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
-    /// Whether calls use a long stream when they can, which is faster than HTTP calls. Experimental: Envoy
-    /// can crash if the filter's VM fails and the server ends a stream before the VM is reloaded.
+    /// Whether calls use a long stream when they can, which is faster. Off by default. Keep the cluster on
+    /// HTTP/1.1. If it works, the cluster's `upstream_rq_total` stops growing with requests. Otherwise calls use
+    /// HTTP, and Envoy's log says why. A stream picks its server again after 30 s. Experimental: if the filter's VM
+    /// fails and a stream ends before the reload, Envoy uses freed memory and may crash. We have not seen it crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) stream: bool,
 }

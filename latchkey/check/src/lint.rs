@@ -189,6 +189,8 @@ lints! {
          responses, and answer payments that never ran.";
     StateWithoutHealthChecks = ("state-without-health-checks", Note):
         "Envoy goes on calling a server that is down, so some requests get 503.";
+    StateUsesHttp2 = ("state-uses-http2", Warning):
+        "The server only speaks HTTP/1.1 with gateways. Unless a proxy translates, requests get 503.";
     StateTimeoutTooShort = ("state-timeout-too-short", Error):
         "Calls to the state time out on this link. Requests get 503, or large responses are not stored.";
     WriteTooSlow = ("write-too-slow", Warning):

@@ -2,7 +2,7 @@
 
 use super::{Case, Findings, Inner, Lint};
 use crate::node::Node;
-use crate::read::{Manager, has_tls};
+use crate::read::{Manager, has_tls, http_options};
 use crate::rules::execute_cluster;
 use crate::write::is_local;
 
@@ -19,6 +19,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         Some(cluster) => {
             check_tls(case, cluster, found);
             check_health(case, cluster, found);
+            check_protocol(case, cluster, found);
         }
         None if is_complete => missing(case, "state.cluster", state, found),
         None => {}
@@ -95,6 +96,17 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
         let what = format!("the cluster of the state has {servers} servers and no health check");
         let instead = "the health_checks and common_lb_config that `latchkey envoy-config` prints";
         found.add(Lint::StateWithoutHealthChecks, place, what, instead);
+    }
+}
+
+/// Checks for HTTP/2, which people add when they read of gRPC streams.
+fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+    const HTTP2: &str = "http2_protocol_options";
+    let explicit = http_options(cluster).and_then(|it| it.get("explicit_http_config")?.get(HTTP2));
+    if let Some(options) = explicit.or_else(|| cluster.get(HTTP2)) {
+        let place = case.gateway.place(options.path(), None);
+        let what = "the cluster of the state uses HTTP/2";
+        found.add(Lint::StateUsesHttp2, place, what, format!("no {HTTP2}, also with state.stream"));
     }
 }
 

@@ -247,6 +247,13 @@ const CASES: &[Case] = &[
         let servers = it.at("static_resources.clusters.1.load_assignment.endpoints.0.lb_endpoints");
         *servers = json!([servers[0], servers[0]]);
     }),
+    ("state-uses-http2", |it| {
+        *it.at("static_resources.clusters.1.http2_protocol_options") = json!({});
+    }),
+    ("state-uses-http2", |it| {
+        *http_options(it, 1) = http_options(it, 0).clone();
+        http_options(it, 1)["explicit_http_config"] = json!({ "http2_protocol_options": {} });
+    }),
     ("cluster-not-internal", |it| it.rule(|rule| rule["execute"]["cluster"] = json!("payments"))),
     ("internal-listener-missing", |it| it.listener(1)["name"] = json!("other")),
     ("internal-listeners-off", |it| *it.at("bootstrap_extensions") = json!([])),

@@ -141,7 +141,7 @@ impl StateStreams {
         for stream in &late {
             host.cancel_stream(stream.token);
             if matches!(stream.phase, Phase::Opening) {
-                host.warn("latchkey: a stream to the server did not open, so calls use HTTP. Check that no proxy buffers it");
+                host.warn("latchkey: a stream to the server did not open, so calls use HTTP for a minute. Check that the server responds, and that no proxy buffers it");
                 self.pause(now_us, LONG_PAUSE_US);
             }
             self.pause(now_us, PAUSE_US);
