@@ -14,24 +14,35 @@ use crate::logic::failure::Failure;
 /// The timeout in ms. A server that hangs must not look healthy.
 const PATIENCE_MS: u32 = 15_000;
 
+/// The same for a file, which is uploaded and then matched with all open keys.
+const FILE_PATIENCE_MS: u32 = 120_000;
+
 /// The result of a request.
 pub(crate) type ApiResult<T> = Result<T, Failure>;
 
 /// Asks for `path`, which begins below the API's prefix.
 pub(crate) async fn get<T: DeserializeOwned>(path: &str) -> ApiResult<T> {
-    read(raw("GET", path, None).await?)
+    read(raw("GET", path, None, PATIENCE_MS).await?)
 }
 
 /// Sends `body` to `path`.
 pub(crate) async fn post<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
-    // Texts, numbers and lists always serialise.
-    let body = serde_json::to_string(body).unwrap_or_default();
-    read(raw("POST", path, Some(&body)).await?)
+    read(raw("POST", path, Some(&json(body)), PATIENCE_MS).await?)
+}
+
+/// Sends `body`, which holds a file, to `path`.
+pub(crate) async fn upload<T: DeserializeOwned>(path: &str, body: &impl Serialize) -> ApiResult<T> {
+    read(raw("POST", path, Some(&json(body)), FILE_PATIENCE_MS).await?)
+}
+
+/// Texts, numbers and lists always serialise.
+fn json(body: &impl Serialize) -> String {
+    serde_json::to_string(body).unwrap_or_default()
 }
 
 /// Ends the session.
 pub(crate) async fn sign_out() -> ApiResult<()> {
-    let (status, text) = raw("DELETE", "/session", None).await?;
+    let (status, text) = raw("DELETE", "/session", None, PATIENCE_MS).await?;
     if status == 204 { Ok(()) } else { Err(Failure::read(status, &text)) }
 }
 
@@ -40,8 +51,8 @@ fn read<T: DeserializeOwned>((status, text): (u16, String)) -> ApiResult<T> {
     serde_json::from_str(&text).map_err(|_| Failure::read(status, &text))
 }
 
-async fn raw(method: &str, path: &str, body: Option<&str>) -> ApiResult<(u16, String)> {
-    let sent = send(method, path, body).await.and_then(|sent| sent.dyn_into::<Response>());
+async fn raw(method: &str, path: &str, body: Option<&str>, ms: u32) -> ApiResult<(u16, String)> {
+    let sent = send(method, path, body, ms).await.and_then(|sent| sent.dyn_into::<Response>());
     let response = sent.map_err(|_| Failure::Unreachable)?;
     let text = match response.text() {
         Ok(text) => JsFuture::from(text).await.map_err(|_| Failure::Unreachable)?,
@@ -50,7 +61,7 @@ async fn raw(method: &str, path: &str, body: Option<&str>) -> ApiResult<(u16, St
     Ok((response.status(), text.as_string().unwrap_or_default()))
 }
 
-async fn send(method: &str, path: &str, body: Option<&str>) -> Result<JsValue, JsValue> {
+async fn send(method: &str, path: &str, body: Option<&str>, ms: u32) -> Result<JsValue, JsValue> {
     let headers = Headers::new()?;
     headers.set("accept", "application/json")?;
     if super::activity::is_idle() {
@@ -63,7 +74,7 @@ async fn send(method: &str, path: &str, body: Option<&str>) -> Result<JsValue, J
         init.set_body(&JsValue::from_str(body));
     }
     init.set_headers(&headers);
-    init.set_signal(Some(&AbortSignal::timeout_with_u32(PATIENCE_MS)));
+    init.set_signal(Some(&AbortSignal::timeout_with_u32(ms)));
     let address = format!("{}{PREFIX}{path}", dom::base());
     let request = Request::new_with_str_and_init(&address, &init)?;
     JsFuture::from(window().fetch_with_request(&request)).await

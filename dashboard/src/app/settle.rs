@@ -31,10 +31,20 @@ struct Draft {
     reason: RwSignal<String>,
     /// The last one that succeeded.
     preview: RwSignal<Option<SettlementPreview>>,
-    /// Counts the requests, so that only the last one's response is shown.
-    asked: StoredValue<u32>,
+    /// The server makes one preview at a time, so more requests would only delay the last one.
+    previewing: StoredValue<Option<Previewing>>,
     busy: RwSignal<bool>,
     wrong: RwSignal<Option<Wrong>>,
+}
+
+/// A preview that is under way.
+#[derive(Clone, Copy, PartialEq)]
+enum Previewing {
+    Current,
+    /// The fields have changed, so another has to follow.
+    Outdated,
+    /// It is of an earlier file.
+    Unwanted,
 }
 
 #[derive(Clone)]
@@ -55,7 +65,7 @@ pub(crate) fn page(app: App) -> AnyView {
         supplied: Supplied::new("201"),
         reason: RwSignal::default(),
         preview: RwSignal::new(None),
-        asked: StoredValue::new(0),
+        previewing: StoredValue::new(None),
         busy: RwSignal::new(false),
         wrong: RwSignal::new(None),
     };
@@ -97,7 +107,7 @@ impl Draft {
     fn open(self, event: &web_sys::Event) {
         let input = event_target::<HtmlInputElement>(event);
         let Some(file) = input.files().and_then(|files| files.get(0)) else { return };
-        self.asked.update_value(|asked| *asked += 1);
+        self.previewing.update_value(|it| *it = it.and(Some(Previewing::Unwanted)));
         self.preview.set(None);
         self.choices.set(SettleChoices::default());
         if file.size() > FILE_BYTES_MAX as f64 {
@@ -122,19 +132,22 @@ impl Draft {
 
     /// Asks for the preview of what is in the fields.
     fn ask(self) {
+        if self.previewing.get_value().is_some() {
+            return self.previewing.set_value(Some(Previewing::Outdated));
+        }
         let (status, response) = self.supplied.result();
         let choices =
             SettleChoices { status: Some(status), response, ..self.choices.get_untracked() };
         let body = PreviewSettlement { file: self.file.get_value().1, choices };
-        self.asked.update_value(|asked| *asked += 1);
-        let asked = self.asked.get_value();
+        self.previewing.set_value(Some(Previewing::Current));
         self.busy.set(true);
         leptos::task::spawn_local(async move {
-            let answer = fetch::post::<SettlementPreview>("/settlements/preview", &body).await;
-            if self.asked.try_get_value() != Some(asked) {
-                return;
+            let answer = fetch::upload::<SettlementPreview>("/settlements/preview", &body).await;
+            match self.previewing.try_update_value(Option::take).flatten() {
+                Some(Previewing::Current) => self.busy.set(false),
+                Some(Previewing::Outdated) => return self.ask(),
+                Some(Previewing::Unwanted) | None => return,
             }
-            self.busy.set(false);
             self.wrong.set(answer.as_ref().err().cloned().map(Wrong::Preview));
             match answer {
                 Ok(preview) => {
@@ -201,7 +214,7 @@ impl Draft {
         self.busy.set(true);
         leptos::task::spawn_local(async move {
             let body = StartSettlement { name, file, choices, seen, reason };
-            let answer = fetch::post::<Settlement>("/settlements", &body).await;
+            let answer = fetch::upload::<Settlement>("/settlements", &body).await;
             self.busy.set(false);
             // If the response was lost, the list shows whether it has started.
             self.poll.ask_now();

@@ -141,6 +141,33 @@ async fn three_thousand_keys_of_three_clients_are_settled_from_one_file_across_a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn changes_during_a_slow_preview_cause_only_one_more() {
+    prove(&[], async |act, visit| {
+        for name in ["order-1", "order-2"] {
+            visit.hold(act, Client::Acme, "payments", name).await?;
+        }
+        let anna = visit.sign_in(act, "operator", "/settle").await?;
+        choose_file(&anna, "order,status\n1,captured\n2,unknown\n").await?;
+        anna.sees_named("form[aria-busy=false] button", "Settle 0 keys").await?;
+        let count = "{ const real = fetch; window.previews = 0;
+            window.fetch = it => (previews += it.url.endsWith('/preview'), real(it)) }";
+        anna.evaluate(count).await?;
+
+        act.stage.server.freeze()?;
+        anna.choose("select[data-value=captured]", "Not paid: release").await?;
+        anna.choose("select[data-value=captured]", "Paid: resolve").await?;
+        anna.choose("select[data-value=unknown]", "Not paid: release").await?;
+        act.stage.server.thaw()?;
+        anna.sees_named("form[aria-busy=false] button", "Settle 2 keys").await?;
+        anna.sees_named("#settle-summary li", "1 not paid: release.").await?;
+        let previews = anna.evaluate("previews").await?;
+        ensure!(previews == 2, "{previews} previews");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_file_is_settled_with_the_keyboard_on_a_phone_and_each_step_is_accessible() {
     prove(&[], async |act, visit| {
         for name in ["order-1", "order-2", "order-3"] {
