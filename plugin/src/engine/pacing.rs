@@ -1,5 +1,5 @@
-//! When the next call to the state goes out. Envoy spends about as much on a call as on a whole request, so
-//! calls wait for each other, and in busy times for more operations.
+//! When the next call to the state goes out. Envoy spends about as much on an HTTP call as on a whole request,
+//! so calls wait for each other, and in busy times for more operations.
 
 use super::Engine;
 use super::lanes::{Batch, Lane};
@@ -16,7 +16,8 @@ const SECOND_CALL_OPERATIONS: usize = 48;
 /// A second call also goes out at the first event or tick after this, in µs.
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
-/// A call with this many operations means that the worker is busy.
+/// A call with this many operations means that the worker is busy. A lower number saves calls under a benchmark's
+/// load, but real clients do not ask again at once, and would wait in vain.
 const BUSY_OPERATIONS: usize = 8;
 
 /// In a busy time the next call waits for more operations for this long, in µs.
@@ -46,14 +47,17 @@ impl Gathering {
 
 impl Engine {
     /// A second call next to the first is for many operations, or for when the first takes long. No client
-    /// waits for a call that only stores what its clients have.
+    /// waits for a call that only stores what its clients have. On a stream, calls are cheap enough to wait
+    /// only in busy times.
     pub(super) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
         let ready = self.lanes.of(lane).len();
         let apart_us = (self.round_trip.us() / CALLS_PER_ROUND_TRIP).max(SECOND_CALL_AFTER_US);
         let calls = || self.batches.values().filter(|batch| batch.lane == lane);
         let has_client = |id: &u64| self.executions.get(id).is_some_and(|it| it.stream.is_some());
         let holds_up = |batch: &Batch| {
-            now_us.saturating_sub(batch.sent_us) < apart_us
+            let is_busy = batch.executions.len().saturating_add(ready) >= BUSY_OPERATIONS;
+            (is_busy || !self.config.state.stream)
+                && now_us.saturating_sub(batch.sent_us) < apart_us
                 && batch.executions.iter().any(has_client)
         };
         let waits = || ready < SECOND_CALL_OPERATIONS && calls().any(holds_up);

@@ -76,6 +76,18 @@ fn while_a_call_is_quick_the_rest_gathers_for_the_next() {
     assert_eq!(it.call().keys(), ["k3", "k4"]);
 }
 
+#[test]
+fn on_a_stream_operations_wait_for_a_call_only_in_busy_times() {
+    for (under_way, waits) in [(1, false), (6, false), (7, true)] {
+        let mut it = Fixture::greeted_with(|config| config["state"]["stream"] = true.into());
+        let inputs = (0..under_way).map(|at| it.submission(&format!("k{at}"), b"")).collect();
+        it.feed_all(inputs);
+        it.call();
+        it.submit("next");
+        assert_eq!(it.is_quiet(), waits, "behind {under_way}");
+    }
+}
+
 /// Twelve operations were answered while four others were waiting.
 fn after_a_busy_call() -> Fixture {
     let mut it = Fixture::greeted();
