@@ -140,6 +140,13 @@ pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     options.map(|(_, it)| it).find(|it| it.kind() == Some("HttpProtocolOptions"))
 }
 
+/// The options that make a cluster always speak HTTP/`version`. Older configurations have them on the cluster itself.
+pub(crate) fn protocol<'a>(cluster: &Node<'a>, version: u8) -> Option<Node<'a>> {
+    let field = format!("http{version}_protocol_options");
+    let explicit = http_options(cluster).and_then(|it| it.get("explicit_http_config")?.get(&field));
+    explicit.or_else(|| cluster.get(&field))
+}
+
 pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
     let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
     cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))

@@ -2,7 +2,7 @@
 
 use super::{Case, Findings, Inner, Lint};
 use crate::node::Node;
-use crate::read::{Manager, has_tls, http_options};
+use crate::read::{Manager, has_tls, protocol};
 use crate::rules::execute_cluster;
 use crate::write::is_local;
 
@@ -101,12 +101,11 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
 
 /// Checks for HTTP/2, which people add when they read of gRPC streams.
 fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    const HTTP2: &str = "http2_protocol_options";
-    let explicit = http_options(cluster).and_then(|it| it.get("explicit_http_config")?.get(HTTP2));
-    if let Some(options) = explicit.or_else(|| cluster.get(HTTP2)) {
+    if let Some(options) = protocol(cluster, 2) {
         let place = case.gateway.place(options.path(), None);
         let what = "the cluster of the state uses HTTP/2";
-        found.add(Lint::StateUsesHttp2, place, what, format!("no {HTTP2}, also with state.stream"));
+        let instead = "no http2_protocol_options, also with state.stream";
+        found.add(Lint::StateUsesHttp2, place, what, instead);
     }
 }
 

@@ -4,7 +4,7 @@ use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
 use super::{Case, Findings, Inner, Lint, Place, executing};
 use crate::node::Node;
-use crate::read::http_options;
+use crate::read::{http_options, protocol};
 use crate::rules::execute_cluster;
 
 /// Limits of clusters, their defaults, and the margin for headers that an internal listener adds.
@@ -44,9 +44,7 @@ fn services<'a>(case: &Case<'a>, rule: &Rule) -> Vec<&'a Node<'a>> {
 /// Only HTTP/1 needs this. HTTP/2 reports the requests that a closing connection did not accept.
 fn keep_alive(case: &Case<'_>, service: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "idle_timeout";
-    let newer = ["http2_protocol_options", "http3_protocol_options"];
-    let explicit = http_options(service).and_then(|it| it.get("explicit_http_config"));
-    let is_newer = explicit.is_some_and(|it| newer.iter().any(|field| it.get(field).is_some()));
+    let is_newer = protocol(service, 2).or_else(|| protocol(service, 3)).is_some();
     let timeout_ms = option(service, |it| it.milliseconds(FIELD)).unwrap_or_default();
     if timeout_ms == 0 && !is_newer {
         let name = service.text("name").unwrap_or_default();
