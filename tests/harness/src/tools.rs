@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, bail, ensure};
 
@@ -80,10 +81,15 @@ pub fn envoy(version: &str) -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When it does not print its version.
 pub fn envoy_is_before(minor: u32) -> anyhow::Result<bool> {
+    static MINOR: OnceLock<u32> = OnceLock::new();
+    if let Some(known) = MINOR.get() {
+        return Ok(*known < minor);
+    }
     // It prints `… version: HASH/1.40.0/Clean/RELEASE/BoringSSL`.
     let text = output(Command::new(Tools::find()?.envoy).arg("--version"))?;
     let version = text.split_once("version: ").and_then(|(_, it)| it.split('.').nth(1));
-    Ok(version.context("Envoy has no version")?.parse::<u32>()? < minor)
+    let found = version.context("Envoy has no version")?.parse()?;
+    Ok(*MINOR.get_or_init(|| found) < minor)
 }
 
 /// What `cargo xtask tool` has for these arguments.
@@ -166,13 +172,18 @@ pub fn output(command: &mut Command) -> anyhow::Result<String> {
     Ok(text)
 }
 
-/// Whether this machine can run a command. If not, says which test is skipped, also if it passes.
+/// Whether this machine can run a command. If not, says which test is skipped.
 pub fn can_run(command: &[&str], test: &str) -> bool {
     let can = output(Command::new(command[0]).args(&command[1..]));
     if let Err(error) = &can {
-        let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: {error:#}");
+        skip(test, &format!("{error:#}"));
     }
     can.is_ok()
+}
+
+/// Says that a test is skipped. The output of `eprintln!` would be hidden, because the test passes.
+pub fn skip(test: &str, why: &str) {
+    let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: {why}");
 }
 
 fn variable(name: &str) -> Option<PathBuf> {

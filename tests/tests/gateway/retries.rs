@@ -6,7 +6,7 @@ use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{Act, EVERY_MODE, Mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
-use latchkey_tests::tools::envoy_is_before;
+use latchkey_tests::tools::{envoy_is_before, skip};
 use serde_json::json;
 
 /// The scripted upstream's route, and the same with retries.
@@ -79,9 +79,10 @@ async fn one_claim_is_one_execution_on_a_route_with_retries() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_claim_is_one_execution_on_a_cluster_with_retries() {
-    if !envoy_is_before(37).unwrap() {
-        play_scripted(&EVERY_MODE, clusters_try_again, one_claim_is_one_execution).await;
+    if envoy_is_before(37).unwrap() {
+        return skip("a cluster with retries", "it needs Envoy 1.37");
     }
+    play_scripted(&EVERY_MODE, clusters_try_again, one_claim_is_one_execution).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{EVERY_MODE, Mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
-use latchkey_tests::tools::envoy_is_before;
+use latchkey_tests::tools::{envoy_is_before, skip};
 use latchkey_tests::wait::until;
 use prost::Message;
 
@@ -124,6 +124,7 @@ async fn a_trace_has_the_times_of_state_and_service_and_marks_replays() {
         let received = upstream.received("paid", 1)?;
         ensure!(received[0].header("traceparent") == Some(&parent), "{received:?}, not {parent}");
         if envoy_is_before(37)? {
+            skip("the tags of spans", "they need Envoy 1.37");
             return Ok(());
         }
         let tags = executed.tags();
