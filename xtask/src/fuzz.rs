@@ -97,16 +97,11 @@ fn build(name: &str, folder: &Path) -> Outcome<PathBuf> {
     let mut build = cargo()?;
     build
         .args(["build", "-p", "latchkey-fuzz", "--features", "libfuzzer", "--bin", &binary])
-        .args(["--release", "--target", triple, "--target-dir"])
+        .args(["--profile", "fuzz", "--target", triple, "--target-dir"])
         .arg(folder)
-        .env("CARGO_ENCODED_RUSTFLAGS", FLAGS.join("\x1f"))
-        .env("CARGO_PROFILE_RELEASE_LTO", "false")
-        .env("CARGO_PROFILE_RELEASE_CODEGEN_UNITS", "16")
-        .env("CARGO_PROFILE_RELEASE_DEBUG", "line-tables-only")
-        .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
-        .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true");
+        .env("CARGO_ENCODED_RUSTFLAGS", FLAGS.join("\x1f"));
     run_to_end(&mut build, "build the fuzz target, which needs a C++ compiler")?;
-    Ok(folder.join(triple).join("release").join(binary))
+    Ok(folder.join(triple).join("fuzz").join(binary))
 }
 
 fn made(folder: PathBuf) -> Outcome<PathBuf> {
