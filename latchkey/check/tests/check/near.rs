@@ -322,6 +322,11 @@ fn http_2_needs_no_idle_timeout() {
         options["common_http_protocol_options"] = json!({});
         options["explicit_http_config"] = json!({ "http2_protocol_options": {} });
     });
+    clean(|it| {
+        remove(http_options(it, 0), "common_http_protocol_options");
+        remove(http_options(it, 0), "explicit_http_config");
+        *it.at("static_resources.clusters.0.http2_protocol_options") = json!({});
+    });
 }
 
 #[test]
