@@ -17,7 +17,7 @@ const SECOND_CALL_OPERATIONS: usize = 48;
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
 /// A call with this many operations means that the worker is busy. A lower number saves calls under a benchmark's
-/// load, but real clients do not ask again at once, and would wait in vain.
+/// load, but would delay real clients, which do not ask again at once.
 const BUSY_OPERATIONS: usize = 8;
 
 /// In a busy time the next call waits for more operations for this long, in µs.
