@@ -149,9 +149,8 @@ async fn changes_during_a_slow_preview_cause_only_one_more() {
         let anna = visit.sign_in(act, "operator", "/settle").await?;
         choose_file(&anna, "order,status\n1,captured\n2,unknown\n").await?;
         anna.sees_named("form[aria-busy=false] button", "Settle 0 keys").await?;
-        let count = "{ const real = fetch; window.previews = 0;
-            window.fetch = it => (previews += it.url.endsWith('/preview'), real(it)) }";
-        anna.evaluate(count).await?;
+        let count = || anna.requests().iter().filter(|it| it.ends_with("/preview")).count();
+        let before = count();
 
         act.stage.server.freeze()?;
         anna.choose("select[data-value=captured]", "Not paid: release").await?;
@@ -160,7 +159,7 @@ async fn changes_during_a_slow_preview_cause_only_one_more() {
         act.stage.server.thaw()?;
         anna.sees_named("form[aria-busy=false] button", "Settle 2 keys").await?;
         anna.sees_named("#settle-summary li", "1 not paid: release.").await?;
-        let previews = anna.evaluate("previews").await?;
+        let previews = count() - before;
         ensure!(previews == 2, "{previews} previews");
         Ok(())
     })
