@@ -1,6 +1,7 @@
 //! One connection to one server.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::join_all;
 use redis::aio::MultiplexedConnection;
@@ -24,10 +25,13 @@ use crate::url::Login;
 /// A connection that many callers share. It sends nothing twice and is not made again.
 pub(super) struct Connection {
     address: Address,
+    settings: Arc<Settings>,
     redis: MultiplexedConnection,
     /// The other end is in the task that reads and writes, and ends it when this is dropped.
     task: oneshot::Sender<()>,
     failed: AtomicBool,
+    /// Answers on the direct connection do not count, or they would hide that this one is mute.
+    silent_since: Mutex<Instant>,
     direct: Direct,
 }
 
@@ -37,7 +41,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 impl Connection {
     /// Connects and logs in.
     pub(super) async fn open(
-        settings: &Settings,
+        settings: &Arc<Settings>,
         address: &Address,
         login: &Login,
         database: i64,
@@ -58,9 +62,15 @@ impl Connection {
                 _ = dropped => {}
             }
         });
-        let failed = AtomicBool::new(false);
-        let this =
-            Self { address: address.clone(), redis, task, failed, direct: Direct::default() };
+        let this = Self {
+            address: address.clone(),
+            settings: Arc::clone(settings),
+            redis,
+            task,
+            failed: AtomicBool::new(false),
+            silent_since: Mutex::new(Instant::now()),
+            direct: Direct::default(),
+        };
         // The library takes any error for a wrong login, also that of a server with too many clients.
         for answer in join_all(greeting(login, database).iter().map(|it| this.send(it))).await {
             answer.map_err(|error| this.explain(&error))?;
@@ -70,7 +80,7 @@ impl Connection {
 
     /// Like [`Self::open`], with a second connection for [`Self::send_directly`] if Redis accepts one.
     pub(super) async fn open_two(
-        settings: &Settings,
+        settings: &Arc<Settings>,
         address: &Address,
         login: &Login,
     ) -> Result<Self, StoreError> {
@@ -86,16 +96,29 @@ impl Connection {
         Ok(Self { direct: direct.unwrap_or_default(), ..this? })
     }
 
-    /// The result of `talk`. A connection that is mute until `deadline` is not used again.
+    /// The result of `talk`, if it comes by `deadline`.
     pub(super) async fn until<T>(
         &self,
         deadline: Instant,
         talk: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
         timeout_at(deadline, talk).await.unwrap_or_else(|_| {
-            self.fail();
+            // A caller that waited for the connection has little time left. If it ended the connection,
+            // the next callers would wait for another one, and end that.
+            if self.silent_since().elapsed() >= self.settings.timeout.get() {
+                self.fail();
+            }
             Err(late())
         })
+    }
+
+    /// It has answered, so it does not count as mute for another time limit.
+    pub(super) fn heard(&self) {
+        *self.silent_since() = Instant::now();
+    }
+
+    fn silent_since(&self) -> MutexGuard<'_, Instant> {
+        self.silent_since.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether it can be used for another request.
@@ -116,7 +139,7 @@ impl Connection {
 
     /// Sends `command` once.
     pub(super) async fn send(&self, command: &Cmd) -> RedisResult<Value> {
-        checked(self.redis.clone().send_packed_command(command).await)
+        checked(self.redis.clone().send_packed_command(command).await.inspect(|_| self.heard()))
     }
 
     /// The same, but over the direct connection if that is free.
@@ -195,4 +218,36 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
 
 pub(super) fn late() -> StoreError {
     StoreError::Unavailable(format!("Redis did not answer in time. {IF_FAR}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use latchkey_harness::redis::RedisServer;
+    use tokio::time::{advance, pause, resume};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_late_answer_ends_a_connection_only_after_a_time_limit_of_silence() {
+        let server = RedisServer::start(&[]).await;
+        let url = server.url("?timeout_ms=3600000").parse().unwrap();
+        let settings = Arc::new(Settings::read(&url).unwrap());
+        let redis =
+            Connection::open_two(&settings, &settings.hosts[0], &Login::default()).await.unwrap();
+        let works_after = async |minutes| {
+            pause();
+            advance(Duration::from_mins(minutes)).await;
+            resume();
+            assert!(redis.until::<()>(Instant::now(), pending()).await.is_err());
+            redis.works()
+        };
+        assert!(works_after(40).await);
+        redis.send(&redis::cmd("TIME")).await.unwrap();
+        assert!(works_after(40).await);
+        redis.send_directly(&redis::cmd("TIME")).await.unwrap();
+        assert!(!works_after(40).await);
+    }
 }

@@ -183,6 +183,8 @@ impl Masters {
         let check =
             async { Call::checks(shards).run(&master).await.map_err(|it| master.give_up(&it)) };
         let reply = master.until(self.deadline(), check).await?;
+        // Callers have waited until now.
+        master.heard();
         let forbidden = |result: &Value| {
             let Value::ServerError(error) = result else { return None };
             forbidden(&error.to_string())

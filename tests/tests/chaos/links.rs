@@ -2,7 +2,8 @@
 
 use anyhow::{Context as _, ensure};
 use futures_util::future::{join_all, try_join_all};
-use latchkey_tests::chaos::Line;
+use latchkey_harness::redis::RedisServer;
+use latchkey_tests::chaos::{ChaosProxy, Line};
 use latchkey_tests::client::Request;
 use latchkey_tests::far::{Far, payments};
 use latchkey_tests::stage::{Options, Setup, StoreKind};
@@ -45,6 +46,28 @@ async fn payments_pass_after_all_connections_to_postgres_went_mute() -> anyhow::
     far.send(&payments("/direct", 50), 1000).await;
     far.store_link.mute();
     payments_pass(&far).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_call_that_waited_for_a_new_connection_to_redis_does_not_end_it() -> anyhow::Result<()> {
+    let redis = RedisServer::start(&[]).await;
+    let link = ChaosProxy::start(([127, 0, 0, 1], redis.port).into()).await?;
+    let url = format!("redis://{}?timeout_ms=1400", link.address());
+    let driver = latchkey_state::open(&url.parse().map_err(anyhow::Error::msg)?).await?;
+    // Connecting takes three round trips, so the call that waits for it misses its answer.
+    link.set_line(Line { round_trip_ms: 400, ..Line::default() });
+    let outage = async || {
+        link.mute();
+        let mut calls = 0;
+        let answered = async || {
+            calls += 1;
+            Ok(Some(driver.ping().await?))
+        };
+        until("Redis answers", answered).await?;
+        ensure!(calls <= 3, "call {calls} was the first with an answer");
+        Ok(Some(()))
+    };
+    until("a mute link costs two calls", outage).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
