@@ -43,7 +43,7 @@ impl Far {
         connections: u32,
         change: impl Fn(&mut Setup),
     ) -> anyhow::Result<Self> {
-        let mut stage = Stage::start(Options { gateways: 0, ..options }).await?;
+        let mut stage = Stage::start(Options { gateways: 0, durable: false, ..options }).await?;
         stage.server.kill();
         let store = stage.store().context("SQLite has no link. Use redis or postgres")?;
         let store_link = ChaosProxy::start(store.address()).await?;

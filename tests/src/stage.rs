@@ -56,6 +56,8 @@ pub const LEASE_MS: u64 = 5_000;
 pub struct Options {
     /// Where the server keeps its state.
     pub store: StoreKind,
+    /// Whether Redis and Postgres wait for the disk, which stalls them on a busy machine.
+    pub durable: bool,
     /// How many Envoys, each with two workers.
     pub gateways: usize,
     /// Whether a [`ChaosProxy`] stands between the gateways and the server, and one before a Postgres.
@@ -101,7 +103,7 @@ impl Options {
     #[must_use]
     pub const fn on(store: StoreKind) -> Self {
         let (chaos, bench, peer, tls) = (false, false, false, false);
-        Self { store, gateways: 1, chaos, bench, flags: &[], build: None, peer, tls }
+        Self { store, durable: true, gateways: 1, chaos, bench, flags: &[], build: None, peer, tls }
     }
 }
 
@@ -164,8 +166,9 @@ impl Stage {
         let control = ports::free()?;
         let payments = payments(&tools, &folder, &watchdog, control, options.bench).await?;
         let tls = options.tls.then(|| StateTls::new(&folder)).transpose()?;
+        let durable = options.durable && !options.bench;
         let mut store =
-            Store::start(options.store, &folder, &watchdog, !options.bench, tls.as_ref()).await?;
+            Store::start(options.store, &folder, &watchdog, durable, tls.as_ref()).await?;
         let store_chaos = if options.chaos { store.stand_before().await? } else { None };
         let (metrics, admin) = (ports::free()?, ports::free()?);
         let listen = (metrics, admin);
