@@ -134,17 +134,21 @@ impl<'a> Gateway<'a> {
     }
 }
 
-/// A cluster's HTTP options.
+/// A cluster's HTTP options. If it has them, Envoy ignores the older ones on the cluster itself (`createOptions` in
+/// its `upstream_impl.cc`).
 pub(crate) fn http_options<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
     let options = cluster.entries("typed_extension_protocol_options").into_iter();
     options.map(|(_, it)| it).find(|it| it.kind() == Some("HttpProtocolOptions"))
 }
 
-/// The options that make a cluster always speak HTTP/`version`. Older configurations have them on the cluster itself.
+/// The options that make a cluster always speak HTTP/`version`.
 pub(crate) fn protocol<'a>(cluster: &Node<'a>, version: u8) -> Option<Node<'a>> {
     let field = format!("http{version}_protocol_options");
-    let explicit = http_options(cluster).and_then(|it| it.get("explicit_http_config")?.get(&field));
-    explicit.or_else(|| cluster.get(&field))
+    match http_options(cluster) {
+        Some(options) => options.get("explicit_http_config")?.get(&field),
+        None if cluster.text("protocol_selection") == Some("USE_DOWNSTREAM_PROTOCOL") => None,
+        None => cluster.get(&field),
+    }
 }
 
 pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {

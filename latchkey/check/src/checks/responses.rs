@@ -70,8 +70,7 @@ fn limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &m
 
 /// An HTTP option. Older configurations have it on the cluster itself.
 fn option<T>(cluster: &Node<'_>, read: impl Fn(&Node<'_>) -> Option<T>) -> Option<T> {
-    let of = |it: Option<Node<'_>>| it?.get(OPTIONS).and_then(|it| read(&it));
-    of(http_options(cluster)).or_else(|| of(Some(cluster.clone())))
+    read(&http_options(cluster).as_ref().unwrap_or(cluster).get(OPTIONS)?)
 }
 
 /// The place of that option.

@@ -223,6 +223,22 @@ const CASES: &[Case] = &[
         it.execute_directly();
         http_options(it, 0)["common_http_protocol_options"]["idle_timeout"] = json!("0s");
     }),
+    ("idle-timeout-missing", |it| {
+        let cluster = it.at("static_resources.clusters.0");
+        remove(cluster, "typed_extension_protocol_options");
+        cluster["http2_protocol_options"] = json!({});
+        cluster["protocol_selection"] = json!("USE_DOWNSTREAM_PROTOCOL");
+    }),
+    // Envoy ignores these two next to the newer options.
+    ("idle-timeout-missing", |it| {
+        remove(http_options(it, 0), "common_http_protocol_options");
+        *it.at("static_resources.clusters.0.http2_protocol_options") = json!({});
+    }),
+    ("idle-timeout-missing", |it| {
+        remove(http_options(it, 0), "common_http_protocol_options");
+        *it.at("static_resources.clusters.0.common_http_protocol_options") =
+            json!({ "idle_timeout": "4s" });
+    }),
     ("path-not-normalised", |it| *it.manager(0, "normalize_path") = Value::Null),
     ("path-not-normalised", |it| *it.manager(0, "merge_slashes") = json!(false)),
     ("path-not-normalised", |it| {

@@ -323,8 +323,7 @@ fn http_2_needs_no_idle_timeout() {
         options["explicit_http_config"] = json!({ "http2_protocol_options": {} });
     });
     clean(|it| {
-        remove(http_options(it, 0), "common_http_protocol_options");
-        remove(http_options(it, 0), "explicit_http_config");
+        remove(it.at("static_resources.clusters.0"), "typed_extension_protocol_options");
         *it.at("static_resources.clusters.0.http2_protocol_options") = json!({});
     });
 }
