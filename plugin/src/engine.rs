@@ -266,6 +266,7 @@ pub struct Engine {
     unreported: Unguarded,
     draining: bool,
     gathering: pacing::Gathering,
+    has_state_stream: bool,
 }
 
 // === impl Engine ===
@@ -291,6 +292,7 @@ impl Engine {
             unreported: Unguarded::default(),
             draining: false,
             gathering: pacing::Gathering::default(),
+            has_state_stream: false,
         }
     }
 

@@ -46,6 +46,11 @@ impl Gathering {
 }
 
 impl Engine {
+    /// Says whether calls can use a stream now. With `state.stream`, they still use HTTP while none is open.
+    pub const fn set_state_stream(&mut self, is_open: bool) {
+        self.has_state_stream = is_open;
+    }
+
     /// A second call next to the first is for many operations, or for when the first takes long. No client
     /// waits for a call that only stores what its clients have. On a stream, calls are cheap enough to wait
     /// only in busy times.
@@ -56,7 +61,7 @@ impl Engine {
         let has_client = |id: &u64| self.executions.get(id).is_some_and(|it| it.stream.is_some());
         let holds_up = |batch: &Batch| {
             let is_busy = batch.executions.len().saturating_add(ready) >= BUSY_OPERATIONS;
-            (is_busy || !self.config.state.stream)
+            (is_busy || !self.has_state_stream)
                 && now_us.saturating_sub(batch.sent_us) < apart_us
                 && batch.executions.iter().any(has_client)
         };

@@ -226,6 +226,7 @@ impl Running {
     fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
         self.engine.report(self.shared.metrics.take_unguarded());
+        self.engine.set_state_stream(self.state_streams.is_in_use(now_us));
         let mail = self.shared.mailbox.take().into_iter();
         let mut commands = self.engine.handle_all(mail.chain(inputs), now_us);
         let mut acts_left = ACTS_PER_TURN;

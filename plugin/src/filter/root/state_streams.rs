@@ -181,6 +181,11 @@ impl StateStreams {
         }
     }
 
+    /// Whether a stream has opened, and still gets calls.
+    pub(super) fn is_in_use(&self, now_us: u64) -> bool {
+        self.open.iter().any(|it| !matches!(it.phase, Phase::Opening) && now_us < it.retires_at_us)
+    }
+
     /// Whether no stream is open.
     pub(super) const fn is_empty(&self) -> bool {
         self.open.is_empty()
