@@ -28,6 +28,9 @@ impl Sentinels {
         for sentinel in &sentinels {
             let settings = "quorum 2 failover-timeout 2000 auth-user inner auth-pass secret";
             sentinel.tell(&format!("SENTINEL SET latchkey {settings}")).await;
+            // A promotion closes the Sentinels' links, which then count as down since their last ping, up to
+            // 1 s ago (`sentinelCheckSubjectivelyDown`). With a limit near that, a second failover can follow.
+            sentinel.tell("SENTINEL SET latchkey down-after-milliseconds 2500").await;
         }
         for node in &nodes {
             // So that Sentinels log in.
