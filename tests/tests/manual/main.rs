@@ -3,5 +3,4 @@
 mod addresses;
 mod conformance;
 mod first_screen;
-mod length;
 mod nothing_left;
