@@ -8,6 +8,8 @@ use uuid::Uuid;
 
 use crate::{BoxError, Database, Inbox, retry_conflicts};
 
+mod in_order;
+
 const BATCH: usize = 100;
 /// Retries get this much of a batch, however many new events wait.
 const RETRIES_MIN: usize = 10;
@@ -88,6 +90,7 @@ where
     /// New events come first, in their order. They overtake an event that failed. The next call retries that
     /// one, and later retries wait for 1 s to 1 minute. They never end: see [`failures`](Self::failures).
     /// Several processes can share the work. If one stops during `send`, that event waits for 1 minute.
+    /// If your consumers depend on the order, call [`deliver_in_order`](Self::deliver_in_order) instead.
     ///
     /// Without [`MIGRATION`](crate::MIGRATION), each call starts with the oldest event, so 10 events that
     /// always fail stop the outbox.
@@ -114,8 +117,7 @@ where
                     break;
                 }
             } else {
-                let delete = || sqlx::query("DELETE FROM outbox WHERE id = $1").bind(id.clone());
-                retry_conflicts(|| delete().execute(&self.pool)).await?;
+                self.remove(&id).await?;
                 (sent, failures) = (sent + 1, 0);
             }
         }
@@ -163,14 +165,22 @@ where
     }
 
     async fn postpone(&self, id: &str, attempts: i64, error: &BoxError) -> sqlx::Result<()> {
-        // Postgres rejects text with a NUL.
-        let error: String =
-            error.to_string().replace('\0', " ").chars().take(ERROR_CHARS_MAX).collect();
+        let error = error_text(error);
         let retry_at = now() + delay_ms(attempts);
         let update =
             || sqlx::query(POSTPONE).bind(id.to_owned()).bind(retry_at).bind(error.clone());
         retry_conflicts(|| update().execute(&self.pool)).await.map(drop)
     }
+
+    async fn remove(&self, id: &str) -> sqlx::Result<()> {
+        let delete = || sqlx::query("DELETE FROM outbox WHERE id = $1").bind(id.to_owned());
+        retry_conflicts(|| delete().execute(&self.pool)).await.map(drop)
+    }
+}
+
+fn error_text(error: &BoxError) -> String {
+    // Postgres rejects text with a NUL.
+    error.to_string().replace('\0', " ").chars().take(ERROR_CHARS_MAX).collect()
 }
 
 /// 0, 1, 2, 4… seconds.

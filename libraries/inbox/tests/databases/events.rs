@@ -203,3 +203,109 @@ async fn several_senders_share_the_events() {
     }
     assert_eq!(senders.join_all().await.iter().sum::<usize>(), 50);
 }
+
+/// An outbox as older programs have it, and one with the migration.
+async fn with_and_without_migration() -> Vec<(impl Sized, sqlx::Pool<Db>)> {
+    let (plain, migrated) = (open().await, open().await);
+    migrate(&migrated.1).await;
+    vec![plain, migrated]
+}
+
+/// Calls `deliver_in_order` once, with a broker that takes everything. Returns the topics.
+async fn deliver_in_order(inbox: &Inbox<Db>) -> Vec<String> {
+    let mut topics = Vec::new();
+    let sent = inbox.deliver_in_order(async |event| {
+        topics.push(event.topic);
+        Ok(())
+    });
+    assert_eq!(sent.await.unwrap(), topics.len());
+    topics
+}
+
+#[tokio::test]
+async fn in_order_an_event_that_fails_holds_back_later_ones() {
+    for (_folder, pool) in with_and_without_migration().await {
+        let inbox = Inbox::new(pool.clone());
+        publish(&pool, "paid", 1).await;
+        publish(&pool, "refunded", 1).await;
+        for _ in 0..3 {
+            let failed = inbox.deliver_in_order(async |event| {
+                assert_eq!(event.topic, "paid");
+                Err("no connection".into())
+            });
+            assert_eq!(failed.await.unwrap_err().to_string(), "no connection");
+        }
+        assert_eq!(deliver_in_order(&inbox).await, ["paid", "refunded"]);
+        assert_eq!(deliver_in_order(&inbox).await, [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn in_order_an_event_that_deliver_postponed_goes_first_and_its_failures_are_listed() {
+    let (_folder, pool) = open().await;
+    migrate(&pool).await;
+    let inbox = Inbox::new(pool.clone());
+    publish(&pool, "large", 1).await;
+    for _ in 0..2 {
+        assert_eq!(deliver(&inbox).await, ["large"]);
+    }
+    publish(&pool, "paid", 1).await;
+    inbox.deliver_in_order(async |_| Err("too large".into())).await.unwrap_err();
+    let [failed] = inbox.failures().await.unwrap().try_into().unwrap();
+    assert_eq!((failed.attempts, failed.last_error.as_deref()), (3, Some("too large")));
+    assert_eq!(deliver_in_order(&inbox).await, ["large", "paid"]);
+}
+
+#[tokio::test]
+async fn in_order_a_send_that_hangs_stops_other_senders_until_its_lease_ends_but_no_payment() {
+    for (_folder, pool) in with_and_without_migration().await {
+        let inbox = Inbox::new(pool.clone());
+        publish(&pool, "paid", 1).await;
+        publish(&pool, "refunded", 1).await;
+        let slow = inbox.deliver_in_order(async |event| {
+            assert_eq!(event.topic, "paid", "another sender has sent the rest");
+            assert_eq!(deliver_in_order(&inbox).await, [""; 0]);
+            assert_eq!(inbox.once(&attempt(1), pay).await.unwrap(), 1);
+            sqlx::query("UPDATE inbox SET fence = 1").execute(&pool).await.unwrap();
+            assert_eq!(deliver_in_order(&inbox).await, ["paid", "refunded"]);
+            Ok(())
+        });
+        assert_eq!(slow.await.unwrap(), 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn in_order_several_senders_send_each_event_once_although_sends_fail() {
+    const EVENTS: usize = 30;
+    for (_folder, pool) in with_and_without_migration().await {
+        publish(&pool, "paid", EVENTS).await;
+        // How many sends began, and the payloads that arrived.
+        let broker = std::sync::Arc::new(std::sync::Mutex::new((0, Vec::new())));
+        let mut senders = tokio::task::JoinSet::new();
+        for inbox in vec![Inbox::new(pool); 4] {
+            let broker = broker.clone();
+            senders.spawn(async move {
+                while broker.lock().unwrap().1.len() < EVENTS {
+                    let broker = broker.clone();
+                    let sent = inbox.deliver_in_order(async move |event| {
+                        tokio::task::yield_now().await;
+                        let (sends, arrived) = &mut *broker.lock().unwrap();
+                        *sends += 1;
+                        if *sends % 3 == 0 {
+                            return Err("no connection".into());
+                        }
+                        arrived.push(event.payload);
+                        Ok(())
+                    });
+                    if let Err(error) = sent.await {
+                        assert_eq!(error.to_string(), "no connection");
+                    }
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+            });
+        }
+        senders.join_all().await;
+        let in_order: Vec<_> = (0..EVENTS).map(|number| number.to_string()).collect();
+        assert_eq!(broker.lock().unwrap().1, in_order);
+    }
+}
