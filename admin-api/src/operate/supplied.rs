@@ -9,6 +9,9 @@ use latchkey_core::record::{Outcome, Response};
 use sha2::{Digest as _, Sha256};
 
 use super::super::problem::{ApiResult, Refusal};
+use headers::{check, media_type};
+
+mod headers;
 
 /// The longest body that an operator supplies, in bytes: as much as rules store by default.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -16,16 +19,8 @@ const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Header lines of a supplied response.
 const RESPONSE_HEADERS_MAX: usize = 64;
 
-/// The response comes from your own address, so it must not set cookies, grant access or run scripts.
-const HARMLESS: [&str; 7] = [
-    "content-type",
-    "content-language",
-    "etag",
-    "last-modified",
-    "location",
-    "request-id",
-    "x-request-id",
-];
+/// The header that the server adds to markup, with the value `sandbox`.
+const POLICY: &str = "content-security-policy";
 
 /// The outcome that an operator supplies.
 pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
@@ -48,48 +43,17 @@ pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiRes
     // Browsers run scripts in XML too, and guess the type if there is none.
     let is_inert = |it: &HeaderLine| it.name != "content-type" || !media_type(it).ends_with("xml");
     let is_markup = !headers.iter().all(is_inert) || body.trim_start().starts_with('<');
-    let sandbox = is_markup.then(|| ("content-security-policy".to_owned(), b"sandbox".to_vec()));
+    let sandbox = is_markup.then(|| (POLICY.to_owned(), b"sandbox".to_vec()));
     let headers = headers.into_iter().map(|line| (line.name, line.value.into_bytes()));
     let headers = headers.chain(sandbox).collect();
     Ok(Outcome::Response(Response { status, headers, body: body.into_bytes() }))
-}
-
-fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<(), String> {
-    if !HARMLESS.contains(&name.as_str()) {
-        return Err(format!("{name:?} cannot be supplied. Use only {}.", HARMLESS.join(", ")));
-    }
-    if axum::http::HeaderValue::from_str(value).is_err() {
-        return Err(format!("{name} has a control character. Remove it."));
-    }
-    // Browsers read a backslash as a slash, and drop tabs (WHATWG URL, "URL parsing").
-    let is_path =
-        value.starts_with('/') && !value.starts_with("//") && !value.contains(['\\', '\t']);
-    if name == "location" && !is_path {
-        return Err("location must be a path on the same host, such as /payments/17.".to_owned());
-    }
-    let kind = media_type(line);
-    let is_data = ["json", "/xml", "+xml", "/plain", "/csv", "/x-www-form-urlencoded"];
-    let is_data = is_data.iter().any(|it| kind.ends_with(it))
-        && !kind.contains("html")
-        && !kind.contains("svg");
-    // Of several types, browsers take the last.
-    if name == "content-type" && (!is_data || value.contains(',')) {
-        return Err(format!(
-            "{value:?} is not a type for data. Use JSON, XML, CSV, a form or text/plain."
-        ));
-    }
-    Ok(())
-}
-
-fn media_type(line: &HeaderLine) -> String {
-    line.value.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
 /// What an operator has to send to get `outcome`.
 pub(super) fn as_supplied(outcome: &Outcome) -> Option<SuppliedResponse> {
     let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let own = headers.iter().filter(|(name, _)| HARMLESS.contains(&name.as_str()));
+    let own = headers.iter().filter(|(name, _)| name != POLICY);
     let headers = own.map(|(name, value)| HeaderLine { name: name.clone(), value: text(value) });
     Some(SuppliedResponse { headers: headers.collect(), body: text(body) })
 }

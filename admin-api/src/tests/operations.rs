@@ -111,6 +111,26 @@ async fn a_recorded_response_is_harmless_and_in_the_audit_log() {
         ("location", "/\\evil.example"),
         ("set-cookie", "session=attacker"),
         ("access-control-allow-origin", "*"),
+        ("location", " //127.0.0.9/"),
+        ("location", "https:127.0.0.9"),
+        ("location", "/\t/127.0.0.9"),
+        ("content-location", "http://127.0.0.9/"),
+        ("operation-location", "http://127.0.0.9/"),
+        ("link", "</next>; rel=next, <//127.0.0.9/a.js>; rel=preload"),
+        ("refresh", "0; url=http://127.0.0.9/"),
+        ("set_cookie", "session=1"),
+        ("clear-site-data", "\"*\""),
+        ("x-csrf-token", "1"),
+        ("www-authenticate", "Basic"),
+        ("content-disposition", "attachment; filename=a.bat"),
+        ("content-encoding", "br"),
+        ("content-security-policy", "sandbox allow-scripts"),
+        ("strict-transport-security", "max-age=0"),
+        ("alt-svc", "h2=\"127.0.0.9:443\""),
+        ("x-accel-redirect", "/internal"),
+        ("transfer-encoding", "chunked"),
+        ("idempotent-replayed", "false"),
+        (":status", "200"),
     ] {
         assert_eq!(resolve(name, value).await, 422, "{name}: {value}");
     }
@@ -125,6 +145,32 @@ async fn a_recorded_response_is_harmless_and_in_the_audit_log() {
         recorded.headers.iter().map(|it| &*it.value).collect::<Vec<_>>(),
         ["text/xml; charset=utf-8", "sandbox"]
     );
+}
+
+#[tokio::test]
+async fn a_recorded_response_can_have_any_header_that_describes_the_result() {
+    let world = World::start().await;
+    world.hold("a").await;
+    let headers = [
+        ("x-payment-id", "17"),
+        ("cache-control", "no-store"),
+        ("stripe-version", "2024-06-20"),
+        ("vary", "accept"),
+        ("retry-after", "5"),
+        ("x-ratelimit-remaining", "9"),
+        ("x-request-id", "4f961c32"),
+        ("x-content-type-options", "nosniff"),
+        ("idempotency-key", "a"),
+        ("location", "payments/17?at=12:00"),
+        ("link", "</payments/17/receipt>; rel=related"),
+        ("content-type", "application/octet-stream"),
+    ];
+    let headers = json!(headers.map(|(name, value)| json!({ "name": name, "value": value })));
+    let response = json!({ "headers": headers, "body": "17" });
+    let body = json!({ "seen": world.seen("a").await, "reason": "ticket 4711", "status": 201, "response": response });
+    let (status, result) = act(&world, "a", "resolve", &body).await;
+    assert_eq!(status, 200, "{result}");
+    assert_eq!(json!(world.audit().await.remove(0).response.unwrap().headers), headers);
 }
 
 #[tokio::test]

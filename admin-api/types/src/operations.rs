@@ -69,8 +69,8 @@ pub struct Resolve {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SuppliedResponse {
-    /// Header lines, with names in lower case: `content-type` for data, `location` with a path,
-    /// `content-language`, `etag`, `last-modified`, `request-id` and `x-request-id`.
+    /// Header lines, with names in lower case. They may describe the result. Cookies, credentials,
+    /// CORS, HTML, addresses on other hosts, and orders to browsers or proxies are rejected.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(max_items = 64))]
     pub headers: Vec<HeaderLine>,
