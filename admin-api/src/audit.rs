@@ -24,10 +24,12 @@ use super::slots::Slot;
 
 mod chain;
 mod page;
+mod uncovered;
 mod verify;
 
 pub use chain::AuditLog;
-pub use verify::{Flaw, FlawKind, Verified};
+pub use uncovered::Uncovered;
+pub use verify::{Flaw, FlawKind, Integrity, Verified};
 
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 500;

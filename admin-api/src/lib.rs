@@ -77,7 +77,7 @@ mod tests;
 pub use access::Actor;
 pub use access::tokens::{TokenError, create as create_token, infos as token_infos};
 pub use access::tokens::{parse as parse_token, remove as remove_token, texts as token_texts};
-pub use audit::{AuditLog, Flaw, FlawKind, Verified, entry as audit_entry};
+pub use audit::{AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, entry as audit_entry};
 pub use dashboard::Dashboard;
 pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
 pub use openapi::document;

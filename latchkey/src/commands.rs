@@ -33,7 +33,9 @@ mod tokens;
 mod verify;
 mod watch;
 
-pub use failure::{EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure};
+pub use failure::{
+    EXIT_NOT_COVERED, EXIT_NOT_DONE, EXIT_UNKNOWN, EXIT_UNREACHABLE, EXIT_USAGE, Failure,
+};
 
 use crate::cli::keys::KeysCommand;
 use crate::cli::operator::{AuditCommand, OperatorCommand};

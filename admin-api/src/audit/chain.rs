@@ -35,6 +35,15 @@ pub(super) struct Link {
     pub(super) entries: Vec<(u64, String)>,
 }
 
+/// An entry as it is stored. Older versions ignore `linked`.
+#[derive(Serialize)]
+struct StoredEntry<'a> {
+    #[serde(flatten)]
+    entry: &'a AuditEntry,
+    /// Always true. It tells an entry that has lost its link from one of an older server, which never had one.
+    linked: bool,
+}
+
 impl AuditLog {
     /// With `secrets`, it signs what it appends, and verifies signatures.
     #[must_use]
@@ -51,7 +60,8 @@ impl AuditLog {
             return Ok(Vec::new());
         }
         // An entry is texts and numbers, which serialise.
-        let text = |entry| serde_json::to_string(entry).unwrap_or_default();
+        let text =
+            |entry| serde_json::to_string(&StoredEntry { entry, linked: true }).unwrap_or_default();
         let texts: Vec<_> = entries.iter().map(text).collect();
         let digests: Vec<_> = texts.iter().map(|it| digest(it)).collect();
         let numbers = self.driver.append(texts).await?;
@@ -105,6 +115,11 @@ impl Link {
     fn latest(&self) -> u64 {
         self.entries.iter().map(|(number, _)| *number).max().unwrap_or(0)
     }
+}
+
+/// Whether the entry with this text says that a link names it.
+pub(super) fn promises_link(text: &str) -> bool {
+    serde_json::from_str::<serde_json::Value>(text).is_ok_and(|entry| entry["linked"] == true)
 }
 
 pub(super) fn digest(text: &str) -> String {

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::CHUNK;
 use super::chain::{AuditLog, Link, digest};
+use super::uncovered::{Coverage, UNLINKED_US, Uncovered};
 
 /// How many links are read at once. One can have 200 entries.
 const LINKS_CHUNK: usize = 100;
@@ -16,12 +17,11 @@ const LINKS_CHUNK: usize = 100;
 /// How many flaws are listed.
 const FLAWS_MAX: usize = 100;
 
-/// How long an entry can wait for its link, in µs.
-const UNLINKED_US: u64 = 10_000_000;
-
 /// The result of a verification.
 #[derive(Debug, Default, Serialize)]
 pub struct Verified {
+    /// The result in one word.
+    pub result: Integrity,
     /// How many entries are as their links say.
     pub entries: u64,
     /// The digest of the latest link.
@@ -34,6 +34,24 @@ pub struct Verified {
     pub failures: u64,
     /// The first flaws.
     pub flaws: Vec<Flaw>,
+    /// The latest entries that no chain covers, and that an older server may have written.
+    pub uncovered: Vec<Uncovered>,
+    /// Whether some entries were too young to be judged. Verify again after [`Self::LINK_WAIT`].
+    #[serde(skip)]
+    pub awaits_links: bool,
+}
+
+/// What a verification says about the log, from the best to the worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Integrity {
+    /// Since the chain began, all entries match it, or you have accepted them.
+    #[default]
+    Intact,
+    /// Nothing contradicts the chain, but it does not cover all entries, or does not exist.
+    NotCovered,
+    /// The log contradicts its chain.
+    NotIntact,
 }
 
 /// Something that is wrong with the log.
@@ -59,8 +77,10 @@ pub enum FlawKind {
     Broken,
     /// The chain begins again, as after a loss of data.
     Restarted,
-    /// No link names the entry. An older or interrupted server writes such entries.
+    /// No link names the entry. An older server writes such entries.
     Unchained,
+    /// The entry says that a link names it, and none does. The link was deleted, or the server was interrupted.
+    Unlinked,
     /// None of the secrets has signed the link.
     Unsigned,
 }
@@ -136,17 +156,18 @@ impl AuditLog {
             verified.add(FlawKind::Broken, link.first().unwrap_or(*number), false);
         }
         verified.has_known = known.map(|_| known_until.is_some());
-        verified.failures += u64::from(verified.has_known == Some(false));
-        // Older versions wrote what is before the first link.
-        let since = later.and_then(|(_, link)| link.first()).unwrap_or(0);
-        for number in self.unchained(chained, since).await? {
-            let may_get_link = (began_us.saturating_sub(UNLINKED_US)
-                ..=self.driver.moment().now.0 + UNLINKED_US)
-                .contains(&number);
-            if !may_get_link {
-                verified.add(FlawKind::Unchained, number, Some(number) < known_until);
-            }
+        if verified.has_known == Some(false) {
+            verified.fail(Integrity::NotIntact);
         }
+        chained.sort_unstable();
+        let coverage = Coverage {
+            chained,
+            chain_begins: later.and_then(|(_, link)| link.first()),
+            known_until,
+            oldest: oldest(),
+            walk_began: began_us,
+        };
+        self.add_uncovered(&coverage, &mut verified).await?;
         Ok(verified)
     }
 
@@ -160,30 +181,42 @@ impl AuditLog {
         }
         Ok(texts)
     }
-
-    /// The entries from `since` on that are not `chained`.
-    async fn unchained(&self, mut chained: Vec<u64>, since: u64) -> Result<Vec<u64>, StoreError> {
-        chained.sort_unstable();
-        let (mut others, mut before) = (Vec::new(), None);
-        loop {
-            let page = self.driver.log(before, CHUNK).await?;
-            let numbers = page.iter().map(|(number, _)| *number).filter(|it| *it >= since);
-            others.extend(numbers.filter(|it| chained.binary_search(it).is_err()));
-            before = page.get(CHUNK - 1).map(|(number, _)| *number).filter(|it| *it > since);
-            if before.is_none() {
-                return Ok(others);
-            }
-        }
-    }
 }
 
 impl Verified {
-    fn add(&mut self, kind: FlawKind, number: u64, is_known: bool) {
+    /// After this time, an entry has its link or never gets one.
+    pub const LINK_WAIT: Duration = Duration::from_micros(UNLINKED_US + 1_000_000);
+
+    pub(super) fn add(&mut self, kind: FlawKind, number: u64, is_known: bool) {
         let accepted = is_known && kind != FlawKind::Broken;
-        self.failures += u64::from(!accepted);
-        // Accepted flaws must not hide the others.
-        if self.flaws.iter().filter(|it| it.accepted == accepted).count() < FLAWS_MAX {
+        if !accepted {
+            self.fail(kind.integrity());
+        }
+        // Accepted flaws and entries of older servers must not hide the others.
+        let is_alike =
+            |it: &&Flaw| it.accepted == accepted && it.kind.integrity() == kind.integrity();
+        if self.flaws.iter().filter(is_alike).count() < FLAWS_MAX {
             self.flaws.push(Flaw { kind, number, accepted });
+        }
+    }
+
+    fn fail(&mut self, result: Integrity) {
+        self.failures += 1;
+        self.result = self.result.max(result);
+    }
+}
+
+impl FlawKind {
+    /// What such a flaw says about the log.
+    const fn integrity(self) -> Integrity {
+        match self {
+            Self::Unchained => Integrity::NotCovered,
+            Self::Missing
+            | Self::Changed
+            | Self::Broken
+            | Self::Restarted
+            | Self::Unlinked
+            | Self::Unsigned => Integrity::NotIntact,
         }
     }
 }

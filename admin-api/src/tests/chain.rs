@@ -7,7 +7,7 @@ use latchkey_state::driver::Text;
 use latchkey_state::{Collection, Kept, Name};
 
 use super::world::{SECOND_US, World};
-use crate::{Actor, AuditLog, FlawKind, GatewaySecrets, Verified, audit_entry};
+use crate::{Actor, AuditLog, FlawKind, GatewaySecrets, Integrity, Verified, audit_entry};
 
 const DAY_US: u64 = 86_400 * SECOND_US;
 const RETENTION: Duration = Duration::from_secs(400 * 86_400);
@@ -15,8 +15,27 @@ const RETENTION: Duration = Duration::from_secs(400 * 86_400);
 async fn append(world: &World, log: &AuditLog, address: &str) {
     let entry = audit_entry(&world.driver, &Actor::without_token("anna", address), Action::Release);
     log.append(&[entry]).await.unwrap();
+    next_day(world).await;
+}
+
+/// Appends as versions without a chain do. Returns the entry's number.
+async fn append_as_older_server(world: &World) -> u64 {
+    let entry =
+        audit_entry(&world.driver, &Actor::without_token("otto", "127.0.0.1"), Action::Release);
+    let numbers = world.driver.append(vec![serde_json::to_string(&entry).unwrap()]).await.unwrap();
+    next_day(world).await;
+    numbers[0]
+}
+
+async fn next_day(world: &World) {
     world.clock.advance(DAY_US);
     world.driver.ping().await.unwrap();
+}
+
+/// The result, and the first and last number of each range that no chain covers.
+async fn coverage(world: &World, known: Option<&str>) -> (Integrity, Vec<(u64, u64)>) {
+    let verified = verify(world, known).await;
+    (verified.result, verified.uncovered.iter().map(|it| (it.first, it.last)).collect())
 }
 
 /// Five entries, one a day.
@@ -73,6 +92,7 @@ async fn a_missing_changed_or_added_entry_is_found_at_any_place() {
     let added = world().await;
     added.driver.append(vec!["{}".to_owned()]).await.unwrap();
     assert_eq!(flaws(&added).await, [], "its link may still come");
+    assert!(verify(&added, None).await.awaits_links);
     added.clock.advance(DAY_US);
     added.driver.ping().await.unwrap();
     assert_eq!(flaws(&added).await, [FlawKind::Unchained]);
@@ -126,4 +146,50 @@ async fn servers_that_write_at_once_make_one_chain() {
     writing.join_all().await;
     let verified = verify(&world, None).await;
     assert_eq!((verified.entries, verified.failures), (60, 0), "{verified:?}");
+}
+
+#[tokio::test]
+async fn entries_of_older_servers_are_named_as_not_covered_before_and_during_a_rollout() {
+    let world = World::start().await;
+    let before = (append_as_older_server(&world).await, append_as_older_server(&world).await);
+    assert_eq!(coverage(&world, None).await, (Integrity::NotCovered, vec![before]));
+
+    append(&world, &world.plane.0.log, "127.0.0.1").await;
+    assert_eq!(coverage(&world, None).await, (Integrity::Intact, vec![before]));
+
+    let during = append_as_older_server(&world).await;
+    append(&world, &world.plane.0.log, "127.0.0.1").await;
+    let both = vec![(during, during), before];
+    assert_eq!(coverage(&world, None).await, (Integrity::NotCovered, both.clone()));
+    let latest = verify(&world, None).await.link;
+    assert_eq!(coverage(&world, latest.as_deref()).await, (Integrity::Intact, both));
+
+    tamper(&world, Collection::Audit, 0, |it| Some(it.replace("anna", "otto"))).await;
+    assert_eq!(verify(&world, None).await.result, Integrity::NotIntact);
+}
+
+#[tokio::test]
+async fn a_log_without_its_latest_links_or_without_all_is_not_intact_also_after_a_new_entry() {
+    for deleted in 1..=5 {
+        let world = world().await;
+        for _ in 0..deleted {
+            tamper(&world, Collection::Chain, 0, |_| None).await;
+        }
+        assert_eq!(flaws(&world).await, vec![FlawKind::Unlinked; deleted]);
+        append(&world, &world.plane.0.log, "127.0.0.1").await;
+        assert_eq!(verify(&world, None).await.result, Integrity::NotIntact);
+    }
+}
+
+#[tokio::test]
+async fn a_log_that_was_made_to_look_like_an_older_one_does_not_pass() {
+    let world = world().await;
+    let known = verify(&world, None).await.link;
+    for place in 0..5 {
+        tamper(&world, Collection::Chain, 0, |_| None).await;
+        tamper(&world, Collection::Audit, place, |it| Some(it.replace(r#","linked":true"#, "")))
+            .await;
+    }
+    assert_eq!(verify(&world, None).await.result, Integrity::NotCovered);
+    assert_eq!(verify(&world, known.as_deref()).await.result, Integrity::NotIntact);
 }

@@ -171,10 +171,11 @@ audit_retention_days. Keep the link that it prints outside the store, and pass i
 that shows whether the latest entries were deleted.
 
 Exit codes:
-  0  the log is intact
+  0  the log is intact, from where its chain begins
   1  it is not
   2  wrong usage, or an invalid setting
-  3  the store is unavailable";
+  3  the store is unavailable
+  5  the log has no chain yet, or entries outside it, as servers before 0.3.0 write them";
 
 /// The commands for browsers that are signed in.
 #[derive(Debug, Subcommand)]

@@ -19,6 +19,9 @@ pub const EXIT_UNREACHABLE: u8 = 3;
 /// Exit code if it is unknown whether the server changed something.
 pub const EXIT_UNKNOWN: u8 = 4;
 
+/// Exit code if the audit log has entries that its chain does not cover, and no other flaw.
+pub const EXIT_NOT_COVERED: u8 = 5;
+
 /// Why a command fails.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
@@ -28,6 +31,9 @@ pub enum Failure {
     /// A change was sent, and its result is unknown.
     #[error("{0}")]
     Unknown(String),
+    /// The audit log's chain can neither confirm nor contradict some entries.
+    #[error("{0}")]
+    NotCovered(String),
     /// The command line or a setting is wrong.
     #[error("{0}")]
     Usage(String),
@@ -54,6 +60,7 @@ impl Failure {
     pub const fn exit_code(&self) -> u8 {
         match self {
             Self::NotDone(_) => EXIT_NOT_DONE,
+            Self::NotCovered(_) => EXIT_NOT_COVERED,
             Self::Usage(_) => EXIT_USAGE,
             Self::Refused { status, .. } => of_status(*status),
             Self::Unreachable(_) => EXIT_UNREACHABLE,

@@ -148,6 +148,25 @@ async fn each_store_of_each_release_opens_whole_also_if_its_migration_is_interru
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_audit_log_of_a_release_without_a_chain_is_not_covered_but_not_flawed() {
+    on(SQLITE, async |site| {
+        let url = Dump::read("0e6f6bf", "sqlite.sql").in_sqlite(&site.stage.folder().join("old"));
+        let verify = format!("latchkey audit verify --store '{url}'");
+        site.fails(&verify, 5, "has no chain yet")?;
+        site.run(&format!("latchkey token create --name ben --role viewer --store '{url}'"))?;
+        let verified = site.json(&verify)?;
+        ensure!(verified["entries"] == 1 && verified["uncovered"][0]["entries"] == 8, "{verified}");
+        ensure!(site.run(&verify)?.contains("no chain covers"));
+        // The entry is so young that its link could still come.
+        let file = rusqlite::Connection::open(site.stage.folder().join("old"))?;
+        let unchain = "DELETE FROM entries WHERE instr(CAST(value AS TEXT), '{\"previous\":')";
+        ensure!(file.execute(unchain, [])? == 1);
+        site.fails(&verify, 1, "is not intact")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_cannot_be_migrated_is_not_taken_for_an_empty_one() {
     on(SQLITE, async |site| {
         site.stage.server.kill();
