@@ -41,12 +41,26 @@ const READ_BYTES_MAX: usize = 256 << 20;
 /// Names share an entry if their keys expire within the same 2^36 µs, which is 19 hours.
 const PERIOD_BITS: u32 = 36;
 
+/// How many keys a server indexes on their replay within [`REPLAYED_PERIOD_US`]. Without a limit, clients
+/// could fill the store with retries.
+const REPLAYED_MAX: usize = 50_000;
+const REPLAYED_PERIOD_US: u64 = 3_600_000_000;
+
 /// The names that are not in the store yet.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     unwritten: Mutex<Vec<(StoreTime, Item)>>,
     /// How many fresh entries this server has written since it sorted them.
     fresh: tokio::sync::Mutex<usize>,
+    replayed: Mutex<Replayed>,
+}
+
+/// The keys that this server has indexed on their replay, each by its first name.
+#[derive(Debug, Default)]
+struct Replayed {
+    keys: BTreeSet<(StoreTime, Item)>,
+    /// Until then, a full set stays full.
+    kept_until_us: u64,
 }
 
 /// The names of a completed key.
@@ -81,6 +95,24 @@ impl Index {
         let mut unwritten = self.lock();
         if unwritten.len() < UNWRITTEN_MAX {
             unwritten.extend(names);
+        }
+    }
+
+    /// Adds the names of a key that a version without the index may have completed, once for all its replays.
+    pub(super) fn add_replayed(&self, names: Names, now: StoreTime) {
+        let Some(first_name) = names.0.first() else { return };
+        let mut replayed = self.replayed.lock().unwrap_or_else(PoisonError::into_inner);
+        if replayed.keys.len() >= REPLAYED_MAX {
+            if now.0 < replayed.kept_until_us {
+                return;
+            }
+            replayed.keys.clear();
+        }
+        if replayed.keys.is_empty() {
+            replayed.kept_until_us = now.plus(REPLAYED_PERIOD_US).0;
+        }
+        if replayed.keys.insert(*first_name) {
+            self.add(names);
         }
     }
 
@@ -246,5 +278,25 @@ impl Driver {
             }
         }
         Ok(changes.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replays_add_a_limited_number_of_keys_in_an_hour() {
+        let index = Index::default();
+        let replay = |key: usize, now_us| {
+            index.add_replayed(
+                Names(vec![(StoreTime(key as u64), [0; TAG + 32])]),
+                StoreTime(now_us),
+            );
+        };
+        (0..=REPLAYED_MAX).for_each(|key| replay(key, 0));
+        assert_eq!(index.lock().len(), REPLAYED_MAX);
+        replay(REPLAYED_MAX, REPLAYED_PERIOD_US);
+        assert_eq!(index.lock().len(), REPLAYED_MAX + 1);
     }
 }

@@ -4,7 +4,7 @@ use latchkey_core::budget::Budget;
 use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
 use latchkey_core::mark::{Mark, Stored};
-use latchkey_core::operation::{Detour, Event, FailKind, FilterEvent, Operation, Reply};
+use latchkey_core::operation::{Detour, Event, FailKind, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
@@ -49,6 +49,8 @@ struct Turn<'o> {
     incidents: Vec<Incident>,
     /// The names of a key that has just been completed.
     names: Option<Names>,
+    /// The names of a replayed key that may be missing from the index.
+    replayed_names: Option<Names>,
     /// Set when the replies are final, or an error replaces them.
     ended: Option<Result<(), StoreError>>,
 }
@@ -94,6 +96,8 @@ impl Driver {
                 incidents.extend(turn.incidents.into_iter().inspect(log));
                 if let Some(names) = turn.names {
                     self.index.add(names);
+                } else if let Some((names, now)) = turn.replayed_names.zip(turn.clock) {
+                    self.index.add_replayed(names, now);
                 }
             }
             let mut replies = turn.replies.into_iter();
@@ -235,6 +239,7 @@ impl<'o> Turn<'o> {
             replies,
             incidents,
             names: None,
+            replayed_names: None,
             ended,
         }
     }
@@ -334,6 +339,11 @@ impl<'o> Turn<'o> {
         }
         let completed = record.as_ref().filter(|it| changed && !it.unresolved());
         self.names = completed.map(|record| Names::of(self.name, record, &key));
+        // Releases without the index wrote no trail either, so today's replays skip this.
+        let is_replay = |reply: &Reply| matches!(reply, Reply::Refused(Verdict::Completed(_)));
+        let replayed =
+            record.as_ref().filter(|it| it.trail.is_none() && self.replies.iter().any(is_replay));
+        self.replayed_names = replayed.map(|record| Names::of(self.name, record, &key));
         (record, changed, counts)
     }
 

@@ -1,11 +1,13 @@
 //! Completed keys are found by each of their names.
 
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::OperatorEvent;
+use latchkey_core::operation::{OperatorEvent, Reply};
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
-use crate::support::{TTL_US, World, claim, identity, response, subject};
+use crate::support::{
+    TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
+};
 
 /// What another server finds.
 async fn found(world: &World, name: &str) -> Vec<Identity> {
@@ -70,4 +72,29 @@ async fn names_move_to_pages_and_expire_with_their_keys() {
     driver.ping().await.unwrap();
     driver.sweep_index(0..=255).await.unwrap();
     assert_eq!(entries(&world).await, 0);
+}
+
+#[tokio::test]
+async fn the_first_replay_indexes_a_key_that_an_older_server_completed() {
+    let world = World::start().await;
+    // Like an older server, it stores no trail for this claim, and never writes the index.
+    let older = world.another().await;
+    let ticket = world.win(1, 1).await;
+    older.apply(vec![completing(identity(1), &ticket, response(1))]).await.unwrap();
+    assert_eq!(world.record(1).await.unwrap().trail, None);
+
+    world.claim_as(1, mismatched(2)).await;
+    world.driver().flush_index().await.unwrap();
+    assert_eq!(found(&world, &subject().key).await, []);
+
+    for execution in 3..6 {
+        let replay = world.driver().apply(vec![claiming(identity(1), claim(execution))]).await;
+        assert!(matches!(replay.unwrap().results[0], Ok(Reply::Refused(_))));
+        assert_eq!(entries(&world).await, usize::from(execution > 3), "a replay does not write");
+        world.driver().flush_index().await.unwrap();
+        for name in [subject().key, subject().request_id] {
+            assert_eq!(found(&world, &name).await, [identity(1)], "{name}");
+        }
+    }
+    assert_eq!(entries(&world).await, 1);
 }
