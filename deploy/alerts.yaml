@@ -17,8 +17,8 @@
 # With several regions, give servers and gateways a `region` label. Otherwise a healthy region hides
 # one that has lost the store. With one region, you need no label.
 #
-# Some alerts fire for each server or gateway. To get one message for all of them, give Alertmanager's
-# route `group_by: [ alertname, job, namespace ]`.
+# Some alerts fire for each server, gateway or rule. To get one message for all of them, give
+# Alertmanager's route `group_by: [ alertname, job, namespace ]`.
 groups:
 - name: latchkey-settings
   rules:
@@ -278,14 +278,15 @@ groups:
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyManyKeysHeld'}" }}{{ end }}
-  # Any key: each needs a decision. The alert ends when all keys have one, or expired. It stays while
-  # no server reports the number. CHANGE: for a ticket per rule, add `rule` to `by` and `and on`.
+  # Any key: each needs a decision. The alert ends when all keys of the rule have one, or expired. It
+  # stays while no server reports the number. Route or silence it by `rule`. All rules have the same
+  # text, so Alertmanager's `group_by` from above makes one ticket of them.
   - alert: LatchkeyKeysHeld
     expr: |
-      max by (job, namespace) (latchkey_held_keys) > 0
+      max by (job, namespace, rule) (latchkey_held_keys) > 0
       or (
-        max by (job, namespace) (last_over_time(latchkey_held_keys[4d]))
-        and on (job, namespace) ALERTS{alertname="LatchkeyKeysHeld", alertstate="firing"}
+        max by (job, namespace, rule) (last_over_time(latchkey_held_keys[4d]))
+        and on (job, namespace, rule) ALERTS{alertname="LatchkeyKeysHeld", alertstate="firing"}
         unless on (job, namespace) latchkey_held_keys
       )
     for: 5m

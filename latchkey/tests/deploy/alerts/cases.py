@@ -19,6 +19,8 @@ class Case:
     slow: str = ""
     # The fault's first scene gives exactly one of each of these alerts, and its description has this text.
     says: dict = field(default_factory=dict)
+    # The alerts in `says` fire once for each of these values of their label `rule` instead.
+    rules: tuple = ()
 
 
 def rarely(scene, idle="idle", minutes=30):
@@ -118,7 +120,7 @@ CASES = {
         "GatewayCutOff GatewaysFewer"),
     "the service fails": Case(
         [("service_fails", 30)], {"ManyKeysHeld": (3, 16), "KeysHeld": (6, 1)},
-        says={"KeysHeld": "are payments (15), refunds (5). Their"}),
+        says={"KeysHeld": "are payments (15), refunds (5). Their"}, rules=("payments", "refunds")),
     "a held key expires": Case(
         [("held_key_expires", 1), ("healthy", 20)], {"ExpiredUnresolved": (6, None)}, weekend="ExpiredUnresolved"),
     "an event is refused": Case(

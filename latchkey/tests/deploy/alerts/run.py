@@ -126,10 +126,12 @@ def texts():
     for title, case in CASES.items():
         for name, text in case.says.items():
             series = labelled(stretch(((case.fault[0][0], 2),), RULES[name]), 'job="job-0"')
-            tests = [
-                expect_one(f"{title}: not one {name}", 'job="job-0"'),
-                expect_one(f"{title}: another text", f"description=~{json.dumps(f'.*{re.escape(text)}.*')}"),
-            ]
+            tests = []
+            for labels in [f'job="job-0", rule="{it}"' for it in case.rules] or ['job="job-0"']:
+                tests += [
+                    expect_one(f"{title}: not one {name}", labels),
+                    expect_one(f"{title}: another text", f"{labels}, description=~{json.dumps(f'.*{re.escape(text)}.*')}"),
+                ]
             yield test_file(with_texts(name, RULES[name]), series, tests)
 
 
