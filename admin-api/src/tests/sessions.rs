@@ -10,12 +10,14 @@ use futures_util::StreamExt as _;
 use latchkey_api::IDLE_HEADER;
 use latchkey_api::access::Role;
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 use tower::ServiceExt as _;
 
 use super::world::{Response, SECOND_US, World, defaults};
 use crate::access::tokens::create;
 use crate::{AdminPlane, AdminSettings, Peer, Signer, remove_token, token_texts};
 use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::{Collection, Kept, Name};
 
 fn plain(method: &str, path: &str) -> axum::http::request::Builder {
     Request::builder().method(method).uri(path).header("host", "127.0.0.1:7072")
@@ -415,4 +417,23 @@ async fn everything_is_below_the_base_path_and_under_the_hosts_that_are_named() 
     ask("ops.example", "/api/v1/me").await.check(404, "not-found");
     ask("other.example", "/ops/latchkey/api/v1/me").await.check(421, "wrong-host");
     assert!(world.plane.login_link().starts_with("/ops/latchkey/login?once="));
+}
+
+#[tokio::test]
+async fn the_session_of_a_token_outlasts_the_upgrade_from_a_server_that_did_not_list_sessions() {
+    let world = World::start().await;
+    let (id, now) = ("ab".repeat(32), world.driver.moment().now);
+    let name = Name(Sha256::digest(&id).into());
+    let session = json!({
+        "proof": { "Token": token_texts(&world.driver).await.unwrap()[0].0 },
+        "ends_at_us": now.0 + 3600 * SECOND_US,
+        "used_at_us": now.0,
+        "name": latchkey_core::hex::encode(&name.0),
+    });
+    let text = defaults().secrets.signer().await.sign(session.to_string());
+    let kept = Kept::Until(now.plus(1800 * SECOND_US));
+    world.driver.add(Collection::Sessions, name, text, kept).await.unwrap();
+    // Each sign-in deletes the sessions that it cannot read.
+    sign_in(&world, &world.viewer).await;
+    assert_eq!(me(&world, &format!("latchkey_session_7072={id}")).await.status, 200);
 }

@@ -194,13 +194,13 @@ fn report(results: &[Operated], as_json: bool) {
     } else if let [one] = results {
         print(&format!("{}: {}\n", one.outcome.name(), text::shown(&one.detail)));
     } else {
-        let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "NAME", "DETAIL"]);
+        let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "DETAIL", "NAME"]);
         for Operated { identity, name, outcome, detail, .. } in results {
             outcomes.add([
                 short(identity),
                 outcome.name().to_owned(),
-                name.clone(),
                 detail.clone(),
+                name.clone(),
             ]);
         }
         print(&outcomes.lines());

@@ -99,11 +99,11 @@ pub(super) fn audit(arguments: &AuditArguments) -> Result<(), Failure> {
 }
 
 fn log(entries: &[AuditEntry], wide: bool) -> String {
-    let mut head =
-        vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "LABEL", "OUTCOME", "REASON"];
+    let mut head = vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "OUTCOME", "REASON"];
     if wide {
         head.extend(["INTENT", "REQUEST"]);
     }
+    head.push("LABEL");
     let mut table = Table::new(&head);
     for entry in entries {
         let subject = entry.subject.clone().unwrap_or_default();
@@ -117,7 +117,6 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
             entry.address.clone(),
             format!("{}{force}", entry.action.name()),
             subject,
-            entry.label.clone().unwrap_or_default(),
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
         ];
@@ -125,6 +124,7 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
             let intent = entry.intent.map(|intent| intent.to_string()).unwrap_or_default();
             cells.extend([intent, entry.request.clone()]);
         }
+        cells.push(entry.label.clone().unwrap_or_default());
         table.add(cells);
     }
     table.lines()

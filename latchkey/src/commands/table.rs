@@ -1,4 +1,4 @@
-//! Tables for people, and lists of fields.
+//! Tables for people, and lists of fields. Scripts count columns, so a new column goes last.
 
 use super::{print, text};
 

@@ -88,6 +88,22 @@ fn a_key_is_shown_by_any_of_its_names() {
 }
 
 #[test]
+fn new_columns_follow_those_that_scripts_already_count() {
+    let world = World::start();
+    let head = |arguments: &[&str]| {
+        let table = world.run(arguments).ok().out;
+        table.lines().next().unwrap().split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let audit = "NUMBER WHEN WHO FROM ACTION SUBJECT OUTCOME REASON";
+    assert_eq!(head(&["audit"]), format!("{audit} LABEL"));
+    assert_eq!(head(&["audit", "--wide"]), format!("{audit} INTENT REQUEST LABEL"));
+    world.hold("order-1");
+    world.hold("order-2");
+    let release = [&["keys", "release", "--state", "held"][..], &WHY].concat();
+    assert_eq!(head(&release), "IDENTITY OUTCOME DETAIL NAME");
+}
+
+#[test]
 fn a_held_key_is_released_and_the_audit_log_says_who_did_it_and_why() {
     let world = World::start();
     world.hold("order-17");
