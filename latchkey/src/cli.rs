@@ -43,8 +43,9 @@ pub enum Command {
     /// Serve the state that filters share
     ///
     /// By default, the server keeps the state in a SQLite file in your data directory, and listens
-    /// on 127.0.0.1:7070. The first line of the output is the endpoint's URL. Logs go to standard
-    /// error.
+    /// on 127.0.0.1:7070. The first line of standard output ends with the endpoint's URL, unless you
+    /// pass --only admin. Logs go to standard error. If JSON logs and the output go to one place,
+    /// such as a terminal or a container's log, the output is JSON too: see --output-format.
     #[command(after_long_help = AFTER_SERVE)]
     Serve(Box<ServeArguments>),
 

@@ -74,6 +74,8 @@ pub struct Logs {
     pub filter: String,
     /// Whether each line is a JSON object.
     pub json: bool,
+    /// The same for standard output. `None` if that depends on where it goes.
+    pub json_output: Option<bool>,
 }
 
 /// An invalid setting or file. The message says what to do.
@@ -137,6 +139,7 @@ pub fn resolve(
         logs: Logs {
             filter: deprecated::with_new_modules(&settings.get("log").parse(value::log_filter)?),
             json: settings.get("log_format").parse(value::is_json)?,
+            json_output: settings.get("output_format").parse(value::is_json_or_auto)?,
         },
     })
 }

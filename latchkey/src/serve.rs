@@ -161,7 +161,7 @@ async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), Ser
         admin: admin_socket.map(|it| it.listen(limits.operators, for_others)).transpose()?,
     };
     let link = server.admin.as_ref().filter(|_| !has_tokens).map(AdminPlane::login_link);
-    doors.announce(link.as_deref(), config.logs.json);
+    doors.announce(link.as_deref(), logs::is_output_json(&config.logs));
     server.serve(doors, signals, others).await
 }
 

@@ -1,7 +1,7 @@
 //! The settings of `latchkey serve`. Each one is a flag, a variable and a field of the file.
 
 /// The name, the kind of value, the default and the help of each setting.
-pub(super) const SETTINGS: [(&str, &str, &str, &str); 29] = [
+pub(super) const SETTINGS: [(&str, &str, &str, &str); 30] = [
     ("only", "PART", "", "Run only the `state` endpoint or only the `admin` API [default: both]"),
     (
         "listen",
@@ -92,6 +92,12 @@ pub(super) const SETTINGS: [(&str, &str, &str, &str); 29] = [
     ),
     ("log", "FILTER", "info", "Log level, or directives such as `info,latchkey_state=debug`"),
     ("log_format", "FORMAT", "text", "`text`, or `json` for a JSON object per line"),
+    (
+        "output_format",
+        "FORMAT",
+        "auto",
+        "The addresses on standard output: `text`, `json`, or `auto` for the logs' format if both go to one place",
+    ),
 ];
 
 /// Settings of earlier versions, without help. The module `deprecated` applies them.

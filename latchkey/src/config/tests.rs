@@ -95,6 +95,7 @@ fn defaults_use_a_file_in_the_home_directory() {
         logs: Logs {
             filter: "info",
             json: false,
+            json_output: None,
         },
     }
     "#);
@@ -150,6 +151,7 @@ fn every_setting_is_a_flag_a_variable_and_a_field() {
         ("log_format", "json"),
         ("metrics_listen", "off"),
         ("only", "admin"),
+        ("output_format", "json"),
         ("secret_file", tokens.to_str().unwrap()),
         ("statistics", "false"),
         ("store", "sqlite:/s"),
@@ -352,8 +354,8 @@ fn errors_in_the_file_name_the_line() {
         error(&[], &[("LATCHKEY_CONFIG", "/nowhere/latchkey.toml")], None),
     ];
     insta::assert_snapshot!(wrong.join("\n"), @r#"
-    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format.
-    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format.
+    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
     store_wait_s (from /etc/latchkey.toml:1): invalid value "4000". Write a number of seconds from 0 to 3600.
     /etc/latchkey.toml:1: `admin_redact` must be a string in quotes.
     /etc/latchkey.toml:2: invalid literal string, expected `'`

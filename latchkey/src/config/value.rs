@@ -108,6 +108,15 @@ pub(super) fn is_json(text: &str) -> Result<bool, String> {
     }
 }
 
+pub(super) fn is_json_or_auto(text: &str) -> Result<Option<bool>, String> {
+    if text == "auto" {
+        return Ok(None);
+    }
+    is_json(text)
+        .map(Some)
+        .map_err(|_| format!("invalid value {text:?}. Write auto, text or json."))
+}
+
 /// An empty path, or plain segments with a `/` before each.
 pub(super) fn base_path(text: &str) -> Result<String, String> {
     let path = if text == "/" { "" } else { text };

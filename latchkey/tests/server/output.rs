@@ -97,21 +97,42 @@ fn a_server_that_cannot_print_its_address_still_serves() {
     }
 }
 
-#[test]
-fn with_json_logs_standard_output_is_json_too() {
+/// What a server with JSON logs writes to the file of its standard output, up to the sign-in link.
+fn output(flags: &[&str], has_logs_too: bool) -> String {
     let home = Home::default();
-    let file = home.path("stdout");
-    let _server = home.start_redirected(&["--log-format", "json"], &[], |command| {
-        command.stdout(std::fs::File::create(&file).unwrap());
+    let path = home.path("stdout");
+    let flags = [&["--log-format", "json"], flags].concat();
+    let _server = home.start_redirected(&flags, &[], |command| {
+        let file = File::create(&path).unwrap();
+        if has_logs_too {
+            command.stderr(file.try_clone().unwrap());
+        }
+        command.stdout(file);
     });
-    let text = eventually("it prints the link", || {
-        std::fs::read_to_string(&file)
+    eventually("it prints the link", || {
+        std::fs::read_to_string(&path)
             .ok()
             .filter(|it| it.contains("sign in") && it.ends_with('\n'))
-    });
-    for line in text.lines() {
-        assert!(serde_json::from_str::<Value>(line).unwrap()["message"].is_string(), "{line}");
+    })
+}
+
+#[test]
+fn with_json_logs_a_script_reads_the_url_from_the_first_line() {
+    let text = output(&[], false);
+    let first_line = text.lines().next().unwrap();
+    let address = first_line.strip_prefix("latchkey: state endpoint on http://").expect(first_line);
+    address.parse::<std::net::SocketAddr>().unwrap();
+}
+
+#[test]
+fn standard_output_is_json_among_json_logs_or_on_request() {
+    for text in [output(&[], true), output(&["--output-format", "json"], false)] {
+        for line in text.lines() {
+            assert!(serde_json::from_str::<Value>(line).unwrap()["message"].is_string(), "{line}");
+        }
     }
+    let text = output(&["--output-format", "text"], true);
+    assert!(text.lines().any(|line| line.starts_with("latchkey: state endpoint on ")), "{text}");
 }
 
 #[test]
