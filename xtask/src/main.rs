@@ -6,11 +6,14 @@
 mod bench;
 mod build;
 mod chaos;
+mod check;
 mod command;
 mod demo;
 mod dist;
 mod fuzz;
 mod progress;
+mod scripts;
+mod sums;
 mod test;
 mod tools;
 mod version;
@@ -27,8 +30,14 @@ Latchkey's commands
         --check  crashes gateways and stores instead; the exit code says whether every step was right
         --store  where keys are remembered: sqlite (default), or a server that it starts
 
+  cargo xtask check [--scripts]
+        Takes a few minutes: format, Clippy, the linters for Python and shell, and the tests that need
+        no Envoy, store or browser. Leaves the exhaustive searches to `test`, and closes with the sums.
+        --scripts  only ruff, mypy and shellcheck
+
   cargo xtask test [ARGUMENTS FOR cargo test]
         Runs every test, also those through real Envoy, Redis and Postgres, and closes with the sums.
+        A test that this machine cannot run counts as skipped, and as failed if CI is set.
 
   cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres|regions] [--seconds N] [--seed N]
         Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
@@ -60,9 +69,10 @@ Latchkey's commands
         Builds a release in target/dist: server, filter, images, Debian package, chart, man pages,
         completions, bill of materials and checksums. The same commit gives the same bytes.
 
-  cargo xtask tool envoy|redis|valkey|postgres|cargo-deny|chromium|axe|grafana-sdk|compose|kubernetes
+  cargo xtask tool NAME
   cargo xtask tool envoy VERSION
         Prints the path of a tool that the commands use, after fetching it if it is missing.
+        Without a name, lists the tools. xtask/pins has the source and the hash of each download.
 
 Environment
   LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git
@@ -110,6 +120,7 @@ fn main() -> ExitCode {
     let outcome = match command.as_str() {
         "demo" => demo::run(&rest),
         "test" => test::run(&rest, &[]),
+        "check" => check::run(&rest),
         "chaos" => chaos::run(&rest),
         "bench" => bench::run(&rest),
         "fuzz" => fuzz::run(&rest),

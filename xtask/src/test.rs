@@ -7,8 +7,9 @@ use std::thread::available_parallelism;
 
 use crate::build::{Profile, everything};
 use crate::command::{Led, cargo};
+use crate::sums::Sums;
 use crate::tools::{
-    POSTGRES_PROGRAM, REDIS_PROGRAM, axe, chromium, compose, envoy, grafana_sdk, kubernetes,
+    GRAFANA_SDK, POSTGRES_PROGRAM, REDIS_PROGRAM, axe, chromium, envoy, grafana_sdk, kubernetes,
     postgres, redis,
 };
 use crate::{Outcome, fail};
@@ -48,26 +49,22 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     } else {
         count(&mut command(arguments.iter().map(String::as_str).collect())?, print)?
     };
-    if sums.passed + sums.failed == 0 {
-        if arguments.iter().any(|it| it == "--no-run") {
-            return Ok(ExitCode::SUCCESS);
-        }
-        eprintln!("xtask: no test ran");
+    if sums.is_empty() && arguments.iter().any(|it| it == "--no-run") {
+        return Ok(ExitCode::SUCCESS);
     }
-    println!("{} passed, {} failed", sums.passed, sums.failed);
-    Ok(if sums.failed == 0 && sums.passed > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(sums.report())
 }
 
-/// Finds or fetches them, and returns each with the variable that names it to the tests.
-fn other_tools() -> Outcome<[(&'static str, PathBuf); 7]> {
+/// Finds or fetches the tools that many tests use, and returns each with the variable that names it.
+/// A test asks `cargo xtask tool` for any other.
+fn other_tools() -> Outcome<[(&'static str, PathBuf); 6]> {
     Ok([
         (REDIS_PROGRAM, redis()?),
         (POSTGRES_PROGRAM, postgres()?),
         ("LATCHKEY_CHROMIUM", chromium()?),
         ("LATCHKEY_AXE", axe()?),
-        ("LATCHKEY_GRAFANA_SDK", grafana_sdk()?),
+        (GRAFANA_SDK, grafana_sdk()?),
         ("LATCHKEY_KUBERNETES", kubernetes()?),
-        ("LATCHKEY_COMPOSE", compose()?),
     ])
 }
 
@@ -88,8 +85,7 @@ fn run_all(command: impl Fn(&str) -> Outcome<Command> + Sync) -> Outcome<Sums> {
             scope.spawn(|| COMPUTING.into_iter().map(compute).collect::<Outcome<Vec<_>>>());
         let mut sums = count(&mut command(WAITING)?, print)?;
         for more in computing.join().map_err(|_| fail!("a thread has panicked"))?? {
-            sums.passed += more.passed;
-            sums.failed += more.failed;
+            sums.merge(&more);
         }
         Ok(sums)
     })
@@ -100,7 +96,7 @@ fn print(line: &str) {
 }
 
 /// Runs `cargo test`, and passes on each line of its output.
-fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
+pub(crate) fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
     let unreadable = |error| fail!("cannot read what the tests print: {error}");
     let (output, writer) = std::io::pipe().map_err(unreadable)?;
     let tests = Led::start(command.stdout(writer.try_clone().map_err(unreadable)?).stderr(writer))?;
@@ -111,7 +107,7 @@ fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
         let line = line.map_err(unreadable)?;
         let line = String::from_utf8_lossy(&line);
         show(&line);
-        sums.add(&line);
+        sums.read(&line);
     }
     let status = tests.wait()?;
     if !status.success() && sums.failed == 0 {
@@ -121,53 +117,9 @@ fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
     Ok(sums)
 }
 
-fn limit_parallelism(command: &mut Command) {
+pub(crate) fn limit_parallelism(command: &mut Command) {
     if std::env::var_os(THREADS).is_none() {
         let processors = available_parallelism().map_or(1, usize::from);
         command.env(THREADS, (2 * processors).min(PARALLEL_TESTS_MAX).to_string());
-    }
-}
-
-/// What the test programs said so far.
-#[derive(Default, Debug, PartialEq, Eq)]
-struct Sums {
-    passed: u64,
-    failed: u64,
-}
-
-// === impl Sums ===
-
-impl Sums {
-    /// Reads one line; other than a program's closing line, it counts nothing.
-    fn add(&mut self, line: &str) {
-        let Some((_, result)) = line.split_once("test result: ") else { return };
-        let count = |word: &str| -> u64 {
-            result
-                .split([';', '.'])
-                .filter_map(|part| part.trim().strip_suffix(word))
-                .find_map(|number| number.trim().parse().ok())
-                .unwrap_or(0)
-        };
-        self.passed += count(" passed");
-        self.failed += count(" failed");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Sums;
-
-    #[test]
-    fn closing_lines_add_up_and_others_count_nothing() {
-        let mut sums = Sums::default();
-        for line in [
-            "running 3 tests",
-            "test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured; 3 filtered out; finished in 0.05s",
-            "7 passed and what not",
-            "test result: FAILED. 4 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out; finished in 1.00s",
-        ] {
-            sums.add(line);
-        }
-        assert_eq!(sums, Sums { passed: 16, failed: 2 });
     }
 }

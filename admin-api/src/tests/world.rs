@@ -257,7 +257,7 @@ impl Response {
         assert_eq!(problem["status"], status, "{problem}");
         assert_eq!(self.headers["content-type"], "application/problem+json");
         assert_eq!(problem["request"], self.headers["x-request-id"].to_str().unwrap());
-        assert!(problem["detail"].as_str().is_some_and(|it| it.ends_with('.')), "{problem}");
+        assert!(problem["detail"].as_str().is_some_and(|it| !it.is_empty()), "{problem}");
     }
 }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use latchkey_harness::tools::{can_run, output};
+use latchkey_harness::tools::{fetched_or_skip, output};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -149,9 +149,9 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
 
 #[test]
 fn alerts_fire_for_their_faults_and_only_then() {
-    if can_run(&["promtool", "--version"], "the alerts on recorded faults") {
+    if let Some(promtool) = fetched_or_skip("promtool", "the alerts on recorded faults") {
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deploy/alerts/run.py");
-        output(Command::new("python3").arg(script)).unwrap();
+        output(Command::new("python3").arg(script).env("PROMTOOL", promtool)).unwrap();
     }
 }
 

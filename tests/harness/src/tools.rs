@@ -1,9 +1,10 @@
 //! Where the programs under test are.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context as _, bail, ensure};
 
@@ -97,12 +98,26 @@ pub fn envoy_is_before(minor: u32) -> anyhow::Result<bool> {
 /// # Errors
 /// When it cannot be downloaded.
 pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
-    let xtask =
-        variable("LATCHKEY_XTASK").context("use `cargo xtask test`, which fetches tools")?;
-    let output = program(&xtask).arg("tool").args(tool).output()?;
+    // Some tests ask each time that they start a program.
+    static KNOWN: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
+    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(path) = known().get(&tool.join(" ")) {
+        return Ok(path.clone());
+    }
+    let xtask = variable("LATCHKEY_XTASK")
+        .map_or_else(|| existing(binaries()?.join("xtask"), "xtask"), Ok)?;
+    let output = Command::new(xtask).arg("tool").args(tool).output()?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "no {tool:?}: {stderr}");
-    Ok(PathBuf::from(String::from_utf8(output.stdout)?.trim()))
+    let path = PathBuf::from(String::from_utf8(output.stdout)?.trim());
+    known().insert(tool.join(" "), path.clone());
+    Ok(path)
+}
+
+/// The same for a tool that not every machine can get. Without it, `test` is skipped.
+#[must_use]
+pub fn fetched_or_skip(tool: &str, test: &str) -> Option<PathBuf> {
+    fetched(&[tool]).inspect_err(|error| skip(test, &format!("{error:#}"))).ok()
 }
 
 /// A Redis or Valkey server.
@@ -181,9 +196,15 @@ pub fn can_run(command: &[&str], test: &str) -> bool {
     can.is_ok()
 }
 
-/// Says that a test is skipped. The output of `eprintln!` would be hidden, because the test passes.
-pub fn skip(test: &str, why: &str) {
-    let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: {why}");
+/// Says that the running test leaves out `what`. `cargo xtask test` then counts the test as skipped
+/// and not as passed, and in CI as failed. A test must never leave out anything in another way.
+///
+/// Call it on the test's own thread, which has the test's name.
+pub fn skip(what: &str, why: &str) {
+    let thread = std::thread::current();
+    let line = format!("\nSKIPPED {}: {what}: {why}\n", thread.name().unwrap_or("a test"));
+    // The output of `eprintln!` would be hidden. One write keeps other output out of the line.
+    let _closed = std::io::stderr().write_all(line.as_bytes());
 }
 
 fn variable(name: &str) -> Option<PathBuf> {

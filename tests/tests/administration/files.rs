@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::FileExt as _;
 
-use latchkey_tests::tools::can_run;
+use latchkey_tests::tools::fetched_or_skip;
 
 use crate::site::{CONTINUES, SQLITE, on};
 
@@ -12,13 +12,12 @@ const WAY_OUT: &str = "latchkey store restore";
 #[tokio::test(flavor = "multi_thread")]
 async fn other_programs_may_read_the_file() {
     let mut readers = vec![
-        r#"python3 -c "import sqlite3; db = sqlite3.connect('state.sqlite'); db.execute('SELECT * FROM entries').fetchall(); db.close()""#,
+        r#"python3 -c "import sqlite3; db = sqlite3.connect('state.sqlite'); db.execute('SELECT * FROM entries').fetchall(); db.close()""#.to_owned(),
     ];
-    if can_run(&["sqlite3", "--version"], "the program sqlite3") {
-        readers.push("sqlite3 -cmd '.timeout 9000' state.sqlite 'SELECT count(*) FROM entries'");
-        readers.push(
-            "sqlite3 -cmd '.timeout 9000' state.sqlite '.backup copy'; latchkey store restore copy",
-        );
+    if let Some(program) = fetched_or_skip("sqlite3", "the program sqlite3") {
+        let sqlite3 = format!("'{}' -cmd '.timeout 9000' state.sqlite", program.display());
+        readers.push(format!("{sqlite3} 'SELECT count(*) FROM entries'"));
+        readers.push(format!("{sqlite3} '.backup copy'; latchkey store restore copy"));
     }
     on(SQLITE, async |site| {
         for (n, reader) in readers.iter().enumerate() {

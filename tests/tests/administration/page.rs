@@ -7,7 +7,7 @@ use anyhow::ensure;
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
 use latchkey_tests::manual::commands;
-use latchkey_tests::tools::{can_run, fetched};
+use latchkey_tests::tools::{fetched, fetched_or_skip};
 
 use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
@@ -66,9 +66,9 @@ impl Reader {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_works_as_it_stands() {
-    if !can_run(&["redis-cli", "--version"], "the commands of docs/stores.md") {
+    let Some(redis_cli) = fetched_or_skip("redis-cli", "the commands of docs/stores.md") else {
         return;
-    }
+    };
     let valkey = RedisServer::start_program(&fetched(&["valkey"]).unwrap(), &[]).await;
     let (mut servers, postgres) =
         ([RedisServer::start(&[]).await, valkey], PostgresServer::start());
@@ -83,7 +83,8 @@ async fn every_command_works_as_it_stands() {
         site.run("echo secret > password")?;
         for redis in &mut servers {
             reader.moves(site, &mut url, &redis.url("")).await?;
-            let client = format!("redis-cli() {{ command redis-cli -p {} \"$@\"; }}", redis.port);
+            let client =
+                format!("redis-cli() {{ '{}' -p {} \"$@\"; }}", redis_cli.display(), redis.port);
             reader.run(site, &client, "Redis and Valkey", 0)?;
             redis.kill();
             redis.restart().await;

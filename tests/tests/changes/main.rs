@@ -28,6 +28,9 @@ async fn each_row(prove: impl AsyncFn(&mut Fleet, &Group, &Row) -> anyhow::Resul
     let only = std::env::var("LATCHKEY_ROWS").unwrap_or_default();
     let mut fleet = Fleet::start().await.unwrap();
     let mut failures = Vec::new();
+    if !only.is_empty() {
+        latchkey_tests::tools::skip("the other rows", "LATCHKEY_ROWS is set");
+    }
     for group in rows::groups() {
         for (name, row) in group.rows.iter().filter(|(name, _)| name.contains(&only)) {
             if let Err(error) = prove(&mut fleet, &group, row).await {

@@ -5,21 +5,20 @@ import re
 import sys
 from pathlib import Path
 
-import helm_python
+import helm
 import kubernetes_validate
 import yaml
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 path = sys.argv[1]
-assert helm_python.lint(path, strict=True)["errors"] == []
-chart = helm_python.Chart.load(path)
+helm.run("lint", "--strict", path)
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 valid = set()
 
 
 def files(values, name="latchkey", namespace="latchkey"):
-    return chart.render(values, name=name, namespace=namespace)
+    return helm.render(path, values, name=name, namespace=namespace)
 
 
 def objects(values, **release):
@@ -213,7 +212,7 @@ for wrong, name in [
 ]:
     try:
         files(wrong)
-    except helm_python.HelmError as error:
+    except helm.HelmError as error:
         assert name in str(error), error
         continue
     sys.exit(f"the chart accepts {wrong}")

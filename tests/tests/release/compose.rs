@@ -7,9 +7,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use anyhow::Context as _;
 use latchkey_tests::manual;
-use latchkey_tests::tools::{Tools, program, redis_server};
+use latchkey_tests::tools::{Tools, fetched, program, redis_server};
 
 use crate::{RELEASE, can_run, exposure, for_this_machine, output};
 
@@ -38,10 +37,7 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     symlink(docker, programs.join("docker"))?;
     symlink(&*RELEASE, home.join("target/dist"))?;
 
-    let compose = std::env::var_os("LATCHKEY_COMPOSE").context(
-        "Compose is missing. Use `cargo xtask test`, or set LATCHKEY_COMPOSE to what \
-         `cargo xtask tool compose` prints",
-    )?;
+    let compose = fetched(&["compose"])?;
     let path = std::env::var("PATH")?;
     let mut user = program(Path::new(ALONE[0]));
     user.args(&ALONE[1..]).args(["bash", "-eu", "-c", &commands]).current_dir(&home);

@@ -59,10 +59,10 @@ def loopback():
 
 
 def chart(root, path):
-    import helm_python
+    import helm
     import yaml
 
-    texts = helm_python.Chart.load(path).render({}, name="latchkey", namespace="latchkey")
+    texts = helm.render(path, {}, name="latchkey", namespace="latchkey")
     objects = {it["kind"]: it for name, text in texts.items() if name.endswith(".yaml") for it in yaml.safe_load_all(text) if it}
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     [container], [volume] = pod["containers"], pod["volumes"]

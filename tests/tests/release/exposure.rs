@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use latchkey_tests::tools::{program, redis_server};
+use latchkey_tests::tools::{fetched, program, redis_server};
 
 use crate::compose::ALONE;
 use crate::image::Image;
@@ -27,7 +27,8 @@ fn start(kind: &str, path: PathBuf) -> anyhow::Result<()> {
     let mut python = program(Path::new(ALONE[0]));
     python.args(&ALONE[1..]).args(["python3", SCRIPT, kind]).arg(image.root).arg(path);
     let modules = std::env::var_os("LATCHKEY_KUBERNETES")
-        .context("Helm is missing. Use `cargo xtask test`")?;
+        .context("Python's modules for Kubernetes are missing. Use `cargo xtask test`")?;
+    python.env("HELM", fetched(&["helm"])?);
     python.env("PYTHONPATH", modules).env("REDIS", redis_server()?).current_dir(folder.path());
     assert_listed(&output(&mut python)?);
     Ok(())

@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use latchkey_tests::client::Request;
 use latchkey_tests::ports;
 use latchkey_tests::processes::{Process, Watchdog};
-use latchkey_tests::tools::program;
+use latchkey_tests::tools::{fetched_or_skip, program};
 use latchkey_tests::wait::until;
 use serde_json::Value;
 
@@ -101,14 +101,14 @@ async fn the_server_runs_in_its_image_without_privileges() -> anyhow::Result<()>
 
 #[test]
 fn skopeo_and_docker_can_read_the_images() -> anyhow::Result<()> {
-    if !can_run(&["skopeo", "--version"], "the images' formats") {
+    let Some(skopeo) = fetched_or_skip("skopeo", "the images' formats") else {
         return Ok(());
-    }
+    };
     for (image, layers) in [("latchkey", 2), ("filter", 1)] {
         let file = file(&format!("image-{image}"), ".tar")?;
         let file = file.display();
         let inspect = |what: String| -> anyhow::Result<Value> {
-            Ok(serde_json::from_str(&output(Command::new("skopeo").args(["inspect", &what]))?)?)
+            Ok(serde_json::from_str(&output(Command::new(&skopeo).args(["inspect", &what]))?)?)
         };
         let oci = inspect(format!("oci-archive:{file}"))?;
         assert_eq!(oci["Layers"].as_array().map(Vec::len), Some(layers));

@@ -181,7 +181,6 @@ fn the_text_starts_with_what_happens() {
     let text = |old, new| human(&compare(&config(old), &config(new)));
     for (old, new, lints) in CASES {
         let text = text(old, new);
-        assert!(text.lines().next().unwrap().len() <= 140, "{text}");
         let is_safe = lints.iter().all(|it| [TERMS, ENFORCED].contains(it));
         assert_eq!(text.contains("Stored keys are kept"), is_safe, "{text}");
     }

@@ -155,7 +155,8 @@ def start_promtool(folder, *arguments):
     # With its default, promtool spends much of its time on garbage collection.
     env = {**os.environ, "GOGC": "400", "GOMAXPROCS": "1"}
     return subprocess.Popen(
-        ["promtool", *arguments], cwd=folder, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        [os.environ.get("PROMTOOL", "promtool"), *arguments],
+        cwd=folder, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     )
 
 
