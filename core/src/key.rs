@@ -248,6 +248,17 @@ mod tests {
     }
 
     #[test]
+    fn a_template_is_a_key_if_it_has_a_value_inside() {
+        for key in ["{{order-17}}", "${order_17}", "#{pi_3Nx}", "$(order-abc)", "{{KxQpZrTw}}"] {
+            assert_eq!(lenient(key.as_bytes()), Ok(Some(key.to_owned())));
+        }
+        let names = ["{{$guid}}", "${uuidv4()}", "#{order.id}", "{{ uuid4 }}", "{{orderId}}"];
+        for key in names.into_iter().chain(["$(uuidgen)", "$(openssl rand -hex 16)", "undefined"]) {
+            assert!(matches!(lenient(key.as_bytes()), Err(KeyError::Placeholder(_))), "{key}");
+        }
+    }
+
+    #[test]
     fn case_counts() {
         assert_ne!(lenient(b"Abc"), lenient(b"abc"));
     }

@@ -3,9 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use latchkey_check::{
-    Document, Manifests, Output, Values, envoy_config, manifests, needs_api_key, variables,
-};
+use latchkey_check::{Document, Manifests, Output, Values, envoy_config, manifests, variables};
 
 use crate::cli::EnvoyConfigArguments;
 use crate::embedded::{FILTER, FILTER_FILE};
@@ -22,10 +20,8 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     }
     let needs_filter = filter == FILTER_FILE;
     let folder = arguments.files.or_else(folder_of_output);
-    let needs_keys =
-        config.map(Document::read).transpose().is_ok_and(|it| needs_api_key(it.as_ref()));
-    let api_keys = match needs_keys.then(|| api_keys::find(listen, folder.as_deref())).transpose() {
-        Ok(keys) => keys.unwrap_or_default(),
+    let api_keys = match api_keys::find(listen, folder.as_deref()) {
+        Ok(keys) => keys,
         Err(why) => {
             return Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: 2 };
         }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::profile::merge;
-use super::{Source, raw};
+use super::{OnStateFailure, Source, raw};
 
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
@@ -17,6 +17,7 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
         for mut defaults in [profile, source].into_iter().flatten() {
             keep_own_statuses(written, &mut defaults);
             keep_own_key(written.get("key"), &mut defaults, rule.source);
+            require_own_key(rule, &mut defaults);
             // A rule has one way to answer duplicates.
             if let (Some(own), Some(default)) =
                 (written.pointer("/on_conflict/reject"), defaults.as_object_mut())
@@ -54,6 +55,20 @@ fn complete_previous(
         entry.insert(name.to_owned(), field);
     }
     Some(())
+}
+
+/// A profile or source knows which requests lack its own key. That says nothing about a key that the rule
+/// names, so such a key is required. A rule that passes requests during an outage cannot require one.
+fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
+    let raw::Key { header, also, body, parts, fallback, .. } = &rule.key;
+    let has_no_list = also.is_empty() && parts.is_empty() && fallback.is_empty();
+    let names_key = header.is_some() || body.is_some() || !has_no_list;
+    if names_key
+        && rule.on_state_failure != OnStateFailure::Pass
+        && let Some(key) = defaults.get_mut("key").and_then(Value::as_object_mut)
+    {
+        key.remove("required");
+    }
 }
 
 /// Takes a source's parts out of `defaults` if the rule's `own` key says where to find it.

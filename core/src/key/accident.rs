@@ -14,24 +14,49 @@ const WORDS: [&str; 10] = [
     "00000000000000000000000000000000",
 ];
 
-/// Objects, functions that were not called, and templates that were not filled in.
-const SHAPES: [&str; 6] =
-    ["[object ...]", "<function ...>", "{{...}}", "${...}", "$(...)", "#{...}"];
+/// Objects, and functions that were not called.
+const OBJECTS: [&str; 2] = ["[object ...]", "<function ...>"];
+
+/// Templates, which can have a variable's name or a unique value inside.
+const TEMPLATES: [&str; 4] = ["{{...}}", "${...}", "$(...)", "#{...}"];
+
+/// Signs of a call or a command, as in `$randomInt 1 9`, `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
+const CODE: [&str; 5] = ["$", "(", "[", " -", " +"];
+
+/// Generators of keys that have a digit in their name.
+const GENERATORS: [&str; 4] = ["uuid4", "uuidv4", "uuid7", "uuidv7"];
+
+/// How the names of variables for keys end.
+const NAME_ENDS: [&str; 7] = ["id", "key", "token", "nonce", "number", "reference", "timestamp"];
 
 /// Shorter parts can be equal by chance, as in `7,7` for a customer and an order.
 const JOINED_MIN_BYTES: usize = 8;
 
 /// The placeholder that `key` is. All operations of its client would share it.
 pub(super) fn placeholder(key: &str) -> Option<&'static str> {
-    let has_shape = |shape: &&str| {
-        let inner = shape
-            .split_once("...")
-            .and_then(|(start, end)| key.strip_prefix(start)?.strip_suffix(end));
+    let inside = |shape: &str| {
+        let (start, end) = shape.split_once("...")?;
+        let inner = key.strip_prefix(start)?.strip_suffix(end)?;
         // Around a number or a UUID, the brackets are only decoration.
-        inner.is_some_and(|it| it.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-'))
+        inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
     };
     let word = WORDS.into_iter().find(|word| key == *word);
-    word.or_else(|| SHAPES.into_iter().find(has_shape))
+    word.or_else(|| OBJECTS.into_iter().find(|shape| inside(shape).is_some()))
+        .or_else(|| TEMPLATES.into_iter().find(|shape| inside(shape).is_some_and(is_unfilled)))
+}
+
+/// Whether the text inside a template is code such as `order.id`, and not a value such as `order-17`.
+fn is_unfilled(inner: &str) -> bool {
+    let name = inner.trim().to_ascii_lowercase().replace(['_', '.'], "");
+    if CODE.iter().any(|it| name.contains(it)) || GENERATORS.iter().any(|it| name.ends_with(it)) {
+        return true;
+    }
+    if name.contains(|it: char| it.is_ascii_digit()) {
+        return false;
+    }
+    // Random letters mix both cases, and most languages allow no `-` in a name.
+    let has_one_case = inner == inner.to_ascii_lowercase() || inner == inner.to_ascii_uppercase();
+    NAME_ENDS.iter().any(|it| name.ends_with(it)) || has_one_case && !name.contains('-')
 }
 
 /// How many equal lines were joined to `value` (RFC 9110 §5.3). If a retry adds its header again,

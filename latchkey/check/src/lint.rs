@@ -83,8 +83,10 @@ lints! {
         "A client that retries at another host gets an error instead of its response.";
     RpcIdCompared = ("rpc-id-compared", Note):
         "A JSON-RPC client that retries with a new `id` gets an error instead of its response.";
-    SettingWithoutEffect = ("setting-without-effect", Error):
+    SettingWithoutEffect = ("setting-without-effect", Note):
         "The filter ignores this setting, so the rule does not do what it says.";
+    KeyOptionalByDefault = ("key-optional-by-default", Warning):
+        "The profile or source lets requests without a key pass unguarded, so their retries run again.";
     EndpointCheck = ("endpoint-check", Note):
         "Senders check an endpoint before they deliver events to it. If the check fails, you cannot \
          register the endpoint.";

@@ -45,6 +45,11 @@ pub(crate) fn check(
         shared_names(&config.rules[..at], rule, &place, found);
         fingerprint(rule, &place, found);
         effect::check(config, rule, &written["rules"][at], &place, found);
+        if !rule.key.required && written["rules"][at]["key"]["required"].is_null() {
+            let what = format!("the rule `{}` does not say whether it requires a key", rule.name);
+            let instead = r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
+            found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
+        }
         endpoint_check(rule, &place, found);
         if rule.on_state_failure == OnStateFailure::Pass {
             let what = "requests pass unguarded while the state is unreachable";

@@ -95,7 +95,7 @@ pub fn manifests(values: &Manifests, config: Option<&Path>) -> Output {
     })
 }
 
-/// Whether the printed configuration asks clients for an API key.
+/// Whether the gateway of `latchkey up` asks clients for an API key.
 #[must_use]
 pub fn needs_api_key(config: Option<&Document>) -> bool {
     config.is_none_or(|it| it.config().is_ok_and(|it| authentication::needs_api_key(&it)))
@@ -127,6 +127,14 @@ fn printed(
 }
 
 fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
+    render_gateway(values, document, true)
+}
+
+fn render_gateway(
+    values: &Values,
+    document: Option<&Document>,
+    authenticates: bool,
+) -> Result<String, InputError> {
     let Values { listen, upstream, state, state_tls, filter, api_keys } = values;
     let mut edits = vec![
         (r#""127.0.0.1", port_value: 10000"#, socket(&listen.ip().to_string(), listen.port())),
@@ -160,9 +168,12 @@ fn render(values: &Values, document: Option<&Document>) -> Result<String, InputE
     edits.push(embed(&document.text));
     clusters(document, &config.state.cluster, execute, &mut edits)?;
     surroundings(&config, &mut edits);
-    authentication::edit(&config, &mut edits);
+    if authenticates {
+        authentication::edit(&config, &mut edits);
+    }
     let template = if execute.is_some() { &with_listener() } else { BOOTSTRAP };
-    Ok(replace_all(template, &edits))
+    let text = replace_all(template, &edits);
+    Ok(if authenticates { text } else { authentication::removed(&text) })
 }
 
 /// The TLS settings of the state's cluster, for a server at `host`.

@@ -64,6 +64,17 @@ fn a_rules_own_key_and_answer_to_duplicates_replace_those_of_its_source() {
 }
 
 #[test]
+fn a_rule_that_names_its_own_key_requires_it() {
+    for (field, name) in [("profile", "stripe"), ("source", "cloud-events"), ("source", "slack")] {
+        let requires = |key| rule(&json!({ field: name, "key": key })).unwrap().key.required;
+        assert!(!requires(json!({})), "{name}");
+        assert!(requires(json!({ "header": "x-id" })) && requires(json!({ "also": ["x-id"] })));
+        assert!(requires(json!({ "body": "id" })) && requires(json!({ "parts": ["x-id"] })));
+        assert!(!requires(json!({ "header": "x-id", "required": false })), "{name}");
+    }
+}
+
+#[test]
 fn mistakes_in_the_parts_of_a_key_name_their_field() {
     for (key, field) in [
         (json!({ "parts": ["a"], "header": "b" }), "parts: does not work"),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{ClientName, Config, Host, PathMatch, Rule};
 
 use super::template::{Edits, quoted, string};
-use super::{BOOTSTRAP, UPSTREAM, between};
+use super::{UPSTREAM, between};
 
 /// Around the template's authentication.
 const FILTER: [&str; 2] = ["          # Authentication must come", "          - name: latchkey\n"];
@@ -39,13 +39,16 @@ pub(super) fn credentials(api_keys: &[(String, String)]) -> Option<(&'static str
     (!api_keys.is_empty()).then(|| (public, api_keys.iter().map(line).collect()))
 }
 
-pub(super) fn edit(config: &Config, edits: &mut Edits) {
-    if !needs_api_key(config) {
-        if let [Some(start), Some(end)] = FILTER.map(|it| BOOTSTRAP.find(it)) {
-            edits.push((&BOOTSTRAP[start..end], NO_FILTER.to_owned()));
-        }
-        return;
+/// Takes all authentication out of a printed configuration. Only `latchkey up` does without it.
+pub(super) fn removed(text: &str) -> String {
+    match FILTER.map(|it| text.find(it)) {
+        [Some(start), Some(end)] => format!("{}{NO_FILTER}{}", &text[..start], &text[end..]),
+        _ => text.to_owned(),
     }
+}
+
+/// Opens the routes of senders. All other routes need an API key, whoever their rule's client is.
+pub(super) fn edit(config: &Config, edits: &mut Edits) {
     // Earlier rules need routes too, or a later route could take their requests.
     let Some(last) = config.rules.iter().rposition(is_open) else { return };
     let routes: String = config.rules[..=last].iter().filter_map(|it| route(it, config)).collect();
@@ -109,9 +112,9 @@ fn conditions(rule: &Rule, config: &Config) -> Vec<String> {
         return conditions;
     }
     // Some senders check an endpoint with GET, but a wider path can have other pages too.
-    if !matches!(rule.matches.path, Some(PathMatch::Exact(_))) {
-        conditions.push(fits(":method", &format!("{}|OPTIONS", rule.matches.methods.join("|"))));
-    }
+    let is_exact = matches!(rule.matches.path, Some(PathMatch::Exact(_)));
+    let checks = if is_exact { "GET|HEAD|OPTIONS" } else { "OPTIONS" };
+    conditions.push(fits(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
     // The service trusts these names.
     let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
     conditions.extend(

@@ -1,7 +1,7 @@
 //! The gateway of `latchkey up`.
 
 use super::template::replace_all;
-use super::{LOG_END, LOG_START, Values, between, render};
+use super::{LOG_END, LOG_START, Values, between, needs_api_key, render_gateway};
 use crate::{Document, Findings, InputError, check};
 
 const ACCESS_LOG: &str = r#"
@@ -32,7 +32,8 @@ pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Loca
         (between(LOG_START, LOG_END), ACCESS_LOG.to_owned()),
         ("port_value: 9901 } }\n\noverload", format!("port_value: {admin_port} }} }}\n\noverload")),
     ];
-    let text = replace_all(&render(values, Some(config))?, &edits);
+    let text =
+        replace_all(&render_gateway(values, Some(config), needs_api_key(Some(config)))?, &edits);
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
     Ok(Local { findings: check(None, Some(&envoy))?, text: envoy.text })
 }

@@ -159,7 +159,14 @@ fn with_senders(senders: &[Value], has_clients: bool) -> String {
 fn senders_need_no_api_key_and_get_a_buffer_for_their_largest_event() {
     let text = rendered(&with_senders(&[json!({ "path_exact": "/hooks" })], false)).unwrap();
     assert_eq!(ids(&text), [""; 0]);
-    assert!(!text.contains("api_key_auth") && text.contains("limit_bytes: 67108864"), "{text}");
+    assert!(text.contains("disabled: true") && text.contains("limit_bytes: 67108864"), "{text}");
+    assert!(text.contains("v3.ApiKeyAuth"), "other routes need an API key");
+}
+
+#[test]
+fn a_fixed_client_needs_an_api_key() {
+    let text = rendered(&CONFIG.replace(r#""header": "X-Tenant""#, r#""fixed": "shop""#)).unwrap();
+    assert!(text.contains("v3.ApiKeyAuth") && !text.contains("disabled: true"), "{text}");
 }
 
 #[test]

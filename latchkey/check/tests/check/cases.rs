@@ -69,6 +69,10 @@ const CASES: &[Case] = &[
         config["limits"] = json!({ "waiters_max": 0 });
         config["rules"][0]["on_conflict"] = json!({ "wait": {} });
     })),
+    ("key-optional-by-default", |it| it.rule(|rule| {
+        rule["profile"] = json!("stripe");
+        rule["key"] = json!({});
+    })),
     ("endpoint-check", |it| it.rule(|rule| rule["profile"] = json!("events"))),
     ("endpoint-check", |it| it.rule(|rule| {
         rule["source"] = json!("sns");

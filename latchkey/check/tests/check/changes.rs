@@ -66,7 +66,7 @@ const CASES: &[Case] = &[
     ("match: {path_regex: '/(a|b)/\\d+'}", "match: {path_prefix: /a/} | match: {path_prefix: /b/}", &[]),
     ("match: {path_exact: /a, hosts: [a.localhost]}", "match: {path_exact: /A, hosts: ['*.localhost']}", &[]),
     ("", "key: {header: x-key, also: [idempotency-key]}", &[]),
-    ("key: {syntax: strict}", "profile: stripe", &[]),
+    ("key: {syntax: strict}", "profile: stripe, key: {required: false}", &[]),
     ("fingerprint: {host: ignore}", "fingerprint: {previous: [{host: ignore}]}", &[]),
     ("fingerprint: {normalize: [gzip, form]}", "fingerprint: {normalize: [form, gzip]}", &[]),
     ("", "fingerprint: {headers: [x-b], previous: [{}]}", &[]),
