@@ -3,8 +3,12 @@
 //! Envoy sends responses of its own if it cannot reach the upstream, and they look much the same.
 //! So the first question is who sent it. Everything that is not understood is an unknown outcome.
 
+mod advice;
 pub mod challenge;
+mod local;
 pub(crate) mod status;
+
+pub use advice::Advice;
 
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
@@ -53,6 +57,8 @@ pub struct UpstreamResponse<'a> {
     pub outcome: Option<&'a [u8]>,
     /// Whether it asks for a payment first: see [`challenge`].
     pub is_challenge: bool,
+    /// What its headers say about a retry.
+    pub advice: Advice,
     /// The body. In a local reply it is a short text.
     pub body: &'a [u8],
 }
@@ -62,6 +68,8 @@ pub struct UpstreamResponse<'a> {
 pub enum Origin {
     /// The upstream, with this status.
     Upstream(u16),
+    /// A later filter, with this status. It may have done the work in place of the upstream.
+    Filter(u16),
     /// Envoy. The request did not reach the upstream.
     NeverSent,
     /// It is unknown whether the upstream got the request.
@@ -98,6 +106,8 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         Route::Direct => local_text(status, response.body),
         Route::Internal => match response.details {
             Some(details) => by_details(status, details, response.attempts),
+            // A filter need not give details, and Envoy adds no empty header.
+            None if response.attempts == Some(b"0") => local::origin(status, b""),
             // The internal listener itself could not be reached, or its routes do not say.
             None if response.service_time => Origin::Unknown,
             None => local_text(status, response.body),
@@ -108,7 +118,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         Origin::NeverSent if response.redirected => Origin::Unknown,
         // The service's sidecar lost its connection during the request.
         Origin::Upstream(503) if is_reset(response.body) => Origin::Unknown,
-        Origin::Upstream(_) | Origin::NeverSent | Origin::Unknown => origin,
+        Origin::Upstream(_) | Origin::Filter(_) | Origin::NeverSent | Origin::Unknown => origin,
     }
 }
 
@@ -139,7 +149,7 @@ fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
     ];
     match attempts {
         _ if details == b"via_upstream" => Origin::Upstream(status),
-        Some(b"0") => Origin::NeverSent,
+        Some(b"0") => local::origin(status, details),
         Some(b"1") if NEVER_SENT.iter().any(|prefix| details.starts_with(prefix)) => {
             Origin::NeverSent
         }
@@ -169,7 +179,8 @@ fn local_text(status: u16, body: &[u8]) -> Origin {
 
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
-/// The upstream's header comes first, then the rule's statuses, then the usual meaning.
+/// The upstream's header comes first, then the rule's statuses, then the upstream's [`Advice`], then
+/// the usual meaning.
 #[must_use]
 pub fn meaning(
     origin: Origin,
@@ -180,7 +191,7 @@ pub fn meaning(
     let status = match origin {
         Origin::NeverSent => return Meaning::Failed(FailKind::NeverSent),
         Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
-        Origin::Upstream(status) => status,
+        Origin::Upstream(status) | Origin::Filter(status) => status,
     };
     match response.outcome.map(<[u8]>::trim_ascii) {
         Some(b"final") => return Meaning::Final,
@@ -188,11 +199,18 @@ pub fn meaning(
         Some(b"ambiguous") => return Meaning::Failed(FailKind::Ambiguous),
         Some(_) | None => {}
     }
-    let usual = if response.is_challenge {
+    let mut usual = if response.is_challenge {
         Meaning::Failed(FailKind::Retryable)
+    } else if let Origin::Filter(500..) = origin {
+        // A filter often says 503 if its own call to the service has timed out.
+        Meaning::Failed(FailKind::Ambiguous)
     } else {
         status::usual(status, on_ambiguous)
     };
+    // After a redirect, a retry would also go to the first hop, which has not asked for it.
+    if usual == Meaning::Final && !response.redirected && response.advice.asks_again(status) {
+        usual = Meaning::Failed(FailKind::SendAgain);
+    }
     let meaning = statuses.meaning(status).unwrap_or(usual);
     // Even if a later hop did nothing, the hop that redirected may have done the work.
     if response.redirected && meaning != Meaning::Final {
@@ -264,15 +282,50 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_come_to_the_router_was_never_sent() {
+    fn what_envoy_refuses_before_its_router_was_never_sent() {
         for (status, details) in [
             (404, "route_not_found"),
             (429, "local_rate_limited"),
             (403, "rbac_access_denied_matched_policy[none]"),
             (431, "http1.too_many_headers"),
-            (418, "something_new"),
+            (503, "cluster_not_found"),
+            (500, "rate_limiter_error"),
+            (302, "ext_authz_denied"),
+            (200, "direct_response"),
         ] {
             assert_eq!(internal(status, details, "0"), Origin::NeverSent, "{details}");
+        }
+    }
+
+    #[test]
+    fn any_other_response_before_the_router_may_have_done_the_work() {
+        for details in ["lua_response", "ext_authz_denied", "something_new", ""] {
+            assert_eq!(internal(201, details, "0"), Origin::Filter(201), "{details}");
+        }
+        let without_details =
+            UpstreamResponse { status: Some(201), attempts: Some(b"0"), ..saying(None) };
+        assert_eq!(origin(Route::Internal, &without_details), Origin::Filter(201));
+        assert_eq!(internal(408, "stream_idle_timeout", "0"), Origin::Unknown);
+    }
+
+    #[test]
+    fn advice_changes_only_a_rejection_that_would_be_final() {
+        let advice = Advice::of(|name| (name == "x-should-retry").then_some("true"));
+        let advised = UpstreamResponse { advice, ..saying(None) };
+        let redirected = UpstreamResponse { redirected: true, ..advised };
+        for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {
+            for status in 200..=599 {
+                let means =
+                    |it| meaning(Origin::Upstream(status), it, policy, &Statuses::default());
+                let usual = status::usual(status, policy);
+                if usual == Meaning::Final {
+                    assert_eq!(means(&redirected), Meaning::Final, "{status}");
+                }
+                let is_rejection = usual == Meaning::Final && (400..500).contains(&status);
+                let wanted =
+                    if is_rejection { Meaning::Failed(FailKind::SendAgain) } else { usual };
+                assert_eq!(means(&advised), wanted, "{status}");
+            }
         }
     }
 

@@ -15,7 +15,7 @@ pub mod ours {
     pub const STATUS: &str = "idempotency-status";
     /// The derived key, to the upstream.
     pub const KEY: &str = crate::key::KEY_HEADER;
-    /// The derived key where [`KEY`] has the client's own, to the upstream.
+    /// The derived key where [`KEY`] has the client's own or is left out, to the upstream.
     pub const OPERATION: &str = "idempotency-operation";
     /// The execution's number, to the upstream.
     pub const ATTEMPT: &str = "idempotency-attempt";
@@ -63,6 +63,15 @@ pub const RETRY_CONTROLS: [&str; 6] = [
     "x-envoy-hedge-on-per-try-timeout",
     "x-envoy-upstream-rq-per-try-timeout-ms",
 ];
+
+/// If a reused connection fails, Go's `net/http` sends a request again that has one of these headers
+/// and no body (`isReplayable` in its `request.go`). So do Caddy, Traefik and `httputil.ReverseProxy`.
+///
+/// No way to send the headers anyway is safe for all services. Go does not repeat an empty body in
+/// chunks, but `FastCGI` gateways answer it with 411 or hang (caddyserver/caddy#6637), and Python's
+/// `http.server` reads the last chunk as the next request. If `Connection` names the header, every
+/// proxy removes it. So a rule has to choose [`UpstreamKey::Operation`].
+pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
 
 /// Makes Envoy's router send a request once. It overrides the route's policy, and hedged tries
 /// count as retries.
@@ -206,6 +215,11 @@ pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
         return keeps_key(key);
     }
+    is_end_to_end(name)
+}
+
+/// Whether the request header `name` is for the upstream, and not for Envoy or Latchkey.
+fn is_end_to_end(name: &str) -> bool {
     !(name.starts_with(':')
         || name == "accept-encoding"
         || name == "content-length"
@@ -231,12 +245,58 @@ pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
 
 /// A sender of events can sign an `Idempotency-Key` that the rule does not read.
 fn is_key(name: &str, key: &KeyRule) -> bool {
-    name == ours::KEY || key.headers.iter().any(|header| header == name)
+    name == ours::KEY || key.headers.iter().any(|header| header == name) || is_withheld(name, key)
+}
+
+/// Whether the rule keeps the header `name` from the upstream, so that no proxy repeats the request.
+fn is_withheld(name: &str, key: &KeyRule) -> bool {
+    key.upstream == UpstreamKey::Operation && REPEATED_BY_GO.contains(&name)
+}
+
+/// The headers that give the upstream the `derived` key. `client_key` has the client's own key headers.
+///
+/// A service that removes duplicates by `PayPal-Request-Id` needs the key there too. The id of an event
+/// stays as it is: it means something to the service, and its sender signs it.
+#[must_use]
+pub fn with_derived_key(
+    rule: &Rule,
+    derived: &str,
+    client_key: &[(String, String)],
+) -> Vec<(String, String)> {
+    let standard: &[&str] = match rule.key.upstream {
+        UpstreamKey::Derived => &[ours::KEY],
+        UpstreamKey::Operation => &[ours::OPERATION],
+        // The key's first attempt ran before the rule changed, under one of the other two.
+        UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
+    };
+    let mut headers: Vec<_> =
+        standard.iter().map(|name| ((*name).to_owned(), derived.to_owned())).collect();
+    let mut add = |name: &String, value: &str| {
+        let is_new = headers.iter().all(|(other, _)| other != name);
+        if is_new && is_end_to_end(name) && !is_withheld(name, &rule.key) {
+            headers.push((name.clone(), value.to_owned()));
+        }
+    };
+    if rule.is_for_events() {
+        client_key.iter().for_each(|(name, id)| add(name, id));
+        return headers;
+    }
+    if let Some(preferred) = rule.key.headers.first() {
+        add(preferred, derived);
+    }
+    for (name, _) in client_key {
+        // An attempt before a change has shown the upstream the derived key in the old header.
+        let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
+        if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
+            add(name, derived);
+        }
+    }
+    headers
 }
 
 fn keeps_key(key: &KeyRule) -> bool {
     match key.upstream {
-        UpstreamKey::Derived => false,
+        UpstreamKey::Derived | UpstreamKey::Operation => false,
         UpstreamKey::Client => true,
     }
 }

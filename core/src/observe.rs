@@ -66,13 +66,15 @@ pub struct Comparison {
 /// A request ran if it succeeded, or if there is no response. An error may hide a success, but usually
 /// the request did not run.
 pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'_>, rule: &Rule) {
-    if response.attempts.is_none_or(|attempts| attempts.is_empty() || attempts == b"0") {
+    let origin = origin(Route::Internal, response);
+    let is_unsent =
+        response.attempts.is_none_or(|attempts| attempts.is_empty() || attempts == b"0");
+    if is_unsent && !matches!(origin, Origin::Filter(_)) {
         return;
     }
-    let origin = origin(Route::Internal, response);
     let on_ambiguous = rule.terms.on_ambiguous;
     match meaning(origin, response, on_ambiguous, &rule.statuses) {
-        Meaning::Failed(FailKind::NeverSent | FailKind::Retryable) => return,
+        Meaning::Failed(FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain) => return,
         Meaning::Failed(FailKind::Ambiguous) => {
             // Only an attached execution ends if its client hangs up.
             let hung_up = response.details.is_some_and(|it| it.starts_with(b"downstream_"));
@@ -81,7 +83,7 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
         }
         Meaning::Final => observation.status = response.status.map_or(0, u32::from),
     }
-    observation.failed = matches!(origin, Origin::Upstream(400..));
+    observation.failed = matches!(origin, Origin::Upstream(400..) | Origin::Filter(400..));
     // After an error, only a key can keep a retry from running.
     let has_key = !observation.fingerprint.is_empty();
     observation.ran = !observation.failed || has_key && !observation.may_rerun;
@@ -251,6 +253,10 @@ mod tests {
         assert_eq!(outcome(&hold, 504, "response_timeout", "1"), ran);
         assert_eq!(outcome(&again, 504, "response_timeout", "1"), [true, false, true]);
         assert_eq!(outcome(&hold, 503, "no_healthy_upstream", "1"), nothing);
+        assert_eq!(outcome(&hold, 423, "via_upstream", "1"), nothing);
+        assert_eq!(outcome(&hold, 404, "route_not_found", "0"), nothing);
+        assert_eq!(outcome(&hold, 201, "lua_response", "0"), ran);
+        assert_eq!(outcome(&hold, 503, "lua_response", "0"), failed);
     }
 
     #[test]

@@ -166,6 +166,8 @@ pub enum FailKind {
     NeverSent,
     /// The upstream says that it did nothing and may be asked again.
     Retryable,
+    /// The upstream asks for the same request again. It may have done a part of the work.
+    SendAgain,
     /// It may have been executed, or may still be running.
     Ambiguous,
 }

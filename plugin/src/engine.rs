@@ -40,7 +40,7 @@ mod waiting;
 use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::classify::challenge::is_challenge;
-use latchkey_core::classify::{Route, UpstreamResponse};
+use latchkey_core::classify::{Advice, Route, UpstreamResponse};
 use latchkey_core::config::{AnswerWhen, Config, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::link::RoundTrip;
@@ -604,6 +604,7 @@ impl CallResult {
                     service_time: first(latchkey_core::classify::SERVICE_TIME_HEADER).is_some(),
                     outcome: first(latchkey_core::classify::OUTCOME_HEADER),
                     is_challenge: *status == Some(402) && is_challenge(headers, body),
+                    advice: Advice::of(first),
                     body,
                 }
             }

@@ -524,7 +524,7 @@ fn send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send 
 #[must_use]
 pub fn derives_key(rule: &Rule) -> bool {
     match rule.key.upstream {
-        UpstreamKey::Derived => true,
+        UpstreamKey::Derived | UpstreamKey::Operation => true,
         UpstreamKey::Client => false,
     }
 }

@@ -36,6 +36,7 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
         444 | 460 | 499 => UNKNOWN,
         // HTTP: successes, redirects and rejections. Also the rejections of Laravel (419), Twitter
         // (420), Shopify (430), IIS (440, 449), AWS (463), nginx (494 to 497) and Esri (498).
+        // Some of them ask for the same request again: see `advice`.
         200..=498 => FINAL,
         // HTTP: the server does not support such a request.
         501 | 505 | 510 => FINAL,

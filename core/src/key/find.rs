@@ -5,6 +5,7 @@ use sha2::{Digest as _, Sha256};
 use super::field::{self, Field, FieldError};
 use super::{Key, KeyError, checked, parse, printable};
 use crate::config::{KeyRule, Part};
+use crate::headers::ours;
 use crate::identity::framed_digest;
 
 /// The longest label, in bytes.
@@ -72,7 +73,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 .map(|text| checked(printable(text.as_bytes())?, rule.length_max))
                 .transpose()?,
             None => {
-                let lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
+                let mut lines: Vec<_> =
+                    rule.headers.iter().flat_map(|name| self.lines(name)).collect();
+                // A Latchkey in front of this one puts its derived key into several headers.
+                if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
+                    lines.dedup();
+                }
                 parse(&lines, rule.syntax, rule.length_max)?
             }
         };

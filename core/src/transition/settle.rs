@@ -91,7 +91,9 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
         State::InProgress { .. } => end(record, fail, env),
         State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
             match fail.kind {
-                FailKind::NeverSent | FailKind::Retryable => end(record, fail, env),
+                FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => {
+                    end(record, fail, env)
+                }
                 FailKind::Ambiguous => Step::unchanged(Some(record), Reply::Settled),
             }
         }
@@ -115,6 +117,12 @@ fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
             if last_status.is_some_and(may_hide_success) {
                 record.note_effect();
             }
+            false
+        }
+        // The upstream wants the retry, but has not said that another request may take the key.
+        FailKind::SendAgain => {
+            record.sent = record.sent.saturating_sub(1);
+            record.note_effect();
             false
         }
         FailKind::Ambiguous if record.holds_on_ambiguous() => {

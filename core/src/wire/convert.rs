@@ -131,7 +131,7 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
 fn encode_fail(fail: Fail) -> wire::Fail {
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
-        FailKind::Retryable => wire::FailKind::Retryable,
+        FailKind::Retryable | FailKind::SendAgain => wire::FailKind::Retryable,
         FailKind::Ambiguous => wire::FailKind::Ambiguous,
     };
     wire::Fail {
@@ -142,6 +142,7 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         status: fail.status.map_or(0, u32::from),
         retry_after_us: fail.retry_after_us,
         subject: Some(encode_subject(fail.subject)),
+        send_again: fail.kind == FailKind::SendAgain,
     }
 }
 
@@ -149,6 +150,7 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
     let kind = match fail.kind() {
         wire::FailKind::Unspecified => return Err(WireError::OutOfRange("kind")),
         wire::FailKind::NeverSent => FailKind::NeverSent,
+        wire::FailKind::Retryable if fail.send_again => FailKind::SendAgain,
         wire::FailKind::Retryable => FailKind::Retryable,
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };

@@ -219,6 +219,9 @@ pub struct Fail {
     pub retry_after_us: u64,
     #[prost(message, optional, tag = "7")]
     pub subject: ::core::option::Option<Subject>,
+    /// With a retryable kind: only the same request may run again. Older servers reject unknown kinds.
+    #[prost(bool, tag = "15")]
+    pub send_again: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fingerprint {

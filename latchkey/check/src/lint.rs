@@ -79,6 +79,9 @@ lints! {
          one would.";
     StateFailurePasses = ("state-failure-passes", Note):
         "While the state is unreachable, retries are executed again, unguarded.";
+    ProxyRepeats = ("proxy-repeats", Warning):
+        "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no body. \
+         If one stands before your service, a payment can run twice.";
     HostCompared = ("host-compared", Note):
         "A client that retries at another host gets an error instead of its response.";
     RpcIdCompared = ("rpc-id-compared", Note):

@@ -1,6 +1,7 @@
 //! Mistakes in the filter's rules.
 
 mod effect;
+mod proxies;
 
 use latchkey_core::config::{
     ClientName, ClientRule, Config, Execute, ExecuteTo, Host, KeyScope, Match, MissingClient,
@@ -51,6 +52,7 @@ pub(crate) fn check(
             found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
         }
         endpoint_check(rule, &place, found);
+        proxies::check(rule, &place, found);
         if rule.on_state_failure == OnStateFailure::Pass {
             let what = "requests pass unguarded while the state is unreachable";
             let instead =

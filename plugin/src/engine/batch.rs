@@ -219,7 +219,7 @@ impl Engine {
 fn read(answer: CallResult) -> Result<RawReply, (Lost, String)> {
     let lost = match origin(Route::Direct, &answer.classified()) {
         Origin::NeverSent => Lost::NeverSent,
-        Origin::Upstream(_) | Origin::Unknown => Lost::Unknown,
+        Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => Lost::Unknown,
     };
     match answer {
         CallResult::NotDispatched => Err((

@@ -68,7 +68,7 @@ impl Execution {
             (Meaning::Final, Some(status)) => completed(status, &headers, body, rule, held),
             (Meaning::Final, None) => unknown(None, again, rule),
             (Meaning::Failed(kind), status) => match (origin, status) {
-                (Origin::Upstream(status), _) => {
+                (Origin::Upstream(status) | Origin::Filter(status), _) => {
                     passed_on(kind, status, &headers, body, rule, held)
                 }
                 (Origin::NeverSent, Some(status)) if status != 503 => {
@@ -156,7 +156,7 @@ fn passed_on(
     let (status, retry_after_us) = match kind {
         // A route of Envoy can redirect too, and the client needs no budget to follow it.
         FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
-        FailKind::Retryable | FailKind::Ambiguous => {
+        FailKind::Retryable | FailKind::SendAgain | FailKind::Ambiguous => {
             let max_s = rule.retry.retry_after_max_s;
             (Some(status), responses::retry_after_us(status, headers, max_s, held.since))
         }

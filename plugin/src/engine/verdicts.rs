@@ -2,7 +2,7 @@
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::{Candidate, Secret};
-use latchkey_core::headers::{NOT_ENCODED, SENT_ONCE, ours};
+use latchkey_core::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
 use latchkey_core::operation::{Claim, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::wire::OperationResult;
@@ -276,15 +276,20 @@ impl Execution {
                     remove.extend(client_key.iter().map(|(name, _)| name.clone()))
                 }
             }
-            ours.extend(client_key.into_iter().filter(|_| !derives));
+            ours.extend(client_key.iter().filter(|_| !derives).cloned());
         }
-        let key = if derives { ours::KEY } else { ours::OPERATION };
-        ours.push((key.to_owned(), ticket.candidate.derived_key.clone()));
+        let derived_key = &ticket.candidate.derived_key;
+        if derives {
+            ours.extend(with_derived_key(rule, derived_key, &client_key));
+        } else {
+            ours.push((ours::OPERATION.to_owned(), derived_key.clone()));
+        }
         ours.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
         // For the router behind the filter, or that of the call.
         ours.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
         match (send, &rule.execute) {
             (Send::Detached { mut headers, body }, Execute::Detached { timeout_ms, .. }) => {
+                headers.retain(|(name, _)| ours.iter().all(|(own, _)| own != name));
                 headers.extend(ours);
                 let call = Call { cluster, headers, body, timeout_ms: *timeout_ms };
                 Some(Command::CallUpstream { execution: id, call })

@@ -129,7 +129,7 @@ async fn rejections_and_successes_are_final() {
         for book in [HOLDS, REEXECUTES] {
             for status in [
                 200, 201, 202, 203, 204, 205, 301, 302, 303, 304, 307, 308, 400, 402, 404, 405,
-                406, 409, 410, 412, 413, 415, 422, 423, 428, 440, 451, 463, 494, 501, 505, 510,
+                406, 409, 410, 412, 413, 415, 420, 422, 424, 430, 451, 463, 501, 505, 510,
             ] {
                 let trial = Trial::new(act, upstream, book, (status, &[]));
                 trial.is_final().await.with_context(|| trial.name.clone())?;

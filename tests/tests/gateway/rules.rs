@@ -388,8 +388,11 @@ async fn a_key_can_be_in_any_key_header_but_only_in_one() {
                 }
             }
             let keys = keys_received(upstream, name)?;
-            ensure!(keys.len() == 1 && keys[0].0 == "idempotency-key", "{keys:?}");
+            let mut wanted = vec!["idempotency-key", first];
+            wanted.dedup();
+            ensure!(keys.iter().map(|(header, _)| header).eq(wanted), "{keys:?}");
             ensure!(keys[0].1.len() == 36 && keys[0].1 != *name, "{keys:?}");
+            ensure!(keys.iter().all(|(_, key)| *key == keys[0].1), "{keys:?}");
         }
         let none = act.send(&Request::post(&path("payments", "none"))).await?;
         check_problem(&none, 400, MISSING)?;

@@ -154,7 +154,7 @@ rules[0].key.also[0]: is empty
 rules[0].key.also: has 33 entries; at most 32 are allowed
 rules[0].key.length_max: 0 is out of range; it must be from 1 to 1024
 rules[0].key.header: has 129 bytes; at most 128 are allowed
-rules[0].key.upstream: unknown variant `both`, expected `derived` or `client` at line 1 column 147
+rules[0].key.upstream: unknown variant `both`, expected one of `derived`, `operation`, `client` at line 1 column 147
 rules[0].key.syntax: unknown variant `odd`, expected one of `strict`, `lenient`, `opaque`, `any` at line 1 column 144
 "#);
 }

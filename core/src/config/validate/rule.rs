@@ -120,7 +120,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         // A key must not expire before its raised lease.
         ttl_us: lease_us.max(raw.ttl_s * 1_000_000),
         held_ttl_us: lease_us.max(raw.held_ttl_s * 1_000_000),
-        derives_key: Some(raw.key.upstream == UpstreamKey::Derived),
+        derives_key: Some(raw.key.upstream != UpstreamKey::Client),
         second_person: raw.second_person,
     })
 }

@@ -299,7 +299,7 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
             let Reply::Fenced(verdict) = store.fail(&first, kind) else { panic!("not fenced") };
             match end {
                 FailKind::Ambiguous => assert_eq!(verdict, Verdict::Held { last_status: None }),
-                FailKind::Retryable | FailKind::NeverSent => {
+                FailKind::Retryable | FailKind::SendAgain | FailKind::NeverSent => {
                     assert_eq!(verdict, Verdict::RetryLater { after_us: 0 });
                 }
             }

@@ -43,6 +43,7 @@ const CASES: &[Case] = &[
         rule["key"]["required"] = json!(false);
         rule["on_state_failure"] = json!("pass");
     })),
+    ("proxy-repeats", |it| it.rule(|rule| rule["key"] = json!({ "header": "paypal-request-id" }))),
     ("host-compared", |it| it.configure(|config| {
         config["on_unmatched"] = json!("reject");
         config["rules"][0]["match"]["hosts"] = json!(["127.0.0.1", "127.0.0.2"]);

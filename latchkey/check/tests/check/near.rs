@@ -20,6 +20,24 @@ fn route_first(it: &mut Bootstrap, listener: usize, route: Value) {
 }
 
 #[test]
+fn a_rule_may_add_no_header_that_makes_a_proxy_repeat_a_payment() {
+    for key in [
+        json!({ "header": "paypal-request-id", "upstream": "operation" }),
+        json!({ "header": "paypal-request-id", "upstream": "client" }),
+        json!({ "header": "x-idempotency-key" }),
+        json!({ "parts": ["x-shop", "body:id"] }),
+    ] {
+        clean(|it| it.rule(|rule| rule["key"] = key.clone()));
+    }
+    clean(|it| {
+        it.rule(|rule| {
+            rule["key"] = json!({ "header": "paypal-request-id" });
+            rule["on_ambiguous"] = json!("reexecute");
+        });
+    });
+}
+
+#[test]
 fn listeners_can_be_needed() {
     let plain = |it: &mut Bootstrap| remove(it.route(1, "route"), "prefix_rewrite");
     clean(|it| {

@@ -3,7 +3,7 @@
 //! The filter copies the body while it passes, and reports the request after its response. It holds
 //! nothing up. If there is no room, or the server is away, a report is dropped and counted.
 
-use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER, UpstreamResponse};
+use latchkey_core::classify::{ATTEMPTS_HEADER, Advice, DETAILS_HEADER, UpstreamResponse};
 use latchkey_core::config::Rule;
 use latchkey_core::observe::note_outcome;
 use latchkey_core::problem::Problem;
@@ -68,7 +68,14 @@ impl Stream {
         };
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
+        // Each header costs a call to Envoy, and only a rejection's advice counts.
+        let advice = if let Some(400..=499) = status {
+            Advice::of(|name| self.host.property(&["response", "headers", name]))
+        } else {
+            Advice::default()
+        };
         let response = UpstreamResponse {
+            advice,
             status: status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0),
             details: value(DETAILS_HEADER),
             attempts: value(ATTEMPTS_HEADER),

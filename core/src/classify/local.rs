@@ -1,0 +1,98 @@
+//! Who has answered a request that Envoy's router has not sent.
+//!
+//! Envoy's own refusals do no work. But a filter that runs your code, such as Lua, Wasm or
+//! `ext_proc`, can call the service itself and then respond. Such filters choose their own
+//! `%RESPONSE_CODE_DETAILS%`, so everything that is not listed here may have done the work.
+//!
+//! The names are those of Envoy 1.40: see "Response Code Details" in its manual, and the calls of
+//! `sendLocalReply` in `source/extensions/filters/http`.
+
+use super::Origin;
+
+/// How the details of Envoy's own refusals begin.
+const REFUSALS: &[&str] = &[
+    // The route leads to no service.
+    "route_not_found",
+    "route_configuration_not_found",
+    "filter_chain_not_found",
+    "cluster_not_found",
+    "no_cluster",
+    "no_healthy_upstream",
+    "maintenance_mode",
+    "direct_response",
+    "cors_response",
+    "health_check_",
+    "dns_resolution_failure",
+    "dns_cache_overflow",
+    // Envoy cannot read or forward the request.
+    "http.",
+    "http1.",
+    "http2.",
+    "http3.",
+    "uhv.",
+    "low_version",
+    "upgrade_failed",
+    "missing_host_header",
+    "missing_path_rejected",
+    "invalid_path",
+    "absolute_path_rejected",
+    "path_normalization_failed",
+    "query_missing_content_type",
+    "rejecting_because_detection_failed",
+    "request_headers_failed_strict_check",
+    "request_payload_too_large",
+    "filter_removed_required_request_headers",
+    "early_grpc_json_",
+    "grpc_json_transcode_failure",
+    "failed_to_inject_credential",
+    // The client has no permission.
+    "rbac_access_denied",
+    "ext_authz_",
+    "jwt_authn_access_denied",
+    "csrf_origin_mismatch",
+    "oauth.",
+    "missing_api_key",
+    "unknown_api_key",
+    "client_not_allowed",
+    "no_credential_for_basic_auth",
+    "invalid_scheme_for_basic_auth",
+    "invalid_format_for_basic_auth",
+    "invalid_credential_for_basic_auth",
+    // A limit is reached.
+    "local_rate_limited",
+    "request_rate_limited",
+    "rate_limited_by_quota",
+    "rate_limiter_error",
+    "denied_by_admission_control",
+    "reached_concurrency_limit",
+    "dynamic_forward_proxy_pending_request_overflow",
+    "overload",
+    "drop_overload",
+    "unconditional_drop_overload",
+    "fault_filter_abort",
+];
+
+/// How the details begin if Envoy gave up on the request. A filter may still wait for its own call.
+const INTERRUPTIONS: &[&str] = &[
+    "stream_idle_timeout",
+    "request_overall_timeout",
+    "max_duration_timeout",
+    "duration_timeout",
+    "downstream_",
+    "response_payload_too_large",
+    "wasm_fail_stream",
+];
+
+/// Who has sent a response with this `status` and these `details`.
+pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
+    let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
+    // An authorization service runs your code too, and Envoy passes its 201 on as a denial.
+    let is_authorizers_success = details == b"ext_authz_denied" && status < 300;
+    if is_in(REFUSALS) && !is_authorizers_success {
+        Origin::NeverSent
+    } else if is_in(INTERRUPTIONS) {
+        Origin::Unknown
+    } else {
+        Origin::Filter(status)
+    }
+}

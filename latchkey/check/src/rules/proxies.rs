@@ -1,0 +1,30 @@
+//! Whether a header that the gateway adds lets a proxy behind it repeat a request.
+
+use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
+use latchkey_core::headers::REPEATED_BY_GO;
+use latchkey_core::record::OnAmbiguous;
+
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+/// If the client sends such a header itself, the proxy repeats its request without Latchkey too.
+/// Envoy's configuration does not show a proxy, so a finding for all those rules would help nobody.
+pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    let holds = rule.terms.on_ambiguous == OnAmbiguous::Hold;
+    if holds && rule.key.upstream == UpstreamKey::Derived && is_in_other_headers(&rule.key) {
+        let what = format!(
+            "the rule `{}` adds `Idempotency-Key` to requests that have their key in another header",
+            rule.name
+        );
+        let instead =
+            r#"`"upstream": "operation"` in `key`, unless your service needs `Idempotency-Key`"#;
+        found.add(Lint::ProxyRepeats, place(".key"), what, instead);
+    }
+}
+
+/// Whether a request can have a key without a body, and without a header that Go knows.
+fn is_in_other_headers(key: &KeyRule) -> bool {
+    let is_other = |name: &String| !REPEATED_BY_GO.contains(&name.as_str());
+    let is_other_part = |part: &Part| matches!(part, Part::Header(name) if is_other(name));
+    key.headers.iter().any(is_other) || key.forms.iter().any(|form| form.iter().all(is_other_part))
+}
