@@ -141,8 +141,8 @@ spec:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
               stat_prefix: latchkey_execute
-              # Keep this above every rule's execute.timeout_ms.
-              stream_idle_timeout: 60s
+              # The filter ends each call itself, after the rule's execute.timeout_ms and listen_ms.
+              stream_idle_timeout: 0s
               # The first listener adds a few headers.
               max_request_headers_kb: 96
               common_http_protocol_options: { max_headers_count: 200 }
@@ -154,7 +154,7 @@ spec:
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
                   mutations:
-                    # One claim is one request, and only the rule's execute.timeout_ms ends it. These
+                    # One claim is one request, and only the filter ends it. These
                     # override the retry policies and timeouts of all routes.
                     request_mutations:
                     - append: { header: { key: x-envoy-max-retries, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }

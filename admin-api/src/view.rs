@@ -94,6 +94,7 @@ impl View {
             created_at_us: record.created_at.0,
             changed_at_us: record.changed_at.0,
             lease_left_us: self.lease_left_us(record),
+            listening_until_us: record.listening.until(self.moment.now).map(|until| until.0),
             fence: record.fence.0,
             revision: record.revision,
             key_prefix: super::deprecated::key_prefix(&subject.key),

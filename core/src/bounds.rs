@@ -27,6 +27,10 @@ pub(crate) const TTL_MAX_S: u64 = 90 * 24 * 60 * 60;
 pub(crate) const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
 /// An hour.
 pub(crate) const EXECUTE_TIMEOUT_MAX_MS: u32 = 60 * 60 * 1_000;
+/// Five minutes: queues of application servers and calls to providers end within that time.
+pub(crate) const LISTEN_DEFAULT_MS: u32 = 5 * 60 * 1_000;
+/// An hour.
+pub(crate) const LISTEN_MAX_MS: u32 = 60 * 60 * 1_000;
 /// A completion carries the body in one state request, which is capped at 4 MiB.
 pub(crate) const RESPONSE_BODY_MAX_BYTES: u32 = 3 * 1024 * 1024;
 /// Envoy's call-outs return up to 32 MiB. The VM keeps whole requests in memory.

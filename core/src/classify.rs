@@ -59,6 +59,8 @@ pub struct UpstreamResponse<'a> {
     pub is_challenge: bool,
     /// What its headers say about a retry.
     pub advice: Advice,
+    /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
+    pub follows_unknown: bool,
     /// The body. In a local reply it is a short text.
     pub body: &'a [u8],
 }
@@ -207,8 +209,12 @@ pub fn meaning(
     } else {
         status::usual(status, on_ambiguous)
     };
+    // The service may still be working on the earlier attempt. It says so with 409 (the draft, §2.7),
+    // or with 423. That is not the operation's result, whatever its headers advise.
+    let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
     // After a redirect, a retry would also go to the first hop, which has not asked for it.
-    if usual == Meaning::Final && !response.redirected && response.advice.asks_again(status) {
+    let asks_again = !response.redirected && response.advice.asks_again(status);
+    if usual == Meaning::Final && (is_still_running || asks_again) {
         usual = Meaning::Failed(FailKind::SendAgain);
     }
     let meaning = statuses.meaning(status).unwrap_or(usual);

@@ -94,6 +94,8 @@ pub struct Limits {
     pub waiters_max: u32,
     /// How much of what others leave free one client can hold, in percent.
     pub client_percent: u32,
+    /// Calls that may stay open after their timeout. It applies to all workers together.
+    pub listening_max: u32,
 }
 
 /// The path of an error that concerns no single field.

@@ -33,6 +33,7 @@ pub mod hex;
 pub mod identity;
 pub mod key;
 pub mod link;
+pub mod listening;
 pub mod mark;
 pub mod observe;
 pub mod operation;

@@ -101,6 +101,7 @@ impl Claim {
             terms,
             subject: self.subject.clone(),
             gateway: self.gateway.clone(),
+            is_late: false,
         }
     }
 }
@@ -125,6 +126,17 @@ pub struct Ticket {
     pub subject: Subject,
     /// Which gateway runs it.
     pub gateway: String,
+    /// Whether the execution has timed out, and now brings the upstream's late answer.
+    pub is_late: bool,
+}
+
+impl Ticket {
+    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this
+    /// one, and a release resets it.
+    #[must_use]
+    pub const fn follows_unknown(&self) -> bool {
+        self.sent > 1
+    }
 }
 
 /// The end of an execution without a final outcome.
@@ -144,6 +156,22 @@ pub struct Fail {
     pub retry_after_us: u64,
     /// How operators identify the key.
     pub subject: Subject,
+    /// Whether this report is the execution's only one, its timeout, or its late answer.
+    pub timing: Timing,
+}
+
+/// An execution that times out reports twice: first the timeout, and then the upstream's late answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timing {
+    /// The call to the upstream is over, and nothing follows this report.
+    InTime,
+    /// The execution has timed out, but the gateway still listens for the upstream's answer.
+    TimedOut {
+        /// How much longer the gateway listens, in µs.
+        listens_us: u64,
+    },
+    /// The call ended while the gateway listened.
+    Late,
 }
 
 impl FilterEvent {
@@ -207,9 +235,9 @@ pub enum Reply {
     Claimed(Claimed),
     /// To a claim: do not.
     Refused(Verdict),
-    /// To a claim: a budget must pay first. The same claim without a budget succeeds. A filter that
-    /// gets this asks again in a call for retries.
-    Unpaid,
+    /// To a claim: these of its budgets must pay first. The same claim without a budget succeeds. A
+    /// filter gets this reply without the budgets, and asks again in a call for retries.
+    Unpaid(Budget),
     /// To a claim: it would run, but the store has lost data, so it may have run before.
     Suspended,
     /// To a claim: nothing was decided. Claim again like this.

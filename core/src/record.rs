@@ -15,6 +15,7 @@
 
 use crate::fingerprint::Candidate;
 use crate::identity::{Identity, framed_digest};
+use crate::listening::Listening;
 use crate::time::StoreTime;
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
@@ -223,6 +224,8 @@ pub struct Record {
     pub state: State,
     /// `None` if the record was restored, or an older version wrote it. Then the key stays with its request.
     pub trail: Option<Trail>,
+    /// The executions that have timed out, and whose late answer may still come.
+    pub listening: Listening,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.

@@ -19,7 +19,9 @@
 //! * The number of **attempts** is limited.
 //! * A request that **waited** for a failed execution does not start the next one.
 //! * A re-execution under a budget is **paid** before it is claimed. Otherwise nothing changes.
-//! * A **late** success counts if nothing else is running or known.
+//! * A success **after a lost lease** counts if nothing else is running or known.
+//! * A **late answer**, which comes after the timeout, decides the key as if it had come in time.
+//! * A **late success** also counts while a later attempt runs.
 //! * If a record is held only because its lease was lost, its **owner can return**.
 //! * Only records **at rest** can be deleted, so that a fence never falls.
 //! * **Replies are current**: without a write, the store must have just returned the record.
@@ -29,6 +31,7 @@
 
 mod claim;
 mod handover;
+mod late;
 pub mod names;
 mod operator;
 mod settle;
@@ -40,8 +43,9 @@ pub use operator::REST_US;
 
 use crate::counter::{Counter, Counts};
 use crate::identity::Identity;
+use crate::listening::Listening;
 use crate::mark::Mark;
-use crate::operation::{Event, FilterEvent, Reply, Verdict};
+use crate::operation::{Event, FilterEvent, Reply, Timing, Verdict};
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
@@ -75,6 +79,8 @@ pub(crate) enum Safeguard {
     OwnLeaseByRecord,
     AttemptsLimited,
     LateSuccessKept,
+    LateAnswerDecides,
+    LateSuccessOvertakes,
     OwnerReturns,
     DeletedAtRest,
     RepliesAreCurrent,
@@ -104,8 +110,16 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         Event::Filter { event: FilterEvent::Renew(ticket), .. } => {
             settle::renew(record, ticket, env)
         }
+        Event::Filter { event: FilterEvent::Complete { ticket, outcome }, .. }
+            if ticket.is_late =>
+        {
+            late::complete(record, ticket, outcome, env)
+        }
         Event::Filter { event: FilterEvent::Complete { ticket, outcome }, .. } => {
             settle::complete(record, ticket, outcome, env)
+        }
+        Event::Filter { event: FilterEvent::Fail(fail), .. } if fail.timing == Timing::Late => {
+            late::fail(record, fail, env)
         }
         Event::Filter { event: FilterEvent::Fail(fail), .. } => settle::fail(record, fail, env),
         Event::Operator { seen, event } => operator::apply(record, *seen, event, env),
@@ -215,6 +229,7 @@ impl Record {
         if let State::Completed { .. } = state {
             // The key decrypts the outcome, and is no longer needed.
             self.subject.key = String::new();
+            self.listening = Listening::default();
         }
         self.state = state;
         self.revision = self.revision.saturating_add(1);

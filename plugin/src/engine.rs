@@ -13,6 +13,8 @@
 //!     patience over: answered 503, abandoning --acknowledged--> gone
 //! ```
 //!
+//! After a timeout, an execution can go on [`listening`] for the upstream's answer.
+//!
 //! Calls to the state carry many operations (**group commit**). The next ones gather while a call
 //! is under way.
 //!
@@ -32,6 +34,7 @@ mod execution;
 mod held;
 mod lanes;
 mod large;
+mod listening;
 mod pacing;
 mod settle;
 mod verdicts;
@@ -56,6 +59,7 @@ pub use held::{Held, Ledger};
 use clock::ClockEstimate;
 use execution::{Execution, Need, Op, Stage};
 use lanes::Batch;
+use listening::Allowance;
 use settle::HeldResponse;
 use waiting::Waits;
 
@@ -260,6 +264,7 @@ pub struct Engine {
     round_trip: RoundTrip,
     waits: Waits,
     held: Ledger,
+    allowance: Allowance,
     next_id: u64,
     last_call_us: Option<u64>,
     last_warning_us: Option<u64>,
@@ -286,6 +291,7 @@ impl Engine {
             round_trip: RoundTrip::default(),
             waits: Waits::default(),
             held: Ledger::default(),
+            allowance: Allowance::default(),
             next_id: 0,
             last_call_us: None,
             last_warning_us: None,
@@ -310,7 +316,7 @@ impl Engine {
     /// Requests that are claimed, executed or settled now.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
-        self.executions.len()
+        self.executions.len().saturating_sub(self.executions_listening())
     }
 
     /// The stream that waits for `execution`.
@@ -363,7 +369,7 @@ impl Engine {
                     self.state_answered(batch, answer, now_us, &mut out);
                 }
                 Input::UpstreamAnswered { execution, answer } => {
-                    self.upstream_answered(execution, answer, true, now_us, &mut out);
+                    self.call_ended(execution, answer, now_us, &mut out);
                 }
                 Input::Responded { execution, answer, whole, held } => {
                     if !held {
@@ -448,22 +454,35 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         let patience_us = self.patience_us();
+        let Some(held) = self.hold_response(id, &answer, whole, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         // Only a request that was sent can have an outcome.
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         let answer_by_us = now_us.saturating_add(patience_us);
-        let more = Held { executions: 0, bytes: answer.bytes() };
-        let room = self.held.has_room(execution.client(), more, &self.config.limits);
-        // If the claim is lost, another execution may own the key. Then the record decides.
-        let early = rule.store.answer == AnswerWhen::AtOnce && execution.has_claim(now_us);
-        let held = HeldResponse { whole, room, early, since: self.clock.at(now_us).map(StoreTime) };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
         execution.settle(rule, answer, held, answer_by_us, out);
         recount(&mut self.held, execution);
         if let Op::Idle = execution.op {
             self.enqueue(id, None, now_us);
         }
+    }
+
+    /// How execution `id` can hold the upstream's `answer`.
+    fn hold_response(
+        &self,
+        id: u64,
+        answer: &CallResult,
+        whole: bool,
+        now_us: u64,
+    ) -> Option<HeldResponse> {
+        let execution = self.executions.get(&id)?;
+        let rule = self.config.rules.get(execution.rule)?;
+        let more = Held { executions: 0, bytes: answer.bytes() };
+        let room = self.held.has_room(execution.client(), more, &self.config.limits);
+        // If the claim is lost, another execution may own the key. Then the record decides.
+        let early = rule.store.answer == AnswerWhen::AtOnce && execution.has_claim(now_us);
+        Some(HeldResponse { whole, room, early, since: self.clock.at(now_us).map(StoreTime) })
     }
 
     /// One pass for all of them: thousands of clients can hang up at once.
@@ -510,7 +529,11 @@ impl Engine {
     fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.end_waits(now_us, out);
         let (mut due, mut over, mut orphans) = (Vec::new(), Vec::new(), Vec::new());
+        let mut timed_out = Vec::new();
         for (id, execution) in &mut self.executions {
+            if execution.listening.times_out(now_us) {
+                timed_out.push(*id);
+            }
             if let Some(rule) = self.config.rules.get(execution.rule) {
                 execution.lose_patience(rule, now_us, out);
             }
@@ -536,6 +559,9 @@ impl Engine {
         for id in over {
             self.drop_if_over(id);
         }
+        for id in timed_out {
+            self.time_out(id, now_us, out);
+        }
         for id in orphans {
             let answer = CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
             self.upstream_answered(id, answer, true, now_us, out);
@@ -544,11 +570,12 @@ impl Engine {
 
     /// Removes an execution that has nothing left to do.
     fn drop_if_over(&mut self, id: u64) {
-        if let Some(execution) = self.executions.get(&id)
-            && let Stage::Gone = execution.stage
+        let is_over = self.executions.get(&id).is_some_and(|it| matches!(it.stage, Stage::Gone));
+        if is_over
+            && !self.goes_on_listening(id)
+            && let Some(execution) = self.executions.remove(&id)
         {
             self.held.remove(execution.client(), execution.bytes);
-            self.executions.remove(&id);
         }
     }
 
@@ -605,6 +632,7 @@ impl CallResult {
                     outcome: first(latchkey_core::classify::OUTCOME_HEADER),
                     is_challenge: *status == Some(402) && is_challenge(headers, body),
                     advice: Advice::of(first),
+                    follows_unknown: false,
                     body,
                 }
             }

@@ -35,6 +35,8 @@ pub enum Metric {
     Forged,
     /// An execution's outcome is unknown.
     Ambiguous,
+    /// An answer after the timeout has told what happened to an execution.
+    LateAnswers,
     /// A call to the state failed.
     StateCallsFailed,
     /// A duplicate waited for the outcome.
@@ -56,9 +58,12 @@ pub enum Metric {
 /// The gauge of requests that are claimed, executed or settled now.
 pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
+/// The gauge of requests that have timed out, and only wait for a late answer.
+pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
+
 impl Metric {
     /// All of them.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::FirstExecutions,
         Self::Reexecutions,
         Self::Replays,
@@ -75,6 +80,7 @@ impl Metric {
         Self::Fenced,
         Self::Forged,
         Self::Ambiguous,
+        Self::LateAnswers,
         Self::StateCallsFailed,
         Self::Waits,
         Self::Bypassed,
@@ -105,6 +111,7 @@ impl Metric {
             Self::Fenced => "latchkey_fenced",
             Self::Forged => "latchkey_forged",
             Self::Ambiguous => "latchkey_ambiguous",
+            Self::LateAnswers => "latchkey_late_answers",
             Self::StateCallsFailed => "latchkey_state_calls_failed",
             Self::Waits => "latchkey_waits",
             Self::Bypassed => "latchkey_bypassed",
@@ -160,7 +167,7 @@ mod tests {
             .map(|(name, _)| name)
             .collect();
         let mut names: Vec<_> = Metric::ALL.iter().map(|metric| metric.name()).collect();
-        names.push(EXECUTIONS_IN_FLIGHT);
+        names.extend([EXECUTIONS_IN_FLIGHT, EXECUTIONS_LISTENING]);
         assert_eq!(documented, names);
     }
 }

@@ -80,7 +80,7 @@ impl Budgets {
         for (at, (priced, result)) in priced.into_iter().zip(&applied.results).enumerate() {
             let Some(priced) = priced else { continue };
             match result {
-                Ok(Reply::Unpaid) => unpaid.push((at, priced)),
+                Ok(Reply::Unpaid(budget)) => unpaid.push((at, priced.paid_from(*budget))),
                 Ok(Reply::Claimed(claimed)) if priced.is_first(claimed) => self.deposit(&priced),
                 Ok(_) | Err(_) => {}
             }
@@ -266,7 +266,7 @@ impl Budgets {
         };
         let settled = |answered| match answered {
             // The payment for this key was not used.
-            Ok(Reply::Unpaid) => Ok(Reply::Refused(Verdict::RetryLater { after_us: 0 })),
+            Ok(Reply::Unpaid(_)) => Ok(Reply::Refused(Verdict::RetryLater { after_us: 0 })),
             other => other,
         };
         places.zip(results.into_iter().map(settled)).collect()

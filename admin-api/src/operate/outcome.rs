@@ -12,6 +12,10 @@ pub(super) const REPEATED: &str =
 pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this key, and \
     yours has replaced it. Another operator must approve yours.";
 
+pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the upstream, which may still \
+    be working on the earlier request. If its late answer comes before that retry, the answer is kept. \
+    Otherwise the operation may run twice.";
+
 /// The outcome of a key with this result of the store, in a word and in a sentence.
 pub(super) fn of(
     result: Option<&Result<Reply, StoreError>>,
@@ -49,7 +53,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         // Replies to filters. No store answers an operator with one.
         Reply::Claimed(_)
         | Reply::Refused(_)
-        | Reply::Unpaid
+        | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
@@ -67,8 +71,8 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
              upstream may process both."
         }
         OperationOutcome::Released => {
-            "The next retry is sent to the upstream. If the earlier request succeeds before that, \
-             its response is kept."
+            "The next retry is sent to the upstream. If the upstream processes the earlier request \
+             too, the operation runs twice."
         }
         OperationOutcome::AlreadyReleased => "The key was already released. Nothing was changed.",
         OperationOutcome::Resolved => "All retries get this result from now on.",

@@ -136,7 +136,13 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     let reading = done.into_iter().map(async |(identity, operated)| {
         let Some(identity) = identity else { return operated };
         let key = timeout_at(deadline, summary(&admin, identity)).await;
-        Operated { key: key.ok().and_then(Result::ok).flatten(), ..operated }
+        let mut operated = Operated { key: key.ok().and_then(Result::ok).flatten(), ..operated };
+        let is_listening =
+            operated.key.as_ref().is_some_and(|key| key.listening_until_us.is_some());
+        if is_listening && operated.outcome == OperationOutcome::Released {
+            outcome::RELEASED_WHILE_LISTENING.clone_into(&mut operated.detail);
+        }
+        operated
     });
     let reading = futures_util::stream::iter(reading).buffered(READ_AT_ONCE);
     let (written, operated) = tokio::join!(writing, reading.collect::<Vec<_>>());

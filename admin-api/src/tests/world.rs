@@ -14,7 +14,7 @@ use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
 use latchkey_core::identity::Identity;
 use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket,
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
 use latchkey_core::record::{self, ExecutionId, OnAmbiguous, Outcome, Subject, Terms};
 use latchkey_core::seal::{Lock, Sealed};
@@ -309,6 +309,7 @@ pub(super) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
         status: Some(503),
         retry_after_us: 0,
         subject: ticket.subject.clone(),
+        timing: Timing::InTime,
     }
 }
 

@@ -30,6 +30,11 @@ pub enum Effect {
 const RETRY_RUNS: &str = "The client's next retry is sent to the upstream. First make sure that the upstream has not \
      processed the request. If it has, record the result instead.";
 
+/// The warning before a decision about a key whose late answer may still come.
+pub const STILL_LISTENING: &str = "The upstream may still be working, even if its records show nothing yet. The gateway listens for \
+     its late answer, which decides the key without you. If you decide now, the operation may run \
+     twice, or get the wrong result.";
+
 const RETRIES_GET_RESULT: &str =
     "Every retry gets the result that you enter. Nothing more is sent to the upstream.";
 

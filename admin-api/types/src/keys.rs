@@ -86,6 +86,10 @@ pub struct KeySummary {
     pub changed_at_us: u64,
     /// The time left until the lease ends, in µs. None if no request is running.
     pub lease_left_us: Option<u64>,
+    /// After a timeout: until when a gateway listens for the upstream's late answer, in µs since the
+    /// Unix epoch. The upstream may still be working. None if no gateway listens.
+    #[serde(default)]
+    pub listening_until_us: Option<u64>,
     /// A number that increases with every claim. Send it with a change, in `seen`.
     pub fence: u64,
     /// A number that increases with every change of the key, except renewals. Send it with a
@@ -289,6 +293,9 @@ impl KeySummary {
             }
             Cause::GatewayLost => {
                 format!("The gateway {} stopped while the request was running.", self.gateway)
+            }
+            Cause::NoResponse if self.listening_until_us.is_some() => {
+                "The request was sent, and the upstream did not respond in time.".to_owned()
             }
             Cause::NoResponse => {
                 "The request was sent, but the upstream did not respond.".to_owned()

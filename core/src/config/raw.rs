@@ -120,6 +120,10 @@ pub(super) struct Limits {
     /// Above that, it gets 503. Set it to 100 if all requests come from one client.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
+    /// Calls that may stay open for a late answer, 0 to 65,536, for all workers of an Envoy together.
+    /// Further calls end at their timeout. Keep it well below the circuit breakers of your service.
+    #[cfg_attr(feature = "schema", schemars(range(min = 0, max = EXECUTIONS_MAX)))]
+    pub(super) listening_max: u32,
 }
 
 // === defaults ===
@@ -140,6 +144,8 @@ impl Default for Limits {
             bytes_max: 128 * 1024 * 1024,
             waiters_max: 1024,
             client_percent: 50,
+            // Half of Envoy's default circuit breakers, so that new payments get the other half.
+            listening_max: 512,
         }
     }
 }

@@ -211,6 +211,8 @@ pub enum Execute {
         to: ExecuteTo,
         /// The timeout for the whole response, in ms.
         timeout_ms: u32,
+        /// How long the call stays open after the timeout, in ms.
+        listen_ms: u32,
     },
     /// Envoy's router sends the request, as without a filter. It ends if the client hangs up.
     Attached,

@@ -71,7 +71,7 @@ pub(super) fn one_answer() -> Value {
 pub(super) fn one_way() -> Value {
     let mode = |mode| json!({ "properties": { "mode": { "const": mode } } });
     let ways = ["cluster", "direct"];
-    let nowhere = absent(&["cluster", "direct", "timeout_ms"]);
+    let nowhere = absent(&["cluster", "direct", "timeout_ms", "listen_ms"]);
     json!([
         { "allOf": [mode("detached"), only("cluster", &ways)] },
         { "allOf": [mode("detached"), only("direct", &ways)] },

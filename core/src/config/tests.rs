@@ -78,13 +78,15 @@ fn a_minimal_configuration_gets_defaults() {
     assert_eq!((rule.key.syntax, rule.key.upstream), (KeySyntax::Lenient, UpstreamKey::Derived));
     assert_eq!(rule.fingerprints, [Recipe::default()]);
     let to = ExecuteTo::Cluster("latchkey_execute".to_owned());
-    assert_eq!(rule.execute, Execute::Detached { to, timeout_ms: 30_000 });
+    assert_eq!(rule.execute, Execute::Detached { to, timeout_ms: 30_000, listen_ms: 300_000 });
     assert_eq!(rule.on_conflict, OnConflict { wait_ms: 0, retry_after_s: 1 });
     assert_eq!((rule.mismatch_status, rule.on_state_failure), (422, OnStateFailure::Reject));
     assert_eq!(rule.statuses, Statuses::default());
     assert_eq!((rule.store.set_cookie, rule.store.no_store), (false, NoStore::Ignore));
     assert_eq!(config.state.timeout_ms, 500);
-    let Limits { executions_max, bytes_max, waiters_max, client_percent } = config.limits;
+    let Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max } =
+        config.limits;
+    assert_eq!(listening_max, 512);
     assert_eq!((executions_max, bytes_max, waiters_max), (4096, 134_217_728, 1024));
     assert_eq!(client_percent, 50);
 }

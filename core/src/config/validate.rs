@@ -83,12 +83,14 @@ fn state(raw: raw::State) -> Checked<StateEndpoint> {
 }
 
 fn limits(raw: &raw::Limits) -> Checked<Limits> {
-    let raw::Limits { executions_max, bytes_max, waiters_max, client_percent } = *raw;
+    let raw::Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max } =
+        *raw;
     range("limits.executions_max", executions_max, 1, EXECUTIONS_MAX)?;
     range("limits.bytes_max", bytes_max, 1, BYTES_MAX)?;
     range("limits.waiters_max", waiters_max, 0, WAITERS_MAX)?;
     range("limits.client_percent", client_percent, 1, 100)?;
-    Ok(Limits { executions_max, bytes_max, waiters_max, client_percent })
+    range("limits.listening_max", listening_max, 0, EXECUTIONS_MAX)?;
+    Ok(Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max })
 }
 
 fn outlasts(at: usize, rule: &Rule, state: &StateEndpoint) -> Checked<()> {

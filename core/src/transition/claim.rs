@@ -5,6 +5,7 @@ use super::{Env, Safeguard, Step, lease_left_us, verdict};
 use crate::budget::Budget;
 use crate::counter::{Counter, Counts};
 use crate::identity::Identity;
+use crate::listening::Listening;
 use crate::mark::MarkKind;
 use crate::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use crate::record::{ExecutionId, Fence, History, Record, State, Subject, Terms, Trail};
@@ -146,6 +147,7 @@ fn first(claim: &Claim, env: &Env) -> Step {
         history: History::default(),
         state: in_progress(&claim.terms, env),
         trail: (!claim.is_of_older_filter()).then(Trail::default),
+        listening: Listening::default(),
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)
@@ -180,7 +182,7 @@ fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
     match step.reply {
         Reply::Claimed(_) => step.counting(Counter::TakeOvers),
         Reply::Refused(_)
-        | Reply::Unpaid
+        | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
@@ -207,11 +209,11 @@ fn again(
     if claim.heeds_loss && env.has_loss {
         return Step::unchanged(Some(record), Reply::Suspended);
     }
-    // Each release allows one attempt, so operators limit these and not the budget.
-    let is_released = matches!(record.state, State::Retryable { released: true, .. });
-    if claim.budget != Budget::default() && !record.invites() && !is_released {
-        return Step::unchanged(Some(record), Reply::Unpaid);
+    let payers = payers(&record, claim.budget);
+    if payers != Budget::default() {
+        return Step::unchanged(Some(record), Reply::Unpaid(payers));
     }
+    let is_released = matches!(record.state, State::Retryable { released: true, .. });
     let mut counts = Counts::default();
     // An operator has checked a released key. If its last attempt reports a success after all, that counts.
     if unknown && !is_released {
@@ -240,6 +242,24 @@ fn again(
     record.enter(state, env);
     let reply = Reply::Claimed(claimed(&record, env));
     Step { record: Some(record), changed: true, reply, counts }
+}
+
+/// Which of a claim's budgets pay for the next attempt.
+fn payers(record: &Record, budget: Budget) -> Budget {
+    match record.state {
+        // Each release allows one attempt, so operators limit these and not the budget.
+        State::Retryable { released: true, .. } => Budget::default(),
+        _ if record.invites() => Budget::default(),
+        // The last attempt was never sent, which is not the client's fault. The rule's budget still
+        // protects a service that has just come back.
+        State::Retryable { last_status: None, unknown: false, .. } => {
+            Budget { client: None, ..budget }
+        }
+        State::Retryable { .. }
+        | State::InProgress { .. }
+        | State::Completed { .. }
+        | State::Held { .. } => budget,
+    }
 }
 
 fn refused(record: Record, env: &Env) -> Step {

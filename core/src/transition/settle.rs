@@ -4,7 +4,8 @@ use super::{Env, Safeguard, Step, verdict};
 use crate::classify::status::may_hide_success;
 use crate::counter::{Counter, Counts};
 use crate::fingerprint::Fingerprint;
-use crate::operation::{Fail, FailKind, Reply, Ticket, Verdict};
+use crate::listening::{Listening, OpenCall};
+use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
 use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
 
 pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step {
@@ -57,7 +58,9 @@ pub(super) fn complete(
     }
     let own = owns(&record, ticket.execution, Some(ticket.fence));
     let keep = match &record.state {
-        State::InProgress { .. } => own,
+        State::InProgress { .. } => {
+            own || (ticket.is_late && env.holds(Safeguard::LateSuccessOvertakes))
+        }
         State::Completed { by: before, .. } if *before == by => {
             return Step::unchanged(Some(record), Reply::Settled);
         }
@@ -94,7 +97,7 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
                 FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => {
                     end(record, fail, env)
                 }
-                FailKind::Ambiguous => Step::unchanged(Some(record), Reply::Settled),
+                FailKind::Ambiguous => still_held(record, fail, env),
             }
         }
         State::Held { .. } | State::Retryable { .. } => {
@@ -106,8 +109,27 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     }
 }
 
+/// The owner of a lost lease is back, but does not know the outcome either.
+fn still_held(mut record: Record, fail: &Fail, env: &Env) -> Step {
+    let Some(call) = open_call(&record, fail, env) else {
+        return Step::unchanged(Some(record), Reply::Settled);
+    };
+    record.listening.begin(call);
+    record.enter(State::Held { last_status: None, lost_lease: false }, env);
+    Step::changed(Some(record), Reply::Settled)
+}
+
+/// The call on which the gateway still listens, if `fail` reports a timeout.
+fn open_call(record: &Record, fail: &Fail, env: &Env) -> Option<OpenCall> {
+    let Timing::TimedOut { listens_us } = fail.timing else { return None };
+    Some(OpenCall { fence: record.fence, until: env.now.plus(listens_us) })
+}
+
 /// The present execution is over, as `fail` says.
-fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
+pub(super) fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
+    if let Some(call) = open_call(&record, fail, env) {
+        record.listening.begin(call);
+    }
     let last_status = fail.status;
     let unknown = match fail.kind {
         // Neither has had an effect, so it costs the client no attempt.
@@ -137,13 +159,18 @@ fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
 }
 
 /// Own means the execution id and the fence, where the fence is known.
-fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
+pub(super) fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }
 
 /// The reply to an execution that no longer owns the key. It compares fingerprints like a claim, so
 /// that a response only goes to its own request.
-fn fenced(record: Record, fingerprint: Option<&Fingerprint>, counts: Counts, env: &Env) -> Step {
+pub(super) fn fenced(
+    record: Record,
+    fingerprint: Option<&Fingerprint>,
+    counts: Counts,
+    env: &Env,
+) -> Step {
     let equal = fingerprint.is_some_and(|it| *it == record.candidate.fingerprint);
     let verdict = if equal {
         verdict(&record, env)
@@ -171,5 +198,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         history: History::default(),
         state,
         trail: None,
+        listening: Listening::default(),
     }
 }

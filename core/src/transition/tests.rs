@@ -4,6 +4,7 @@
 mod claim_table;
 mod fixture;
 mod handover;
+mod late_answers;
 mod model;
 mod operator_table;
 mod properties;

@@ -4,12 +4,16 @@ use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_ov
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
 use super::state_v1 as wire;
 use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError};
-use crate::bounds::{ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, RETRY_AFTER_MAX_S, TTL_MAX_S};
+use crate::bounds::{
+    ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS, RETRY_AFTER_MAX_S, TTL_MAX_S,
+};
+use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::headers::is_valid;
 use crate::identity::Identity;
 use crate::operation::{
-    Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+    Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
+    Verdict,
 };
 use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Subject, Terms};
 use crate::time::StoreTime;
@@ -111,6 +115,7 @@ fn encode_ticket(ticket: Ticket) -> wire::Ticket {
         terms: Some(encode_terms(ticket.terms)),
         subject: Some(encode_subject(ticket.subject)),
         gateway: ticket.gateway,
+        is_late: ticket.is_late,
     }
 }
 
@@ -125,6 +130,7 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
         terms: decode_rule(ticket.terms)?,
         subject: decode_subject(ticket.subject)?,
         gateway: text(ticket.gateway, "gateway")?,
+        is_late: ticket.is_late,
     })
 }
 
@@ -134,6 +140,10 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         FailKind::Retryable | FailKind::SendAgain => wire::FailKind::Retryable,
         FailKind::Ambiguous => wire::FailKind::Ambiguous,
     };
+    let listens_us = match fail.timing {
+        Timing::TimedOut { listens_us } => listens_us,
+        Timing::InTime | Timing::Late => 0,
+    };
     wire::Fail {
         execution: fail.execution.0.to_vec(),
         fence: fail.fence.map_or(0, |fence| fence.0),
@@ -142,6 +152,8 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         status: fail.status.map_or(0, u32::from),
         retry_after_us: fail.retry_after_us,
         subject: Some(encode_subject(fail.subject)),
+        listens_us,
+        is_late: fail.timing == Timing::Late,
         send_again: fail.kind == FailKind::SendAgain,
     }
 }
@@ -154,6 +166,14 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         wire::FailKind::Retryable => FailKind::Retryable,
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
+    let timing = match (fail.listens_us, fail.is_late) {
+        (0, false) => Timing::InTime,
+        (0, true) => Timing::Late,
+        (listens_us, false) if listens_us <= u64::from(LISTEN_MAX_MS) * 1_000 => {
+            Timing::TimedOut { listens_us }
+        }
+        (_, _) => return Err(WireError::OutOfRange("listens_us")),
+    };
     Ok(Fail {
         execution: execution(&fail.execution)?,
         fence: fence(fail.fence)?,
@@ -164,6 +184,7 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
             .filter(|us| *us <= u64::from(RETRY_AFTER_MAX_S) * 1_000_000)
             .ok_or(WireError::OutOfRange("retry_after_us"))?,
         subject: decode_subject(fail.subject)?,
+        timing,
     })
 }
 
@@ -389,7 +410,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
                   `latchkey store check`"
                 .to_owned(),
         }),
-        Reply::Unpaid => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
+        Reply::Unpaid(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
         Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
             why: "the state endpoint only accepts operations of filters".to_owned(),
         }),
@@ -427,7 +448,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             Some(Ok(verdict)) => Reply::Refused(verdict),
             Some(Err(_)) | None => return Ok(OperationResult::Unreadable(it.why)),
         },
-        wire::result::Kind::Alone(wire::Alone { unpaid: true }) => Reply::Unpaid,
+        wire::result::Kind::Alone(wire::Alone { unpaid: true }) => Reply::Unpaid(Budget::default()),
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
         wire::result::Kind::Failed(it) => return Ok(OperationResult::Failed(it.why)),
     };

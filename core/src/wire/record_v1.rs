@@ -29,6 +29,9 @@ pub struct Record {
     /// Older servers drop it. Without it, the key never passes to a different request.
     #[prost(message, optional, tag = "17")]
     pub trail: ::core::option::Option<Trail>,
+    /// The calls on which gateways listen for a late answer. Older servers drop them.
+    #[prost(message, repeated, tag = "18")]
+    pub listening: ::prost::alloc::vec::Vec<OpenCall>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }
@@ -45,6 +48,13 @@ pub mod record {
         #[prost(message, tag = "15")]
         Held(super::Held),
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OpenCall {
+    #[prost(uint64, tag = "1")]
+    pub fence: u64,
+    #[prost(uint64, tag = "2")]
+    pub until_us: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Trail {

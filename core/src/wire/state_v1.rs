@@ -219,8 +219,14 @@ pub struct Fail {
     pub retry_after_us: u64,
     #[prost(message, optional, tag = "7")]
     pub subject: ::core::option::Option<Subject>,
+    /// After a timeout: how much longer the gateway listens for the upstream's answer.
+    #[prost(uint64, tag = "8")]
+    pub listens_us: u64,
+    /// The call ended while the gateway listened. Older servers leave the outcome unknown.
+    #[prost(bool, tag = "9")]
+    pub is_late: bool,
     /// With a retryable kind: only the same request may run again. Older servers reject unknown kinds.
-    #[prost(bool, tag = "15")]
+    #[prost(bool, tag = "10")]
     pub send_again: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -307,6 +313,9 @@ pub struct Ticket {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "8")]
     pub gateway: ::prost::alloc::string::String,
+    /// The outcome came after the timeout. Older servers treat it like one after a lost lease.
+    #[prost(bool, tag = "9")]
+    pub is_late: bool,
 }
 /// An outcome that only the client's key opens.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

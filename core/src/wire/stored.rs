@@ -10,6 +10,7 @@ use super::convert::{
 };
 use super::record_v1 as wire;
 use crate::identity::Identity;
+use crate::listening::OpenCall;
 use crate::mark::{Mark, MarkKind, Stored};
 use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Trail};
 use crate::time::StoreTime;
@@ -57,6 +58,8 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         fence: past.fence.0,
         suspected: past.suspected,
     };
+    let open_call =
+        |call: &OpenCall| wire::OpenCall { fence: call.fence.0, until_us: call.until.0 };
     let message = wire::Record {
         subject: Some(encode_subject(record.subject)),
         candidate: Some(encode_candidate(record.candidate)),
@@ -72,6 +75,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         state: Some(encode_state(record.state)),
         gateway: record.gateway,
         trail: record.trail.map(encode_trail),
+        listening: record.listening.calls().iter().map(open_call).collect(),
     };
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
@@ -106,6 +110,10 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
             suspected: past.suspected,
         })
     };
+    let open_call = |call: wire::OpenCall| OpenCall {
+        fence: Fence(call.fence),
+        until: StoreTime(call.until_us),
+    };
     Ok(Record {
         subject: decode_subject(record.subject)?,
         candidate: decode_candidate(record.candidate)?,
@@ -123,6 +131,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         ),
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?)?,
         trail: record.trail.map(decode_trail).transpose()?,
+        listening: record.listening.into_iter().map(open_call).collect(),
     })
 }
 

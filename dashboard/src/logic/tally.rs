@@ -32,6 +32,7 @@ pub(crate) mod tests {
             created_at_us: 1_000,
             changed_at_us: 2_000,
             lease_left_us: None,
+            listening_until_us: None,
             fence: 4,
             revision: 2,
         }

@@ -6,6 +6,7 @@ mod clusters;
 mod cors;
 mod headers;
 mod identity;
+mod listening;
 mod markers;
 mod order;
 mod paths;
@@ -94,6 +95,7 @@ pub(crate) fn check(
         responses::check(&case, found);
         repeats::check(&case, found);
         timeouts::check(&case, found);
+        listening::check(&case, found);
         paths::check(&case, found);
         clusters::check(&case, found);
         link.check_cluster(&case, found);

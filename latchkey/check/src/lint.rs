@@ -179,6 +179,12 @@ lints! {
     RouteTimeoutTooShort = ("route-timeout-too-short", Error):
         "Envoy would end an execution too early, and its outcome would be unknown. The default \
          timeout of a route is 15 s.";
+    ListeningCutShort = ("listening-cut-short", Note):
+        "After a timeout, the gateway listens for a late answer. Envoy would end that call early, so the \
+         outcome would stay unknown.";
+    ListeningFillsCluster = ("listening-fills-cluster", Note):
+        "If the service hangs, calls that only listen could fill this circuit breaker. New requests would \
+         then be rejected for minutes after the service has recovered.";
     IdleTimeoutMissing = ("idle-timeout-missing", Warning):
         "If the service closes an idle connection just as Envoy sends a request on it, the outcome \
          is unknown.";

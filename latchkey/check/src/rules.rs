@@ -167,7 +167,7 @@ fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found
 /// The cluster and the timeout, in ms, of a rule that executes through an internal listener.
 pub(crate) fn execute_cluster(rule: &Rule) -> Option<(&str, u32)> {
     match &rule.execute {
-        Execute::Detached { to: ExecuteTo::Cluster(cluster), timeout_ms } => {
+        Execute::Detached { to: ExecuteTo::Cluster(cluster), timeout_ms, .. } => {
             Some((cluster, *timeout_ms))
         }
         Execute::Detached { to: ExecuteTo::Direct, .. } | Execute::Attached => None,

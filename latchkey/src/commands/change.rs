@@ -8,7 +8,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use latchkey_api::Named as _;
-use latchkey_api::actions::{Effect, KeyAction};
+use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Proposal,
@@ -181,6 +181,10 @@ fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
             Effect::Impossible(why) => format!("Nothing will be changed. {why}"),
         };
         plan += &format!("\n{} ({count}): {effect}\n", state.label());
+    }
+    let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
+    if listening > 0 {
+        plan += &format!("\nWarning, timed out ({listening}): {STILL_LISTENING}\n");
     }
     plan
 }

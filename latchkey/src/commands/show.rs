@@ -58,6 +58,10 @@ fn facts(detail: &KeyDetail) -> String {
     let rejected = detail.last_rejected_at_us.filter(|_| detail.rejected_retries > 0);
     let rejected =
         rejected.map(|at_us| format!("{}, the last at {}", detail.rejected_retries, ago(at_us)));
+    let listening = key.listening_until_us.map(|until| {
+        let left = text::span(until.saturating_sub(now));
+        format!("{} (in {left}): the upstream may still be working", text::time(until))
+    });
     fields(&[
         ("key", name),
         ("label", key.label.clone()),
@@ -84,6 +88,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("changed", ago(key.changed_at_us)),
         ("expires", format!("{} (in {left})", text::time(expires))),
         ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
+        ("listening until", listening.unwrap_or_default()),
         ("if unknown", detail.on_ambiguous.clone()),
         ("namespace", key.namespace.clone()),
         ("identity", key.identity.clone()),

@@ -5,7 +5,7 @@ use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
 use latchkey_core::identity::Identity;
 use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket,
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
@@ -75,6 +75,7 @@ impl World {
             status: Some(504),
             retry_after_us: 0,
             subject: ticket.subject.clone(),
+            timing: Timing::InTime,
         };
         self.filter(key, FilterEvent::Fail(fail));
     }

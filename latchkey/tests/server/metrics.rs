@@ -5,7 +5,7 @@ mod generated;
 
 use std::time::UNIX_EPOCH;
 
-use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply};
+use latchkey_core::operation::{Fail, FailKind, FilterEvent, Reply, Timing};
 use latchkey_core::record::ExecutionId;
 use latchkey_core::wire;
 use latchkey_harness::latchkey::http::get;
@@ -75,6 +75,7 @@ fn every_metric_and_its_labels_are_documented_and_no_other_is() {
         status: None,
         retry_after_us: 0,
         subject: subject(),
+        timing: Timing::InTime,
     };
     result(&server.batch(&[], &batch(FilterEvent::Fail(fail))));
     let metrics = get(server.metrics, "/metrics");

@@ -94,7 +94,7 @@ impl Engine {
                 self.enqueue(ready.execution, None, now_us);
                 continue;
             }
-            let Some(event) = execution.event(need, &self.secrets) else {
+            let Some(event) = execution.event(need, &self.secrets, now_us) else {
                 execution.op = Op::Idle;
                 continue;
             };
@@ -111,7 +111,7 @@ impl Engine {
     }
 
     fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
-        let in_flight = u32::try_from(self.executions.len()).unwrap_or(u32::MAX);
+        let in_flight = u32::try_from(self.executions_in_flight()).unwrap_or(u32::MAX);
         let reported = std::mem::take(&mut self.unreported);
         let gateway = wire::Gateway {
             executions_in_flight: in_flight,

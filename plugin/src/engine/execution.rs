@@ -3,12 +3,15 @@
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::{Claim, Claimed, Fail, FailKind, FilterEvent, Ticket, Verdict};
+use latchkey_core::operation::{
+    Claim, Claimed, Fail, FailKind, FilterEvent, Ticket, Timing, Verdict,
+};
 use latchkey_core::record::{Outcome, Redirect, Sealed};
 use latchkey_core::redirect::Delivery;
 use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::seal::Lock;
 
+use super::listening::Listening;
 use super::{Command, STATE_TRIES};
 use crate::metric::Metric;
 use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
@@ -63,6 +66,7 @@ pub(super) struct Execution {
     /// Whether its claim belongs in a call for retries.
     pub(super) is_unpaid: bool,
     pub(super) failures: Failures,
+    pub(super) listening: Listening,
 }
 
 /// The failures of a large outcome.
@@ -101,6 +105,8 @@ pub(super) enum Stage {
         /// When the client stops waiting for the state.
         answer_by_us: u64,
     },
+    /// It has reported its timeout, and only waits for a late answer.
+    Listening,
     /// It ended without sending anything, and has to report that to the state.
     Abandoning,
     /// Over.
@@ -169,6 +175,24 @@ pub(super) enum Need {
     Nothing,
 }
 
+// === impl Settlement ===
+
+impl Settlement {
+    pub(super) const fn is_unknown(&self) -> bool {
+        matches!(self, Self::Fail { kind: FailKind::Ambiguous, .. })
+    }
+
+    /// The memory of the response that it stores.
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Complete(Outcome::Response(response)) => {
+                size_of(&response.headers).saturating_add(response.body.len())
+            }
+            Self::Complete(Outcome::Tombstone { .. }) | Self::Fail { .. } => 0,
+        }
+    }
+}
+
 // === impl Execution ===
 
 impl Execution {
@@ -214,6 +238,7 @@ impl Execution {
             void_us: 0,
             is_unpaid: false,
             failures: Failures::default(),
+            listening: Listening::No,
         }
     }
 
@@ -228,12 +253,10 @@ impl Execution {
             // Only ever dropped whole.
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
             Stage::Settling { settlement, answer, .. } => {
-                let stored = match settlement {
-                    Settlement::Complete(Outcome::Response(response)) => {
-                        size_of(&response.headers).saturating_add(response.body.len())
-                    }
-                    Settlement::Complete(Outcome::Tombstone { .. }) | Settlement::Fail { .. } => 0,
-                };
+                // While it reports a timeout, the late answer can already be there.
+                let late_bytes =
+                    if let Listening::Answered(late) = &self.listening { late.bytes() } else { 0 };
+                let stored = settlement.bytes().saturating_add(late_bytes);
                 let answer_bytes = match answer {
                     Some(Fresh::Tell { answer, .. }) => {
                         size_of(&answer.headers).saturating_add(answer.body.len())
@@ -242,7 +265,7 @@ impl Execution {
                 };
                 stored.saturating_add(answer_bytes) as u64
             }
-            Stage::Executing | Stage::Abandoning | Stage::Gone => 0,
+            Stage::Executing | Stage::Listening | Stage::Abandoning | Stage::Gone => 0,
         }
     }
 
@@ -257,7 +280,7 @@ impl Execution {
             Stage::Claiming { .. } | Stage::Waiting { leads: true, .. } => Need::Claim,
             Stage::Waiting { leads: false, .. } => Need::Nothing,
             Stage::Executing if now_us >= self.renew_at_us => Need::Renew,
-            Stage::Executing => Need::Nothing,
+            Stage::Executing | Stage::Listening => Need::Nothing,
             // Keep the lease even while the state does not accept the outcome.
             Stage::Settling { .. }
                 if (self.tries >= STATE_TRIES || self.is_large() || self.is_left_over())
@@ -273,21 +296,21 @@ impl Execution {
     }
 
     /// The operation for `need`.
-    pub(super) fn event(&self, need: Need, secrets: &[Secret]) -> Option<FilterEvent> {
+    pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
             Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
             Need::Renew => self.ticket.clone().map(FilterEvent::Renew),
-            Need::Settle => self.settlement(secrets),
+            Need::Settle => self.settlement(secrets, now_us),
             Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
             Need::Nothing => None,
         }
     }
 
-    fn settlement(&self, secrets: &[Secret]) -> Option<FilterEvent> {
+    fn settlement(&self, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         let Stage::Settling { settlement, .. } = &self.stage else { return None };
         match settlement {
             Settlement::Complete(outcome) => {
-                let ticket = self.ticket.clone()?;
+                let ticket = Ticket { is_late: self.is_late(), ..self.ticket.clone()? };
                 let lock = Lock {
                     identity: &self.identity,
                     key: &ticket.subject.key,
@@ -301,7 +324,11 @@ impl Execution {
                 Some(FilterEvent::Complete { ticket, outcome })
             }
             Settlement::Fail { kind, status, retry_after_us } => {
-                Some(FilterEvent::Fail(self.fail(*kind, *status, *retry_after_us)))
+                let timing = self.listening.timing(now_us);
+                Some(FilterEvent::Fail(Fail {
+                    timing,
+                    ..self.fail(*kind, *status, *retry_after_us)
+                }))
             }
         }
     }
@@ -316,6 +343,7 @@ impl Execution {
             status,
             retry_after_us,
             subject: self.claim.subject.clone(),
+            timing: Timing::InTime,
         }
     }
 
@@ -433,6 +461,7 @@ impl Execution {
             | Stage::Waiting { .. }
             | Stage::Executing
             | Stage::Settling { .. }
+            | Stage::Listening
             | Stage::Abandoning
             | Stage::Gone => {}
         }

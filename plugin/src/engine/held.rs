@@ -43,13 +43,18 @@ impl Ledger {
     pub fn add(&mut self, client: &str, bytes: u64, limits: &Limits) -> bool {
         let room = self.has_room(client, Held { executions: 1, bytes }, limits);
         if room {
-            let held = self.clients.entry(client.to_owned()).or_default();
-            for held in [held, &mut self.total] {
-                held.executions = held.executions.saturating_add(1);
-                held.bytes = held.bytes.saturating_add(bytes);
-            }
+            self.add_regardless(client, bytes);
         }
         room
+    }
+
+    /// Adds a request that cannot be rejected, because it has already run.
+    pub(super) fn add_regardless(&mut self, client: &str, bytes: u64) {
+        let held = self.clients.entry(client.to_owned()).or_default();
+        for held in [held, &mut self.total] {
+            held.executions = held.executions.saturating_add(1);
+            held.bytes = held.bytes.saturating_add(bytes);
+        }
     }
 
     /// Whether there is room for `more` of `client`. A client that holds nothing needs no share.
@@ -92,7 +97,13 @@ mod tests {
     use super::*;
 
     fn limits(client_percent: u32) -> Limits {
-        Limits { executions_max: 100, bytes_max: 1_000, waiters_max: 0, client_percent }
+        Limits {
+            executions_max: 100,
+            bytes_max: 1_000,
+            waiters_max: 0,
+            client_percent,
+            listening_max: 0,
+        }
     }
 
     fn fill(ledger: &mut Ledger, client: &str, bytes: u64) -> usize {

@@ -3,7 +3,7 @@
 use latchkey_core::classify::{Meaning, Origin, meaning, origin};
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::operation::FailKind;
+use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::{OnAmbiguous, Redirect};
 use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::time::StoreTime;
@@ -45,12 +45,36 @@ impl Execution {
         answer_by_us: u64,
         out: &mut Vec<Command>,
     ) {
+        let (settlement, fresh) = self.judge(rule, answer, held);
+        if settlement.is_unknown() {
+            out.push(Command::Count(Metric::Ambiguous));
+        }
+        let completes = matches!(settlement, Settlement::Complete(_));
+        self.stage = Stage::Settling { settlement, answer: Some(fresh), answer_by_us };
+        self.tries = 0;
+        if !held.room {
+            self.tell_fresh(Stored::NotInTime, out);
+        } else if held.early && completes && self.redirect.is_none() {
+            // Only for final outcomes: waiting duplicates still need the response of a failure.
+            // A client follows a redirect at once, and would find its key in progress.
+            self.tell_fresh(Stored::Later, out);
+        }
+    }
+
+    /// What `answer` means for the state, and what the client gets.
+    pub(super) fn judge(
+        &self,
+        rule: &Rule,
+        answer: CallResult,
+        held: HeldResponse,
+    ) -> (Settlement, Fresh) {
         // The record's policy holds, which may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
         let mut classified = answer.classified();
         classified.redirected |= self.redirected;
         classified.is_challenge &= !self.has_payment && !classified.redirected;
+        classified.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
         let origin = match answer {
             CallResult::NotDispatched if !self.redirected => Origin::NeverSent,
             CallResult::NotDispatched | CallResult::Ended { .. } => {
@@ -84,23 +108,11 @@ impl Execution {
                 (Origin::Unknown, status) => unknown(status, again, rule),
             },
         };
-        let unknown = matches!(settlement, Settlement::Fail { kind: FailKind::Ambiguous, .. });
-        if unknown {
-            out.push(Command::Count(Metric::Ambiguous));
-        }
         let completes = matches!(settlement, Settlement::Complete(_));
-        let is_final = completes || unknown && !reexecutes;
+        let is_final = completes || settlement.is_unknown() && !reexecutes;
         let no_retry = is_final && status.is_some_and(responses::libraries_retry);
         let fresh = if no_retry { fresh.without_retry() } else { fresh };
-        self.stage = Stage::Settling { settlement, answer: Some(fresh), answer_by_us };
-        self.tries = 0;
-        if !held.room {
-            self.tell_fresh(Stored::NotInTime, out);
-        } else if held.early && completes && self.redirect.is_none() {
-            // Only for final outcomes: waiting duplicates still need the response of a failure.
-            // A client follows a redirect at once, and would find its key in progress.
-            self.tell_fresh(Stored::Later, out);
-        }
+        (settlement, fresh)
     }
 }
 

@@ -10,6 +10,7 @@ mod forwarding;
 mod lanes;
 mod leases;
 mod lifecycle;
+mod listening;
 mod properties;
 mod refusals;
 mod replies;

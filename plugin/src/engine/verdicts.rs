@@ -8,6 +8,7 @@ use latchkey_core::record::Outcome;
 use latchkey_core::wire::OperationResult;
 
 use super::execution::{Execution, Need, Op, Request, Stage, Stored};
+use super::listening::Listening;
 use super::{Call, Command, Engine, Forward, recount};
 use crate::metric::Metric;
 use crate::request::{Send, derives_key};
@@ -39,7 +40,7 @@ impl Engine {
             return self.voided(id, now_us);
         }
         execution.op = Op::Idle;
-        execution.is_unpaid &= reply == Reply::Unpaid;
+        execution.is_unpaid &= matches!(reply, Reply::Unpaid(_));
         match need {
             Need::Claim => self.claim_answered(id, reply, at_us, now_us, out),
             Need::Renew => {
@@ -75,8 +76,11 @@ impl Engine {
                         }
                         self.send(id, now_us, out);
                     }
-                    Stage::Executing | Stage::Settling { .. } | Stage::Abandoning | Stage::Gone => {
-                    }
+                    Stage::Executing
+                    | Stage::Settling { .. }
+                    | Stage::Listening
+                    | Stage::Abandoning
+                    | Stage::Gone => {}
                 }
             }
             Reply::Refused(Verdict::Spent) => {
@@ -105,9 +109,9 @@ impl Engine {
                     execution.tell_verdict(verdict, rule, out);
                 }
             }
-            Reply::Unpaid if !execution.is_unpaid => execution.is_unpaid = true,
+            Reply::Unpaid(_) if !execution.is_unpaid => execution.is_unpaid = true,
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, out),
-            Reply::Void | Reply::Unpaid => self.voided(id, now_us),
+            Reply::Void | Reply::Unpaid(_) => self.voided(id, now_us),
             // This is not a reply to the claim, so its result is still unknown.
             Reply::Claimed(_)
             | Reply::Renewed { .. }
@@ -142,7 +146,11 @@ impl Engine {
             }
             // The record that they wait for is no longer there.
             Stage::Waiting { .. } => self.tell_all(id, Verdict::RetryLater { after_us: 0 }, out),
-            Stage::Executing | Stage::Settling { .. } | Stage::Abandoning | Stage::Gone => {}
+            Stage::Executing
+            | Stage::Settling { .. }
+            | Stage::Listening
+            | Stage::Abandoning
+            | Stage::Gone => {}
         }
     }
 
@@ -157,6 +165,7 @@ impl Engine {
                     Stage::Claiming { .. }
                     | Stage::Waiting { .. }
                     | Stage::Executing
+                    | Stage::Listening
                     | Stage::Abandoning
                     | Stage::Gone => execution.tries = 0,
                 }
@@ -166,7 +175,7 @@ impl Engine {
             Reply::Claimed(_)
             | Reply::Settled
             | Reply::Gone
-            | Reply::Unpaid
+            | Reply::Unpaid(_)
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
@@ -190,14 +199,17 @@ impl Engine {
                 let Some(verdict) = execution.opened(verdict, &self.secrets) else {
                     return self.forged(id, now_us, out);
                 };
-                out.push(Command::Count(Metric::Fenced));
+                // After its timeout, an execution has no claim that it could lose.
+                if !execution.is_late() {
+                    out.push(Command::Count(Metric::Fenced));
+                }
                 execution.tell_verdict(verdict, rule, out);
                 self.wake(id, now_us, out);
             }
             Reply::Void
             | Reply::Claimed(_)
             | Reply::Renewed { .. }
-            | Reply::Unpaid
+            | Reply::Unpaid(_)
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
@@ -235,6 +247,8 @@ impl Engine {
             execution.stage = stage;
             return;
         };
+        execution.listening =
+            self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
         match execution.sent(request, rule, id) {
             Some(command) => {
                 let first = execution.ticket().is_some_and(|ticket| ticket.attempt == 1);
@@ -288,10 +302,15 @@ impl Execution {
         // For the router behind the filter, or that of the call.
         ours.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
         match (send, &rule.execute) {
-            (Send::Detached { mut headers, body }, Execute::Detached { timeout_ms, .. }) => {
+            (
+                Send::Detached { mut headers, body },
+                Execute::Detached { timeout_ms, listen_ms, .. },
+            ) => {
                 headers.retain(|(name, _)| ours.iter().all(|(own, _)| own != name));
                 headers.extend(ours);
-                let call = Call { cluster, headers, body, timeout_ms: *timeout_ms };
+                let listen_ms = if let Listening::No = self.listening { 0 } else { *listen_ms };
+                let timeout_ms = timeout_ms.saturating_add(listen_ms);
+                let call = Call { cluster, headers, body, timeout_ms };
                 Some(Command::CallUpstream { execution: id, call })
             }
             (Send::Attached { remove }, Execute::Attached) => {
@@ -336,7 +355,7 @@ impl Execution {
                 self.op = Op::Idle;
                 return;
             }
-            Stage::Abandoning | Stage::Gone => {}
+            Stage::Listening | Stage::Abandoning | Stage::Gone => {}
         }
         self.stage = Stage::Gone;
         self.op = Op::Idle;

@@ -162,6 +162,7 @@ impl Engine {
             Stage::Claiming { .. }
             | Stage::Executing
             | Stage::Settling { .. }
+            | Stage::Listening
             | Stage::Abandoning
             | Stage::Gone => false,
         };
@@ -251,6 +252,7 @@ impl Execution {
             Stage::Waiting { .. }
             | Stage::Executing
             | Stage::Settling { .. }
+            | Stage::Listening
             | Stage::Abandoning
             | Stage::Gone => stage,
         };

@@ -7,15 +7,21 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use super::host::{Host, MetricType};
-use crate::metric::{EXECUTIONS_IN_FLIGHT, Metric, Unguarded};
+use crate::metric::{EXECUTIONS_IN_FLIGHT, EXECUTIONS_LISTENING, Metric, Unguarded};
 
 pub(super) struct Metrics {
     host: Rc<dyn Host>,
     counters: Vec<(Metric, u32)>,
-    executions_in_flight: Option<u32>,
-    in_flight: Cell<i64>,
+    in_flight: Gauge,
+    listening: Gauge,
     /// Counts for the next call to the state.
     unguarded: Cell<Unguarded>,
+}
+
+/// All workers share a gauge, so each adds only its own change.
+struct Gauge {
+    id: Option<u32>,
+    own_part: Cell<i64>,
 }
 
 impl Metrics {
@@ -25,8 +31,8 @@ impl Metrics {
         };
         Self {
             counters: Metric::ALL.into_iter().filter_map(counter).collect(),
-            executions_in_flight: host.define_metric(MetricType::Gauge, EXECUTIONS_IN_FLIGHT),
-            in_flight: Cell::new(0),
+            in_flight: Gauge::define(host.as_ref(), EXECUTIONS_IN_FLIGHT),
+            listening: Gauge::define(host.as_ref(), EXECUTIONS_LISTENING),
             unguarded: Cell::default(),
             host,
         }
@@ -50,15 +56,26 @@ impl Metrics {
         self.unguarded.take()
     }
 
-    /// All workers share the gauge, so each adds only its own change.
-    pub(super) fn in_flight(&self, now: usize) {
-        let now = i64::try_from(now).unwrap_or(i64::MAX);
-        let change = now.saturating_sub(self.in_flight.get());
+    /// Sets this root's part of the gauges.
+    pub(super) fn executions(&self, in_flight: usize, listening: usize) {
+        self.in_flight.set(self.host.as_ref(), in_flight);
+        self.listening.set(self.host.as_ref(), listening);
+    }
+}
+
+impl Gauge {
+    fn define(host: &dyn Host, name: &str) -> Self {
+        Self { id: host.define_metric(MetricType::Gauge, name), own_part: Cell::new(0) }
+    }
+
+    fn set(&self, host: &dyn Host, own_part: usize) {
+        let own_part = i64::try_from(own_part).unwrap_or(i64::MAX);
+        let change = own_part.saturating_sub(self.own_part.get());
         if change != 0
-            && let Some(id) = self.executions_in_flight
+            && let Some(id) = self.id
         {
-            self.host.add(id, change);
-            self.in_flight.set(now);
+            host.add(id, change);
+            self.own_part.set(own_part);
         }
     }
 }

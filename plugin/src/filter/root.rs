@@ -5,6 +5,7 @@
 //! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
 
 mod backlog;
+mod long_calls;
 mod state_streams;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use latchkey_core::wire::{
 use sha2::{Digest, Sha256};
 
 use self::backlog::{ACTS_PER_TURN, Backlog};
+use self::long_calls::LongCalls;
 use self::state_streams::{Ended, StateStreams};
 use super::host::{Buffer, Host, Map, response};
 use super::observations::Taken;
@@ -76,6 +78,7 @@ struct Running {
     token: Option<String>,
     pending: BTreeMap<u32, Pending>,
     state_streams: StateStreams,
+    long_calls: LongCalls,
     is_reporting: bool,
     /// Acts on streams and calls to upstreams that wait for their turn, oldest first.
     backlog: Backlog,
@@ -150,6 +153,7 @@ impl Root {
             let (cluster, token) = (&running.shared.config.state.cluster, running.token.as_deref());
             let late = running.state_streams.tick(self.host.as_ref(), cluster, token);
             let late: Vec<_> = late.into_iter().filter_map(|it| running.ended(it)).collect();
+            running.share_long_calls();
             running.report_observations();
             running.reject_without_body();
             running.feed(late.into_iter().chain([Input::Tick]));
@@ -215,6 +219,7 @@ impl Running {
             token: token.map(|token| format!("Bearer {token}")),
             pending: BTreeMap::new(),
             state_streams: StateStreams::default(),
+            long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
             is_reporting: false,
             backlog: Backlog::default(),
             owes_done: false,
@@ -247,14 +252,22 @@ impl Running {
         if tick_ms != std::mem::replace(&mut self.tick_ms, tick_ms) {
             self.host.set_tick_period_ms(tick_ms);
         }
-        let executions = self.engine.executions_in_flight();
+        if self.long_calls.is_far_from(self.engine.long_calls()) {
+            self.share_long_calls();
+        }
         self.shared.set_held(self.engine.held());
-        self.shared.metrics.in_flight(executions);
+        let in_flight = self.engine.executions_in_flight();
+        self.shared.metrics.executions(in_flight, self.engine.executions_listening());
         if self.owes_done && self.is_idle() {
             self.owes_done = false;
             self.host.set_effective_context(self.id);
             self.host.done();
         }
+    }
+
+    fn share_long_calls(&mut self) {
+        let elsewhere = self.long_calls.exchange(self.host.as_ref(), self.engine.long_calls());
+        self.engine.set_long_calls_elsewhere(elsewhere);
     }
 
     /// Runs a command. If Envoy rejects it, returns that as an input for the engine.

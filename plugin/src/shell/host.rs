@@ -6,7 +6,7 @@
 
 #![expect(unsafe_code, reason = "the host's functions are foreign functions")]
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use latchkey_core::wire::stream;
 use proxy_wasm::hostcalls;
@@ -99,6 +99,20 @@ unsafe extern "C" {
     fn proxy_grpc_send(token: u32, message: *const u8, size: usize, end: bool) -> u32;
     fn proxy_grpc_close(token: u32) -> u32;
     fn proxy_grpc_cancel(token: u32) -> u32;
+    fn proxy_get_shared_data(
+        name: *const u8,
+        name_size: usize,
+        data: *mut *mut u8,
+        size: *mut usize,
+        version: *mut u32,
+    ) -> u32;
+    fn proxy_set_shared_data(
+        name: *const u8,
+        name_size: usize,
+        value: *const u8,
+        value_size: usize,
+        version: u32,
+    ) -> u32;
     fn proxy_done() -> u32;
     fn proxy_define_metric(kind: u32, name: *const u8, size: usize, id: *mut u32) -> u32;
     fn proxy_increment_metric(id: u32, offset: i64) -> u32;
@@ -381,6 +395,27 @@ impl Host for Envoy {
 
     fn now_us(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    fn unix_s(&self) -> u64 {
+        UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
+    }
+
+    fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {
+        let mut version = 0;
+        // SAFETY: as above.
+        let value = fetched(|data, size| unsafe {
+            proxy_get_shared_data(name.as_ptr(), name.len(), data, size, &raw mut version)
+        });
+        (value.unwrap_or_default(), version)
+    }
+
+    fn set_shared_data(&self, name: &str, value: &[u8], version: u32) -> bool {
+        // SAFETY: as above.
+        let status = unsafe {
+            proxy_set_shared_data(name.as_ptr(), name.len(), value.as_ptr(), value.len(), version)
+        };
+        status == OK
     }
 
     fn environment(&self, name: &str) -> Option<String> {

@@ -28,6 +28,12 @@ impl Priced {
         })
     }
 
+    /// The same claim, for which only `budget` pays.
+    pub(super) fn paid_from(mut self, budget: Budget) -> Self {
+        self.claim.budget = budget;
+        self
+    }
+
     /// What it is paid from.
     pub(super) fn accounts(&self) -> impl Iterator<Item = (Scope, AccountId, Limits)> {
         let subject = &self.claim.subject;

@@ -4,7 +4,9 @@ use latchkey_core::budget::Budget;
 use latchkey_core::counter::Counts;
 use latchkey_core::identity::Identity;
 use latchkey_core::mark::{Mark, Stored};
-use latchkey_core::operation::{Detour, Event, FailKind, FilterEvent, Operation, Reply, Verdict};
+use latchkey_core::operation::{
+    Detour, Event, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
+};
 use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
@@ -275,9 +277,8 @@ impl<'o> Turn<'o> {
                 Some(Write::check(self.name, expected))
             }
             Next::Reply => {
-                if let Some((version, record)) =
-                    expected.zip(record).filter(|_| self.replies.contains(&Reply::Unpaid))
-                {
+                let is_unpaid = self.replies.iter().any(|it| matches!(it, Reply::Unpaid(_)));
+                if let Some((version, record)) = expected.zip(record).filter(|_| is_unpaid) {
                     driver.owned.put(self.name, version, record);
                 }
                 self.ended = Some(Ok(()));
@@ -431,7 +432,10 @@ fn log(Incident { rule, request_id, kind, .. }: &Incident) {
 /// What went wrong with the request, if anything.
 fn incidents(operation: &Operation, step: &Step) -> impl Iterator<Item = Incident> {
     let failed = match &operation.event {
-        Event::Filter { event: FilterEvent::Fail(fail), .. } => fail.kind == FailKind::Ambiguous,
+        // A late answer follows a timeout, which was the incident.
+        Event::Filter { event: FilterEvent::Fail(fail), .. } => {
+            fail.kind == FailKind::Ambiguous && fail.timing != Timing::Late
+        }
         Event::Filter { .. } | Event::Operator { .. } => false,
     };
     // The next claim finds a lost lease.

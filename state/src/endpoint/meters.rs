@@ -203,7 +203,7 @@ impl ResultKind {
                 Verdict::OverBudget { .. } => Self::OverBudget,
             },
             Reply::Renewed { .. } => Self::Renewed,
-            Reply::ClaimAgain(_) | Reply::Unpaid => Self::ClaimAgain,
+            Reply::ClaimAgain(_) | Reply::Unpaid(_) => Self::ClaimAgain,
             Reply::Settled => Self::Settled,
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,

@@ -7,7 +7,7 @@ use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
@@ -173,6 +173,7 @@ fn complete(key: u8, fence: Fence, bytes: usize) -> Operation {
         terms: terms(),
         subject: subject(key),
         gateway: "edge-1".into(),
+        is_late: false,
     };
     let outcome = Sealed { status: 201, text: vec![b'x'; bytes], ..Sealed::default() };
     operation(key, FilterEvent::Complete { ticket, outcome })
@@ -418,6 +419,7 @@ fn fail_of(claim: &Operation) -> Operation {
         status: None,
         retry_after_us: 0,
         subject: claim.subject.clone(),
+        timing: Timing::InTime,
     });
     let event = Event::Filter { void_after: *void_after, event };
     Operation { identity: Identity::of(&claim.subject), event }

@@ -2,7 +2,7 @@
 
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
-    Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Verdict,
+    Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
 use latchkey_core::record::Subject;
 
@@ -72,6 +72,8 @@ impl CountedOperation {
                     let who = Who::of(operation.identity, &ticket.subject);
                     Self::Complete(who, upstream_error(Some(outcome.status)))
                 }
+                // Its timeout has already counted as this execution's failure.
+                FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
                 FilterEvent::Fail(fail) => {
                     Self::Fail(Who::of(operation.identity, &fail.subject), failure(fail))
                 }
@@ -93,7 +95,7 @@ impl CountedOperation {
                 Self::Claim(_) | Self::Complete(..) | Self::Fail(..) | Self::Other,
                 Reply::Claimed(_)
                 | Reply::Refused(_)
-                | Reply::Unpaid
+                | Reply::Unpaid(_)
                 | Reply::Suspended
                 | Reply::ClaimAgain(_)
                 | Reply::Renewed { .. }

@@ -6,7 +6,7 @@ use latchkey_core::budget::{Budget, Denied, Scope};
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
-    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
@@ -99,6 +99,7 @@ fn ticket(rule: &str, client: &str) -> Ticket {
         terms: terms(),
         subject: subject(rule, client),
         gateway: "edge-1".into(),
+        is_late: false,
     }
 }
 
@@ -119,6 +120,7 @@ fn fail() -> Operation {
         status: None,
         retry_after_us: 0,
         subject: subject("payments", "acme"),
+        timing: Timing::InTime,
     }))
 }
 

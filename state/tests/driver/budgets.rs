@@ -115,7 +115,7 @@ fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
         }
         Reply::Claimed(_)
         | Reply::Refused(_)
-        | Reply::Unpaid
+        | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }

@@ -1,5 +1,6 @@
 //! Claim, in every state.
 
+use latchkey_core::listening::Listening;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::operation::{Event, OperatorEvent};
 use latchkey_core::record::{Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms};
@@ -35,6 +36,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         changed_at: now,
         history: History::default(),
         state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE_US) },
+        listening: Listening::default(),
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

@@ -428,6 +428,7 @@ impl Play {
             terms: terms(OnAmbiguous::Reexecute),
             subject: subject(),
             gateway: "lost".to_owned(),
+            is_late: false,
         })
     }
 }

@@ -8,7 +8,7 @@ use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
-    Seen, Ticket, Verdict,
+    Seen, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
@@ -253,6 +253,7 @@ pub(crate) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
         status: Some(503),
         retry_after_us: 0,
         subject: ticket.subject.clone(),
+        timing: Timing::InTime,
     }
 }
 

@@ -20,13 +20,17 @@ const PACE: Duration = Duration::from_millis(40);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// What the service does: it pays, is slow, refuses once, or pays and then fails.
-const BEHAVIOURS: [&str; 8] = [
+/// The rules' `execute.timeout_ms`. It is longer than the time between two renewals of a lease.
+const TIMEOUT_MS: u64 = 2_500;
+
+/// What the service does: it pays, is slow, answers after the timeout, refuses once, or pays and then fails.
+const BEHAVIOURS: [&str; 9] = [
     "",
     "",
     "",
     "/slow?ms=300",
     "/slow?ms=2000",
+    "/slow?ms=3200",
     "/flaky?status=429",
     "/commit-then-close",
     "/answer?status=500",
@@ -62,6 +66,9 @@ impl Fleet {
         change: fn(&mut Setup),
     ) -> anyhow::Result<Self> {
         let change = |setup: &mut Setup| {
+            for rule in ["payments", "orders", "direct"] {
+                setup.rule(rule)["execute"]["timeout_ms"] = TIMEOUT_MS.into();
+            }
             change(setup);
             Ok(())
         };
@@ -137,8 +144,9 @@ impl Fleet {
         .await?;
         let losses = counted(self.sides[0].metrics, "store_lost").await?;
         ensure!(losses == 0 || !self.lossy.is_empty(), "a false alarm of lost data");
+        let late = histories.iter().filter(|it| it.was_answered_late()).count();
         println!(
-            "{} keys, {twice} duplicates, {suspected} counted, {losses} losses, no violation",
+            "{} keys, {late} late answers, {twice} duplicates, {suspected} counted, {losses} losses, no violation",
             histories.len()
         );
         Ok(twice)

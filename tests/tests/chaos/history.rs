@@ -12,7 +12,7 @@ pub(crate) struct History {
     pub(crate) name: String,
     path: String,
     pub(crate) began: Instant,
-    /// When a client first got a response that ends its retries.
+    /// When a client first got a response that ends its retries, or else the late answer after that.
     pub(crate) settled: Option<Instant>,
     seen: Vec<Seen>,
     /// The last answer that asked for a retry, to explain a key that never gets a result.
@@ -63,8 +63,18 @@ impl History {
         seen.sort_by_key(|it| matches!(it, Seen::Paid(_)));
         let ends = seen.iter().any(|it| !matches!(it, Seen::PaidButUnstored(_)));
         self.settled = self.settled.or(ends.then(Instant::now));
+        let was_answered_late = self.was_answered_late();
         self.seen.extend(seen);
+        if self.was_answered_late() && !was_answered_late {
+            self.settled = Some(Instant::now());
+        }
         ends
+    }
+
+    /// Whether the key was stuck, and then got its result without an operator.
+    pub(crate) fn was_answered_late(&self) -> bool {
+        let mut since_stuck = self.seen.iter().skip_while(|it| **it != Seen::Stuck);
+        since_stuck.any(|it| matches!(it, Seen::Paid(_)))
     }
 
     /// The promise of `docs/guarantees.md` that is broken, if any.

@@ -42,7 +42,7 @@ impl Operator {
     }
 
     /// The key `name` of the demo's first client.
-    async fn find(&self, act: &Act<'_>, name: &str) -> anyhow::Result<Value> {
+    pub(crate) async fn find(&self, act: &Act<'_>, name: &str) -> anyhow::Result<Value> {
         let body = json!({ "client": "acme", "text": name });
         let response = self.post(act, "/keys/find", &body).await?;
         check_status(&response, 200)?;
@@ -51,7 +51,12 @@ impl Operator {
         self.get(act, &format!("/keys/{identity}")).await
     }
 
-    async fn release(&self, act: &Act<'_>, key: &Value, force: bool) -> anyhow::Result<Value> {
+    pub(crate) async fn release(
+        &self,
+        act: &Act<'_>,
+        key: &Value,
+        force: bool,
+    ) -> anyhow::Result<Value> {
         let seen = json!({ "fence": key["fence"], "revision": key["revision"] });
         let body = json!({ "seen": seen, "reason": "a test", "force": force });
         let identity = key["identity"].as_str().context("no identity")?;

@@ -310,9 +310,13 @@ pub(in crate::config) struct Execute {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) direct: bool,
     /// The timeout for the whole response in ms, up to an hour. 30,000 by default. After it the outcome
-    /// is unknown. Keep `stream_idle_timeout` of both listeners above it.
+    /// is unknown, until a late answer comes. Keep the listener's `stream_idle_timeout` above it.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
+    /// How long the gateway listens for a late answer after the timeout, in ms, up to an hour. 300,000
+    /// by default. With 0, it hangs up at the timeout.
+    #[cfg_attr(feature = "schema", schemars(range(max = LISTEN_MAX_MS)))]
+    pub(in crate::config) listen_ms: Option<u32>,
 }
 
 /// Who sends the request.

@@ -101,7 +101,10 @@ fn eight_fingerprints_and_secrets_together_are_recognised_and_no_more() {
 fn execution_is_detached_unless_it_is_said_to_be_attached() {
     let execute = |value| rule("execute", value).execute;
     let to = ExecuteTo::Direct;
-    assert_eq!(execute(json!({"direct": true})), Execute::Detached { to, timeout_ms: 30_000 });
+    assert_eq!(
+        execute(json!({"direct": true})),
+        Execute::Detached { to, timeout_ms: 30_000, listen_ms: 300_000 }
+    );
     assert_eq!(execute(json!({"mode": "attached"})), Execute::Attached);
 }
 

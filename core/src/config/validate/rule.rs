@@ -8,9 +8,9 @@ use super::Checked;
 use super::checks::{at_most, error, header, name, range};
 use crate::bounds::{
     ATTEMPTS_MAX, EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX,
-    LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES,
-    RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S, STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN,
-    TTL_MAX_S, WAIT_MAX_MS,
+    LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_DEFAULT_MS, LISTEN_MAX_MS,
+    MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S,
+    STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
 };
 use crate::classify::Statuses;
 use crate::config::{
@@ -207,6 +207,8 @@ fn execute(path: At<'_>, raw: raw::Execute) -> Checked<Execute> {
         raw::Mode::Detached => {
             let timeout_ms = raw.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
             range(&path("execute.timeout_ms"), timeout_ms, 1, EXECUTE_TIMEOUT_MAX_MS)?;
+            let listen_ms = raw.listen_ms.unwrap_or(LISTEN_DEFAULT_MS);
+            range(&path("execute.listen_ms"), listen_ms, 0, LISTEN_MAX_MS)?;
             let to = match (raw.cluster, raw.direct) {
                 (Some(cluster), false) => {
                     name(&path("execute.cluster"), &cluster)?;
@@ -218,12 +220,16 @@ fn execute(path: At<'_>, raw: raw::Execute) -> Checked<Execute> {
                     return error(path("execute"), reason);
                 }
             };
-            Ok(Execute::Detached { to, timeout_ms })
+            Ok(Execute::Detached { to, timeout_ms, listen_ms })
         }
         raw::Mode::Attached => {
             if raw.timeout_ms.is_some() {
                 let reason = "does not work with `attached`. Set the route's `timeout`";
                 return error(path("execute.timeout_ms"), reason);
+            }
+            if raw.listen_ms.is_some() {
+                let reason = "does not work with `attached`, where Envoy hangs up at the route's timeout. Remove it, or use a detached mode";
+                return error(path("execute.listen_ms"), reason);
             }
             if raw.cluster.is_some() || raw.direct {
                 let reason = "`attached` uses the route's cluster. Remove `cluster` and `direct`";

@@ -2,7 +2,7 @@
 
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
-use crate::operation::{Claim, FailKind, Reply, Verdict};
+use crate::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
 use crate::record::{Fence, OnAmbiguous, State};
 
 fn in_progress(age_us: u64, lease_left_us: u64) -> Reply {
@@ -174,7 +174,7 @@ fn a_release_pays_for_one_attempt() {
     store.release(false);
     granted(store.claim(under_budget(2, REEXECUTE)));
     store.pass(LEASE);
-    assert_eq!(store.claim(under_budget(3, REEXECUTE)), Reply::Unpaid);
+    assert!(matches!(store.claim(under_budget(3, REEXECUTE)), Reply::Unpaid(_)));
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn only_a_re_execution_has_to_be_paid_and_changes_nothing_where_it_is_not() {
     let stores = [lost(REEXECUTE).0, retryable(REEXECUTE).0];
     for mut store in stores {
         let before = store.the_record().clone();
-        assert_eq!(store.claim(under_budget(2, REEXECUTE)), Reply::Unpaid);
+        assert!(matches!(store.claim(under_budget(2, REEXECUTE)), Reply::Unpaid(_)));
         assert_eq!(store.the_record(), &before);
         assert!(!store.changed);
         let paid = Claim { budget: Budget::default(), ..under_budget(2, REEXECUTE) };
@@ -225,4 +225,22 @@ fn a_held_key_stays_held() {
             assert!(!store.changed);
         }
     }
+}
+
+#[test]
+fn only_the_rules_budget_pays_for_the_retry_of_a_request_that_was_never_sent() {
+    let limits = Some(Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 });
+    let both = Budget { rule: limits, client: limits };
+    let retry = |kind, status, budget| {
+        let (mut store, ticket) = live(HOLD);
+        store
+            .filter(FilterEvent::Fail(crate::operation::Fail { status, ..failure(&ticket, kind) }));
+        store.claim(Claim { budget, ..claim(2, HOLD) })
+    };
+    assert_eq!(retry(FailKind::Retryable, Some(429), both), Reply::Unpaid(both));
+    assert_eq!(
+        retry(FailKind::NeverSent, None, both),
+        Reply::Unpaid(Budget { client: None, ..both })
+    );
+    assert_eq!(granted(retry(FailKind::NeverSent, None, Budget { rule: None, ..both })).attempt, 2);
 }

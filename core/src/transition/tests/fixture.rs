@@ -5,7 +5,7 @@ use crate::counter::Counts;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen,
-    Ticket, Verdict,
+    Ticket, Timing, Verdict,
 };
 use crate::record::{ExecutionId, Fence, OnAmbiguous, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
@@ -103,6 +103,7 @@ pub(super) fn ticket(number: u8, claimed: &Claimed) -> Ticket {
         terms: claimed.terms,
         subject: subject(),
         gateway: format!("gateway-{number}"),
+        is_late: false,
     }
 }
 
@@ -116,6 +117,7 @@ pub(super) fn failure(ticket: &Ticket, kind: FailKind) -> Fail {
         status: None,
         retry_after_us: 0,
         subject: subject(),
+        timing: Timing::InTime,
     }
 }
 
@@ -129,6 +131,7 @@ pub(super) fn unheard(number: u8) -> Fail {
         status: None,
         retry_after_us: 0,
         subject: subject(),
+        timing: Timing::InTime,
     }
 }
 
@@ -210,7 +213,7 @@ impl Store {
             | Reply::Settled
             | Reply::Fenced(_)
             | Reply::Gone
-            | Reply::Unpaid
+            | Reply::Unpaid(_)
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Void) => panic!("an operator was answered {other:?}"),
@@ -264,7 +267,7 @@ pub(super) fn granted(reply: Reply) -> Claimed {
         | Reply::Settled
         | Reply::Fenced(_)
         | Reply::Gone
-        | Reply::Unpaid
+        | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Void

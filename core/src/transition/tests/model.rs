@@ -9,6 +9,7 @@
 //! * **Servers** have no state of their own. What one of them may remember, and by how much its clock
 //!   may be wrong, is a choice at every step.
 //! * **Executions** keep the safeguards of gateways. Otherwise they wait, give up or retry as they like.
+//! * **Late answers** come after an execution has reported its timeout, while others claim and run.
 //! * **Faults** happen as often as the [`Config`] says.
 //!
 //! The model leaves out what the guarantees allow: what an operator forced, and an execution whose
@@ -72,6 +73,8 @@ struct Config {
     copies: u8,
     /// How often the store is unreachable.
     outages: u8,
+    /// How many executions time out, and listen for a late answer.
+    timeouts: u8,
     /// How many gateways die.
     deaths: u8,
     /// How often the operator changes something.

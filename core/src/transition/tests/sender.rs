@@ -31,7 +31,7 @@ pub(super) fn client_gets(own: Sealed, reply: &Reply) -> ClientGets {
         Reply::Claimed(_)
         | Reply::Renewed { .. }
         | Reply::Gone
-        | Reply::Unpaid
+        | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Void

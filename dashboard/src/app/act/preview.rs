@@ -1,7 +1,7 @@
 //! What an action will do to the keys.
 
 use latchkey_api::Named as _;
-use latchkey_api::actions::{Effect, KeyAction};
+use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
 
@@ -32,7 +32,11 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
             </p>
         }
     });
-    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{states}</div> }
+    let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
+    let listening = (listening > 0).then(|| {
+        view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
+    });
+    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div> }
         .into_any()
 }
 

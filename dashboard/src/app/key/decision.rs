@@ -1,7 +1,7 @@
 //! What happened, how to check it, and what you can do.
 
 use latchkey_api::access::LinkTemplate;
-use latchkey_api::actions::{Effect, KeyAction};
+use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
 use latchkey_api::operations::Proposal;
 use leptos::prelude::*;
@@ -28,12 +28,15 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
     let duplicate = key.suspected_duplicate.then(|| {
         view! { <p class="why">"The request may have run twice: compare with the upstream."</p> }
     });
+    let listening = key.listening_until_us.map(|until| {
+        view! { <p class="why" id="listening">{STILL_LISTENING}" Wait until "{parts::utc(until)}"."</p> }
+    });
     view! {
         <div class="state-line">
             {parts::state_badge(key.state, key.stuck)}
             <p>{words::meaning(key.state)}</p>
         </div>
-        {why}{duplicate}{reused}
+        {why}{listening}{duplicate}{reused}
         <p class="request">
             <strong>{key.request.clone()}</strong>" "
             {words::client(&key.client).to_owned()}" \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}

@@ -1,8 +1,9 @@
 //! Whether Envoy's timeouts fit the rules.
 
-use latchkey_core::config::Rule;
+use latchkey_core::config::{Execute, Rule};
 
 use super::{Case, Findings, Lint, executing};
+use crate::node::Node;
 use crate::read::Manager;
 use crate::rules::{client_wait_ms, execute_cluster};
 
@@ -25,6 +26,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         for inner in executing(case, rule) {
             idle(case, inner, timeout_ms.into(), found);
             routes(case, inner, rule, timeout_ms.into(), found);
+            listening(case, inner, rule, found);
         }
     }
 }
@@ -78,21 +80,72 @@ fn too_short(field: &str, limit: u64, longest: u64) -> String {
     format!("{field} of {} is not above the {longest} ms that a client can wait", seconds(limit))
 }
 
-fn idle<'a>(case: &Case<'a>, inner: &Manager<'a>, timeout_ms: u64, found: &mut Findings) {
-    let limits = [
+/// A timeout that ends a call on its way to the service.
+struct Limit {
+    path: String,
+    ms: u64,
+}
+
+impl Limit {
+    /// `None` if the `field` of `node` is off.
+    fn of(node: &Node<'_>, field: &str, default: Option<u64>) -> Option<Self> {
+        let ms = node.milliseconds(field).or(default).filter(|ms| *ms != 0)?;
+        Some(Self { path: node.path_of(field), ms })
+    }
+
+    /// The line that turns it off.
+    fn off(&self) -> String {
+        format!("{}: 0s", self.path.rsplit('.').next().unwrap_or_default())
+    }
+}
+
+fn limits_of_listener(inner: &Manager<'_>) -> Vec<Limit> {
+    let fields = [
         ("stream_idle_timeout", Some(STREAM_IDLE_TIMEOUT_DEFAULT_MS)),
         ("common_http_protocol_options.max_stream_duration", None),
     ];
-    for (field, default) in limits {
-        let limit = inner.node.milliseconds(field).or(default);
-        if let Some(limit) = limit.filter(|it| *it != 0 && *it <= timeout_ms) {
-            let place = case.place_in(inner, &inner.node.path_of(field));
-            let what =
-                format!("{} is not above execute.timeout_ms ({timeout_ms} ms)", seconds(limit));
-            let last = field.rsplit('.').next().unwrap_or_default();
-            let instead = format!("{last}: {}", seconds(timeout_ms.saturating_add(MARGIN_MS)));
-            found.add(Lint::InnerTimeoutTooShort, place, what, instead);
-        }
+    fields
+        .into_iter()
+        .filter_map(|(field, default)| Limit::of(&inner.node, field, default))
+        .collect()
+}
+
+fn limits_of_routes<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule) -> Vec<Limit> {
+    let mut fields =
+        vec![("route.idle_timeout", None), ("route.max_stream_duration.max_stream_duration", None)];
+    if !inner.sets("request_mutations", NO_ROUTE_TIMEOUT) {
+        fields.insert(0, ("route.timeout", Some(ROUTE_TIMEOUT_DEFAULT_MS)));
+    }
+    let mut limits = Vec::new();
+    for route in case.routes_in(inner, rule).iter().filter(|it| it.forwards()) {
+        limits.extend(
+            fields.iter().filter_map(|(field, default)| Limit::of(&route.node, field, *default)),
+        );
+    }
+    limits
+}
+
+fn idle<'a>(case: &Case<'a>, inner: &Manager<'a>, timeout_ms: u64, found: &mut Findings) {
+    for limit in limits_of_listener(inner).iter().filter(|limit| limit.ms <= timeout_ms) {
+        let what =
+            format!("{} is not above execute.timeout_ms ({timeout_ms} ms)", seconds(limit.ms));
+        found.add(Lint::InnerTimeoutTooShort, case.place_in(inner, &limit.path), what, limit.off());
+    }
+}
+
+/// Limits that allow the rule's timeout, but not all of its listening. Shorter ones are errors.
+fn listening<'a>(case: &Case<'a>, inner: &Manager<'a>, rule: &Rule, found: &mut Findings) {
+    let Execute::Detached { timeout_ms, listen_ms, .. } = rule.execute else { return };
+    let whole_ms = u64::from(timeout_ms) + u64::from(listen_ms);
+    let limits = limits_of_listener(inner).into_iter().chain(limits_of_routes(case, inner, rule));
+    for limit in limits.filter(|limit| u64::from(timeout_ms) < limit.ms && limit.ms < whole_ms) {
+        let what = format!(
+            "{} is less than the execute.timeout_ms and listen_ms of `{}` together ({})",
+            seconds(limit.ms),
+            rule.name,
+            seconds(whole_ms)
+        );
+        found.add(Lint::ListeningCutShort, case.place_in(inner, &limit.path), what, limit.off());
     }
 }
 
@@ -103,30 +156,13 @@ fn routes<'a>(
     timeout_ms: u64,
     found: &mut Findings,
 ) {
-    let limits = [
-        ("timeout", Some(ROUTE_TIMEOUT_DEFAULT_MS)),
-        ("idle_timeout", None),
-        ("max_stream_duration.max_stream_duration", None),
-    ];
-    let is_overridden = inner.sets("request_mutations", NO_ROUTE_TIMEOUT);
-    for route in case.routes_in(inner, rule).iter().filter(|it| it.forwards()) {
-        for (field, default) in limits {
-            if is_overridden && field == "timeout" {
-                continue;
-            }
-            let field = format!("route.{field}");
-            let limit = route.node.milliseconds(&field).or(default);
-            if let Some(limit) = limit.filter(|it| *it != 0 && *it < timeout_ms) {
-                let place = case.place_in(inner, &route.node.path_of(&field));
-                let what = format!(
-                    "{} is less than the execute.timeout_ms of `{}` ({timeout_ms} ms)",
-                    seconds(limit),
-                    rule.name
-                );
-                let last = field.rsplit('.').next().unwrap_or_default();
-                found.add(Lint::RouteTimeoutTooShort, place, what, format!("{last}: 0s"));
-            }
-        }
+    for limit in limits_of_routes(case, inner, rule).iter().filter(|limit| limit.ms < timeout_ms) {
+        let what = format!(
+            "{} is less than the execute.timeout_ms of `{}` ({timeout_ms} ms)",
+            seconds(limit.ms),
+            rule.name
+        );
+        found.add(Lint::RouteTimeoutTooShort, case.place_in(inner, &limit.path), what, limit.off());
     }
 }
 

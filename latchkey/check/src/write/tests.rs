@@ -117,7 +117,6 @@ fn adapts_envoy_to_the_filter() {
     "on_ambiguous": "hold",
     "request_body_max_bytes": 4194304
     } ] }
-    stream_idle_timeout: 151s
     - name: state # the state endpoint of `latchkey serve`
     cluster_name: state
     - name: inner

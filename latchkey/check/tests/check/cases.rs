@@ -221,6 +221,20 @@ const CASES: &[Case] = &[
         *it.route(1, "route.timeout") = json!("29.999s");
     }),
     ("route-timeout-too-short", |it| *it.route(1, "route.idle_timeout") = json!("5s")),
+    ("listening-cut-short", |it| *it.manager(1, "stream_idle_timeout") = json!("60s")),
+    ("listening-cut-short", |it| *it.manager(1, "stream_idle_timeout") = Value::Null),
+    ("listening-cut-short", |it| *it.route(1, "route.idle_timeout") = json!("120s")),
+    ("listening-cut-short", |it| {
+        *it.mutations("request_mutations.1") = Value::Null;
+        *it.route(1, "route.timeout") = json!("45s");
+    }),
+    ("listening-fills-cluster", |it| {
+        let thresholds = json!([{ "priority": "HIGH" }, { "max_connections": 200 }]);
+        *it.at("static_resources.clusters.0.circuit_breakers.thresholds") = thresholds;
+    }),
+    ("listening-fills-cluster", |it| {
+        *it.at("static_resources.clusters.2.circuit_breakers.thresholds.0.max_requests") = json!(1000);
+    }),
     ("idle-timeout-missing", |it| {
         remove(http_options(it, 0), "common_http_protocol_options");
     }),

@@ -361,6 +361,17 @@ fn timeouts_depend_on_the_rules() {
 }
 
 #[test]
+fn default_circuit_breakers_have_room_for_listening_and_a_rule_need_not_listen() {
+    clean(|it| remove(it.at("static_resources.clusters.0"), "circuit_breakers"));
+    clean(|it| {
+        *it.manager(1, "stream_idle_timeout") = json!("60s");
+        *it.at("static_resources.clusters.0.circuit_breakers.thresholds.0.max_requests") =
+            json!(10);
+        it.rule(|rule| rule["execute"]["listen_ms"] = json!(0));
+    });
+}
+
+#[test]
 fn checks_a_file_of_listeners() {
     let mut it = Bootstrap::new();
     let listeners = it.at("static_resources.listeners").as_array().unwrap().clone();

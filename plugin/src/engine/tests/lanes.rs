@@ -82,7 +82,7 @@ fn retries_that_a_far_server_sends_back_share_a_call_of_their_own() {
     it.feed_all(inputs.into());
     let call = it.call();
     it.submit("other");
-    it.reply(&call, vec![encode_reply(Reply::Unpaid); 2]);
+    it.reply(&call, vec![encode_reply(Reply::Unpaid(latchkey_core::budget::Budget::default())); 2]);
     assert_eq!(it.call().keys(), ["other"]);
     assert_eq!(it.call().keys(), ["k1", "k2"]);
 }

@@ -34,6 +34,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     };
     let record = Record {
         trail: None,
+        listening: Vec::new(),
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),

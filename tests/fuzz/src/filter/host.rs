@@ -90,6 +90,8 @@ pub(super) struct Envoy {
     pub(super) outgoing: RefCell<Vec<u32>>,
     /// Whether the rule lets requests pass while the server is away.
     may_pass: bool,
+    /// Each shared value with its version.
+    shared_data: RefCell<BTreeMap<String, (Vec<u8>, u32)>>,
     running: Cell<Running>,
     effective: Cell<u32>,
     last_id: Cell<u32>,
@@ -437,6 +439,22 @@ impl Host for Envoy {
 
     fn now_us(&self) -> u64 {
         self.now_us.get()
+    }
+
+    fn unix_s(&self) -> u64 {
+        self.now_us.get() / 1_000_000
+    }
+
+    fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {
+        self.shared_data.borrow().get(name).cloned().unwrap_or_default()
+    }
+
+    fn set_shared_data(&self, name: &str, value: &[u8], version: u32) -> bool {
+        let is_current = self.shared_data(name).1 == version;
+        if is_current {
+            self.shared_data.borrow_mut().insert(name.to_owned(), (value.to_vec(), version + 1));
+        }
+        is_current
     }
 
     fn environment(&self, _: &str) -> Option<String> {

@@ -70,8 +70,11 @@ impl Settings {
 
     pub(super) fn json(&self) -> Value {
         let execute = match self.manner {
-            Manner::Direct => json!({"direct": true, "timeout_ms": 20_000}),
-            Manner::Cluster => json!({"cluster": "inner", "timeout_ms": 20_000}),
+            // The slowest answers come after the timeout, while the gateway listens.
+            Manner::Direct => json!({"direct": true, "timeout_ms": 8_000, "listen_ms": 12_000}),
+            Manner::Cluster => {
+                json!({"cluster": "inner", "timeout_ms": 8_000, "listen_ms": 12_000})
+            }
             Manner::Attached => json!({"mode": "attached"}),
         };
         let on_conflict =
@@ -87,6 +90,7 @@ impl Settings {
                 "executions_max": narrow(0, 2, 4096),
                 "bytes_max": narrow(1, 200, 1 << 20),
                 "waiters_max": narrow(2, 1, 1024),
+                "listening_max": narrow(2, 1, 512),
             },
             "rules": [{
                 "name": "payments",

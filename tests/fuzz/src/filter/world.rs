@@ -43,7 +43,8 @@ impl World {
         }
         self.answer_until("streams do not end", |it| it.streams.is_empty());
         self.answer_until("executions do not end", |it| {
-            it.roots.values().all(|root| root.executions_in_flight() == 0)
+            let listens = it.calls().iter().any(|(_, call)| !call.is_to_server());
+            !listens && it.roots.values().all(|root| root.executions_in_flight() == 0)
         });
         for gateway in &mut self.gateways {
             for id in gateway.roots.keys() {

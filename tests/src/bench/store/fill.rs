@@ -8,7 +8,7 @@ use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket,
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
@@ -99,6 +99,7 @@ impl Filler {
                     status: None,
                     retry_after_us: 0,
                     subject: ticket.subject,
+                    timing: Timing::InTime,
                 };
                 operation(number, FilterEvent::Fail(fail))
             };

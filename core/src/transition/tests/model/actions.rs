@@ -111,10 +111,14 @@ impl Config {
             }
             Phase::Running => {
                 into.extend(ENDS.map(|end| Action::UpstreamEnds(by, end)));
+                if world.left.timeouts > 0 {
+                    into.push(Action::UpstreamEnds(by, End::TimedOut));
+                }
                 if may_send {
                     into.push(Action::Renew(by));
                 }
             }
+            Phase::Listening => into.extend(ENDS.map(|end| Action::UpstreamEnds(by, end))),
             Phase::Reporting(_) => {
                 if !self.keeps(GatewaySafeguard::OutcomesAreRepeated) {
                     into.push(Action::StopReporting(by));

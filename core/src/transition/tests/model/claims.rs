@@ -64,7 +64,7 @@ impl Config {
             | Reply::Settled
             | Reply::Fenced(_)
             | Reply::Gone
-            | Reply::Unpaid
+            | Reply::Unpaid(_)
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Void
@@ -88,7 +88,8 @@ fn check_new_claim(
     world.executions[by].facts.forced = false;
     if let Some(before) = before {
         let last = &world.executions[usize::from(before.execution)];
-        let is_known = last.phase == Phase::Reporting(End::Success);
+        // After its timeout, an execution has no claim that keeps retries out.
+        let is_known = last.phase == Phase::Reporting(End::Success) && !last.is_late;
         if is_known && !last.facts.silent && !last.facts.excused {
             return Err(Violation::KnownSuccessRepeated);
         }

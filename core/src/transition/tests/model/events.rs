@@ -6,7 +6,7 @@ use super::time::{PackedFence, RETENTION, TICK_US};
 use super::{Config, FOLLOWER};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
-use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket};
+use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket, Timing};
 use crate::record::{ExecutionId, OnAmbiguous, Redirect, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
@@ -75,6 +75,10 @@ impl Config {
             Operation::FailRetryable => fail(FailKind::Retryable),
             Operation::FailNeverSent => fail(FailKind::NeverSent),
             Operation::FailAmbiguous => fail(FailKind::Ambiguous),
+            Operation::FailTimedOut => FilterEvent::Fail(Fail {
+                timing: Timing::TimedOut { listens_us: TICK_US },
+                ..self.fail(number, execution, FailKind::Ambiguous)
+            }),
         };
         Event::Filter { void_after: StoreTime(u64::MAX), event }
     }
@@ -105,6 +109,7 @@ impl Config {
             terms: self.terms(execution.hold),
             subject: subject(),
             gateway: String::new(),
+            is_late: execution.is_late,
         }
     }
 
@@ -119,6 +124,7 @@ impl Config {
             status: None,
             retry_after_us: 0,
             subject: subject(),
+            timing: if execution.is_late { Timing::Late } else { Timing::InTime },
         }
     }
 }

@@ -12,6 +12,8 @@ pub(super) struct Execution {
     pub(super) hold: bool,
     /// For how many more ticks it may be forwarded.
     pub(super) lease_left: u8,
+    /// It has timed out, so its end is a late answer.
+    pub(super) is_late: bool,
     pub(super) facts: Facts,
 }
 
@@ -27,6 +29,8 @@ pub(super) enum Phase {
     Running,
     /// It reports its end to the store.
     Reporting(End),
+    /// It has reported its timeout, and the upstream still has it.
+    Listening,
     /// It has nothing left to report. `None` if it was refused.
     Over(Option<End>),
     /// Its gateway died.
@@ -39,6 +43,8 @@ pub(super) enum End {
     Refused,
     NeverSent,
     Ambiguous,
+    /// Not the last end: the gateway goes on listening.
+    TimedOut,
 }
 
 /// What is true of an execution, even if no part of the system knows it.
@@ -58,7 +64,8 @@ pub(super) struct Facts {
     pub(super) overtaken: bool,
     /// An operator decided about its record, or the record is gone: it may be executed again.
     pub(super) excused: bool,
-    /// An operator forced that while it ran, or the store lost its record: it may run in parallel.
+    /// An operator forced that while it ran, the store lost its record, or an earlier execution's late
+    /// success completed the record: it may run without a claim.
     pub(super) forced: bool,
 }
 
@@ -69,7 +76,8 @@ impl Execution {
     pub(super) fn simplify(&mut self, has_messages: bool) {
         let may_be_late = match self.phase {
             Phase::Running | Phase::Reporting(End::Success) => true,
-            Phase::Reporting(End::Refused | End::NeverSent | End::Ambiguous)
+            Phase::Reporting(End::Refused | End::NeverSent | End::Ambiguous | End::TimedOut)
+            | Phase::Listening
             | Phase::Idle
             | Phase::Claiming
             | Phase::Claimed
@@ -87,6 +95,7 @@ impl Execution {
             self.fence = PackedFence::NONE;
             self.sent = 0;
             self.hold = false;
+            self.is_late = false;
             self.facts.forced = false;
         }
     }
@@ -102,6 +111,7 @@ impl End {
             Self::Refused => Operation::FailRetryable,
             Self::NeverSent => Operation::FailNeverSent,
             Self::Ambiguous => Operation::FailAmbiguous,
+            Self::TimedOut => Operation::FailTimedOut,
         }
     }
 }
@@ -113,7 +123,11 @@ impl Phase {
     pub(super) fn is_live(self) -> bool {
         match self {
             Self::Idle | Self::Over(_) | Self::Dead => false,
-            Self::Claiming | Self::Claimed | Self::Running | Self::Reporting(_) => true,
+            Self::Claiming
+            | Self::Claimed
+            | Self::Running
+            | Self::Reporting(_)
+            | Self::Listening => true,
         }
     }
 
@@ -121,7 +135,7 @@ impl Phase {
     pub(super) fn has_claimed(self) -> bool {
         match self {
             Self::Idle | Self::Claiming | Self::Over(_) | Self::Dead => false,
-            Self::Claimed | Self::Running | Self::Reporting(_) => true,
+            Self::Claimed | Self::Running | Self::Reporting(_) | Self::Listening => true,
         }
     }
 }

@@ -87,7 +87,7 @@ impl Config {
                 | Reply::Settled
                 | Reply::Fenced(_)
                 | Reply::Gone
-                | Reply::Unpaid
+                | Reply::Unpaid(_)
                 | Reply::Suspended
                 | Reply::ClaimAgain(_)
                 | Reply::Void
@@ -106,7 +106,7 @@ impl Config {
                 | Reply::Refused(_)
                 | Reply::Settled
                 | Reply::Gone
-                | Reply::Unpaid
+                | Reply::Unpaid(_)
                 | Reply::Suspended
                 | Reply::ClaimAgain(_)
                 | Reply::Void
@@ -122,6 +122,7 @@ impl Config {
                 | Phase::Claimed
                 | Phase::Running
                 | Phase::Reporting(_)
+                | Phase::Listening
                 | Phase::Over(_)
                 | Phase::Dead,
                 _,
@@ -150,19 +151,25 @@ impl Config {
             Reply::Settled | Reply::Gone => {}
             Reply::Fenced(verdict) => {
                 let is_running = matches!(verdict, Verdict::InProgress { .. });
-                world.executions[number].facts.overtaken = end == End::Success && is_running;
+                let execution = &mut world.executions[number];
+                execution.facts.overtaken = end == End::Success && is_running && !execution.is_late;
             }
             Reply::Claimed(_)
             | Reply::Refused(_)
             | Reply::Renewed { .. }
-            | Reply::Unpaid
+            | Reply::Unpaid(_)
             | Reply::Suspended
             | Reply::ClaimAgain(_)
             | Reply::Void
             | Reply::Operator(_) => return Ok(()),
         }
-        world.executions[number].phase = Phase::Over(Some(end));
-        if end == End::Success || matches!(reply, Reply::Fenced(_)) {
+        let execution = &mut world.executions[number];
+        // A late answer has no client.
+        let has_client = !execution.is_late;
+        execution.is_late |= end == End::TimedOut;
+        execution.phase =
+            if end == End::TimedOut { Phase::Listening } else { Phase::Over(Some(end)) };
+        if has_client && (end == End::Success || matches!(reply, Reply::Fenced(_))) {
             return self.respond(world, number, reply);
         }
         Ok(())

@@ -18,6 +18,7 @@ pub(super) enum Operation {
     FailRetryable,
     FailNeverSent,
     FailAmbiguous,
+    FailTimedOut,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -3,6 +3,7 @@
 use super::Config;
 use super::events::{OPERATOR, candidate, execution_id, outcome, outcome_by, subject};
 use super::time::{PackedFence, RETENTION, from_now, ticks_until};
+use crate::listening::Listening;
 use crate::record::{CompletedBy, History, Hop, Past, Record, State, Trail};
 use crate::time::StoreTime;
 
@@ -93,6 +94,7 @@ impl Packed {
             trail: self
                 .may_have_acted
                 .map(|may_have_acted| Trail { may_have_acted, hops: Vec::from_iter(hop) }),
+            listening: Listening::default(),
         }
     }
 

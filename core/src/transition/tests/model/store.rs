@@ -86,6 +86,13 @@ impl Config {
             world.counted = counted;
             return Ok(());
         };
+        if let PackedState::InProgress { .. } = before.state
+            && let Some(Packed { state: PackedState::Completed { by }, .. }) = world.record
+            && world.executions.get(usize::from(by)).is_some_and(|it| it.is_late)
+        {
+            // The owner cannot know that its attempt is no longer needed.
+            world.executions[usize::from(before.execution)].facts.forced = true;
+        }
         match (before.state, world.record) {
             (PackedState::Completed { .. }, Some(after))
                 if (before.request, after.request) == (0, FOLLOWER) =>

@@ -25,6 +25,7 @@ const EXACT: Config = Config {
     restarts: false,
     copies: 0,
     outages: 0,
+    timeouts: 0,
     deaths: 0,
     acts: 0,
     retentions: 0,

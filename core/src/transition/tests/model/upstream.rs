@@ -15,9 +15,12 @@ impl Config {
                 execution.lease_left > 0 || !self.keeps(GatewaySafeguard::ForwardedWithinLease)
             }
             Phase::Claiming => !self.keeps(GatewaySafeguard::AcknowledgedFirst),
-            Phase::Idle | Phase::Running | Phase::Reporting(_) | Phase::Over(_) | Phase::Dead => {
-                false
-            }
+            Phase::Idle
+            | Phase::Running
+            | Phase::Reporting(_)
+            | Phase::Listening
+            | Phase::Over(_)
+            | Phase::Dead => false,
         }
     }
 
@@ -63,6 +66,7 @@ impl Config {
         let facts = &mut world.executions[number].facts;
         match end {
             End::Success | End::Ambiguous => {}
+            End::TimedOut => world.left.timeouts -= 1,
             End::Refused | End::NeverSent => {
                 facts.ran = false;
                 facts.binds = false;

@@ -47,6 +47,7 @@ pub(super) enum Outage {
 pub(super) struct Left {
     pub(super) copies: u8,
     pub(super) outages: u8,
+    pub(super) timeouts: u8,
     pub(super) deaths: u8,
     pub(super) acts: u8,
     pub(super) retentions: u8,
@@ -90,6 +91,7 @@ impl World {
             left: Left {
                 copies: config.copies,
                 outages: config.outages,
+                timeouts: config.timeouts,
                 deaths: config.deaths,
                 acts: config.acts,
                 retentions: config.retentions,

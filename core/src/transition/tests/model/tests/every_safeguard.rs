@@ -64,6 +64,20 @@ fn operators_who_are_late() {
 }
 
 #[test]
+fn late_answers_among_retries_faults_and_operators() {
+    let late = Config { timeouts: 1, ..EXACT };
+    holds(Config { executions: MIXED_2, timeouts: 2, ..EXACT });
+    holds(Config { executions: HOLD_3, ..late });
+    holds(Config { executions: REQUESTS_2, ..late });
+    for executions in [HOLD_2, REEXECUTE_2] {
+        holds(Config { executions, copies: 1, ..late });
+        holds(Config { executions, acts: 1, ..late });
+        holds(Config { executions, outages: 1, deaths: 1, ..late });
+        holds(Config { executions, losses: 1, ..late });
+    }
+}
+
+#[test]
 fn many_faults_at_once() {
     let faults = Config { copies: 1, outages: 1, deaths: 1, restarts: true, ..EXACT };
     holds(Config { executions: HOLD_2, ..faults });

@@ -66,6 +66,18 @@ fn late_success_kept() {
 }
 
 #[test]
+fn late_answer_decides() {
+    let config = Config { executions: HOLD_2, timeouts: 1, ..EXACT };
+    needs(Safeguard::LateAnswerDecides, config, Violation::HeldAllKnown);
+}
+
+#[test]
+fn late_success_overtakes() {
+    let config = Config { timeouts: 1, ..EXACT };
+    needs(Safeguard::LateSuccessOvertakes, config, Violation::SuccessDropped);
+}
+
+#[test]
 fn owner_returns() {
     let config = Config { executions: HOLD_2, ..EXACT };
     needs(Safeguard::OwnerReturns, config, Violation::HeldNeverRan);

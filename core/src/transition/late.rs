@@ -1,0 +1,65 @@
+//! Late answers: what an execution reports if the upstream answers after the timeout.
+//!
+//! The execution has already reported an unknown outcome. While it is the key's latest attempt, its
+//! answer decides the key as if it had come in time. Once a later attempt has started, only a success
+//! counts: "declined" for attempt 1 says nothing about attempt 2, but "paid" is true in any case.
+
+use super::settle::{self, fenced, owns};
+use super::{Env, Safeguard, Step};
+use crate::counter::Counts;
+use crate::operation::{Fail, FailKind, Reply, Ticket};
+use crate::record::{Record, Sealed, State};
+
+pub(super) fn complete(
+    record: Option<Record>,
+    ticket: &Ticket,
+    outcome: &Sealed,
+    env: &Env,
+) -> Step {
+    let Some(mut record) = record else { return settle::complete(None, ticket, outcome, env) };
+    let was_listening = record.listening.end(ticket.fence);
+    let is_latest = owns(&record, ticket.execution, Some(ticket.fence));
+    let is_success = (200..300).contains(&outcome.status);
+    let mut step = if is_latest || is_success {
+        settle::complete(Some(record), ticket, outcome, env)
+    } else {
+        fenced(record, Some(&ticket.candidate.fingerprint), Counts::default(), env)
+    };
+    step.changed |= was_listening;
+    step
+}
+
+pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
+    let Some(mut record) = record else { return settle::fail(None, fail, env) };
+    let was_listening = fail.fence.is_some_and(|fence| record.listening.end(fence));
+    let is_latest = fail.fence.is_some() && owns(&record, fail.execution, fail.fence);
+    // After a release, an operator has decided the key.
+    let is_unknown = matches!(
+        record.state,
+        State::Held { .. } | State::Retryable { unknown: true, released: false, .. }
+    );
+    let decides = is_latest && is_unknown && env.holds(Safeguard::LateAnswerDecides);
+    let mut step = match fail.kind {
+        FailKind::Ambiguous if decides && was_listening => stays_unknown(record, fail, env),
+        FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain if decides => {
+            settle::end(record, fail, env)
+        }
+        FailKind::Ambiguous | FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => {
+            settle::fail(Some(record), fail, env)
+        }
+    };
+    step.changed |= was_listening;
+    step
+}
+
+/// The answer leaves the outcome unknown, as a 500 does. Operators see its status.
+fn stays_unknown(mut record: Record, fail: &Fail, env: &Env) -> Step {
+    let mut state = record.state.clone();
+    if let State::Held { last_status, .. } | State::Retryable { last_status, .. } = &mut state
+        && fail.status.is_some()
+    {
+        *last_status = fail.status;
+        record.enter(state, env);
+    }
+    Step::changed(Some(record), Reply::Settled)
+}

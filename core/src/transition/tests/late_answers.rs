@@ -1,0 +1,159 @@
+//! What an answer after the timeout does to a key.
+
+use super::fixture::*;
+use crate::operation::{
+    Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
+};
+use crate::record::{OnAmbiguous, Sealed, State};
+use crate::wire::{decode_record, encode_record};
+
+const LISTENS: u64 = 300 * SECOND;
+
+fn time_out(store: &mut Store, ticket: &Ticket) -> Reply {
+    let timing = Timing::TimedOut { listens_us: LISTENS };
+    store.filter(FilterEvent::Fail(Fail { timing, ..failure(ticket, FailKind::Ambiguous) }))
+}
+
+fn timed_out(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
+    let (mut store, ticket) = live(on_ambiguous);
+    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    (store, ticket)
+}
+
+fn late_outcome(store: &mut Store, ticket: &Ticket, status: u16) -> Reply {
+    let outcome = Sealed { status, ..outcome(ticket.execution.0[0]) };
+    store.filter(FilterEvent::Complete {
+        ticket: Ticket { is_late: true, ..ticket.clone() },
+        outcome,
+    })
+}
+
+fn late_failure(store: &mut Store, ticket: &Ticket, kind: FailKind, status: Option<u16>) -> Reply {
+    store.filter(FilterEvent::Fail(Fail { timing: Timing::Late, status, ..failure(ticket, kind) }))
+}
+
+fn listens_for(store: &Store) -> Option<u64> {
+    let now = store.env.now;
+    store.the_record().listening.until(now).map(|until| until.since(now))
+}
+
+#[test]
+fn the_stored_record_says_until_when_the_gateway_listens() {
+    let (mut store, ticket) = timed_out(HOLD);
+    assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
+    let record = store.the_record().clone();
+    assert_eq!(decode_record(&encode_record(record.clone())), Ok(record));
+    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    assert!(!store.changed, "a copy does not extend it");
+    store.pass(LISTENS);
+    assert_eq!(listens_for(&store), None);
+}
+
+#[test]
+fn a_gateway_that_had_lost_its_lease_listens_too() {
+    let (mut store, ticket) = held_by_lost_lease();
+    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
+}
+
+#[test]
+fn a_late_final_answer_completes_the_key_also_after_a_release() {
+    for (on_ambiguous, is_released) in [(HOLD, false), (HOLD, true), (REEXECUTE, false)] {
+        for status in [201, 303, 402] {
+            let (mut store, ticket) = timed_out(on_ambiguous);
+            if is_released {
+                assert_eq!(store.release(false), OperatorReply::Released);
+            }
+            assert_eq!(late_outcome(&mut store, &ticket, status), Reply::Settled);
+            let replay = Verdict::Completed(Sealed { status, ..outcome(1) });
+            assert_eq!(store.claim(claim(2, on_ambiguous)), Reply::Refused(replay));
+            assert_eq!((listens_for(&store), store.counts.suspected_duplicates), (None, 0));
+        }
+    }
+}
+
+#[test]
+fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
+    for on_ambiguous in [HOLD, REEXECUTE] {
+        for (kind, status) in [(FailKind::Retryable, Some(429)), (FailKind::NeverSent, None)] {
+            let (mut store, ticket) = timed_out(on_ambiguous);
+            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Settled);
+            assert_eq!(listens_for(&store), None);
+            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Settled);
+            assert!(!store.changed, "a copy changes nothing");
+            assert_eq!(store.claimed(2, on_ambiguous).sent, 1);
+            assert_eq!(store.counts.suspected_duplicates, 0);
+        }
+    }
+}
+
+#[test]
+fn a_late_server_error_ends_the_listening_and_the_key_stays_held() {
+    let (mut store, ticket) = timed_out(HOLD);
+    assert_eq!(late_failure(&mut store, &ticket, FailKind::Ambiguous, Some(500)), Reply::Settled);
+    let held = State::Held { last_status: Some(500), lost_lease: false };
+    assert_eq!((&store.the_record().state, listens_for(&store)), (&held, None));
+    assert_eq!(store.counts.holds, 1);
+}
+
+#[test]
+fn a_late_success_counts_while_a_later_attempt_runs() {
+    let (mut store, first) = timed_out(REEXECUTE);
+    let second = store.claimed(2, REEXECUTE);
+    assert!(listens_for(&store).is_some(), "the retry does not end the listening");
+    assert_eq!(late_outcome(&mut store, &first, 201), Reply::Settled);
+    assert_eq!(store.complete(&second), Reply::Fenced(replay(1)));
+    assert_eq!(store.counts.suspected_duplicates, 1);
+}
+
+#[test]
+fn a_late_success_after_a_release_and_a_retry_is_a_suspected_duplicate() {
+    let (mut store, first) = timed_out(HOLD);
+    store.release(false);
+    let second = store.claimed(2, HOLD);
+    store.complete(&second);
+    assert_eq!(late_outcome(&mut store, &first, 201), Reply::Fenced(replay(2)));
+    assert_eq!(store.counts.suspected_duplicates, 1);
+}
+
+#[test]
+fn after_a_later_attempt_has_started_no_other_late_answer_counts() {
+    let answers: [fn(&mut Store, &Ticket) -> Reply; 4] = [
+        |store, first| late_outcome(store, first, 402),
+        |store, first| late_outcome(store, first, 302),
+        |store, first| late_failure(store, first, FailKind::Retryable, Some(429)),
+        |store, first| late_failure(store, first, FailKind::NeverSent, None),
+    ];
+    for answer in answers {
+        for second_is_unknown in [false, true] {
+            let (mut store, first) = timed_out(HOLD);
+            store.release(false);
+            let second = store.claimed(2, HOLD);
+            if second_is_unknown {
+                store.fail(&second, FailKind::Ambiguous);
+            }
+            let before = store.the_record().state.clone();
+            assert!(matches!(answer(&mut store, &first), Reply::Fenced(_)));
+            assert_eq!((&store.the_record().state, listens_for(&store)), (&before, None));
+            assert_eq!(store.counts.suspected_duplicates, 0);
+        }
+    }
+}
+
+#[test]
+fn a_key_is_listened_for_until_its_last_open_call_has_ended() {
+    let (mut store, first) = timed_out(REEXECUTE);
+    let second = store.claimed(2, REEXECUTE);
+    time_out(&mut store, &second);
+    late_failure(&mut store, &second, FailKind::Ambiguous, None);
+    assert!(listens_for(&store).is_some());
+    late_failure(&mut store, &first, FailKind::Ambiguous, None);
+    assert_eq!(listens_for(&store), None);
+}
+
+#[test]
+fn a_late_answer_does_not_replace_what_an_operator_has_resolved() {
+    let (mut store, ticket) = timed_out(HOLD);
+    assert_eq!(store.resolve(false), OperatorReply::Resolved);
+    assert_eq!(late_outcome(&mut store, &ticket, 201), Reply::Fenced(replay(99)));
+}

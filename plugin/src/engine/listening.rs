@@ -1,0 +1,196 @@
+//! Listening for an answer that comes after the timeout.
+//!
+//! A filter cannot cancel a call or extend its timeout. So while `limits.listening_max` has room, a
+//! call gets the long timeout when it is sent, and the engine itself watches the rule's timeout:
+//!
+//! ```text
+//!  executing --timeout--> settling --acknowledged--> listening --answer--> settling --> gone
+//!                         (unknown; the client is answered)                (the late answer)
+//! ```
+//!
+//! An execution that only listens has no client and no lease. It does not count towards
+//! `executions_max` or its client's share, so it never takes the place of a new request.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Execute, Rule};
+use latchkey_core::operation::Timing;
+
+use super::execution::{Execution, Op, Settlement, Stage};
+use super::{CallResult, Command, Engine, recount};
+use crate::metric::Metric;
+
+/// What an execution's call does about the rule's timeout. Times are on our clock.
+#[derive(Debug)]
+pub(super) enum Listening {
+    /// Envoy ends the call at the timeout, or the call has ended in time.
+    No,
+    /// The call has the long timeout, and the rule's timeout has not passed yet.
+    BeforeTimeout { timeout_at_us: u64, until_us: u64 },
+    /// The rule's timeout has passed, and the call is still open.
+    AfterTimeout { until_us: u64 },
+    /// The late answer has come, and waits until the state has acknowledged the timeout.
+    Answered(Box<Settlement>),
+    /// The execution reports the late answer.
+    Reporting,
+}
+
+/// The calls that count towards `limits.listening_max`.
+#[derive(Debug, Default)]
+pub(super) struct Allowance {
+    /// This engine's executions whose calls have the long timeout.
+    long_calls: BTreeSet<u64>,
+    /// The number of such calls of all other engines in this Envoy.
+    elsewhere: usize,
+    /// How many of this engine's executions are in [`Stage::Listening`].
+    only_listening: usize,
+}
+
+impl Allowance {
+    /// Gives the call of execution `id` the long timeout if its rule listens and there is room.
+    pub(super) fn admit(&mut self, id: u64, rule: &Rule, max: u32, now_us: u64) -> Listening {
+        let Execute::Detached { timeout_ms, listen_ms: listen_ms @ 1.., .. } = rule.execute else {
+            return Listening::No;
+        };
+        if self.long_calls.len().saturating_add(self.elsewhere) >= max as usize {
+            return Listening::No;
+        }
+        self.long_calls.insert(id);
+        let timeout_at_us = now_us.saturating_add(u64::from(timeout_ms).saturating_mul(1_000));
+        let until_us = timeout_at_us.saturating_add(u64::from(listen_ms).saturating_mul(1_000));
+        Listening::BeforeTimeout { timeout_at_us, until_us }
+    }
+}
+
+impl Listening {
+    /// Which of its execution's reports a failure at `now_us` is.
+    pub(super) const fn timing(&self, now_us: u64) -> Timing {
+        match self {
+            Self::AfterTimeout { until_us } if *until_us > now_us => {
+                Timing::TimedOut { listens_us: until_us.saturating_sub(now_us) }
+            }
+            Self::Reporting => Timing::Late,
+            Self::No
+            | Self::BeforeTimeout { .. }
+            | Self::AfterTimeout { .. }
+            | Self::Answered(_) => Timing::InTime,
+        }
+    }
+
+    /// Notes that the rule's timeout has passed. Returns true the first time.
+    pub(super) fn times_out(&mut self, now_us: u64) -> bool {
+        let Self::BeforeTimeout { timeout_at_us, until_us } = *self else { return false };
+        let is_due = now_us >= timeout_at_us;
+        if is_due {
+            *self = Self::AfterTimeout { until_us };
+        }
+        is_due
+    }
+}
+
+impl Engine {
+    /// Executions that have timed out, and only wait for a late answer.
+    #[must_use]
+    pub const fn executions_listening(&self) -> usize {
+        self.allowance.only_listening
+    }
+
+    /// This engine's calls that count towards `limits.listening_max`.
+    #[must_use]
+    pub fn long_calls(&self) -> usize {
+        self.allowance.long_calls.len()
+    }
+
+    /// Tells the engine how many such calls the other engines of this Envoy have.
+    pub const fn set_long_calls_elsewhere(&mut self, calls: usize) {
+        self.allowance.elsewhere = calls;
+    }
+
+    /// The rule's timeout has passed. Client and state get what they would if Envoy had ended the call.
+    pub(super) fn time_out(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        let timeout =
+            CallResult::Ended { status: Some(504), headers: Vec::new(), body: Vec::new() };
+        self.upstream_answered(id, timeout, true, now_us, out);
+    }
+
+    /// The gateway's own call to the upstream has ended, before or after the rule's timeout.
+    pub(super) fn call_ended(
+        &mut self,
+        id: u64,
+        answer: CallResult,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        self.allowance.long_calls.remove(&id);
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        match execution.listening {
+            Listening::No | Listening::BeforeTimeout { .. } => {
+                execution.listening = Listening::No;
+                self.upstream_answered(id, answer, true, now_us, out);
+            }
+            Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
+            Listening::Answered(_) | Listening::Reporting => {}
+        }
+    }
+
+    fn answered_late(&mut self, id: u64, answer: CallResult, now_us: u64, out: &mut Vec<Command>) {
+        let Some(held) = self.hold_response(id, &answer, true, now_us) else { return };
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
+        // The client has got the timeout instead.
+        let (settlement, _response) = execution.judge(rule, answer, held);
+        if !settlement.is_unknown() {
+            out.push(Command::Count(Metric::LateAnswers));
+        }
+        if let Stage::Listening = execution.stage {
+            self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
+            self.held.add_regardless(execution.client(), 0);
+            execution.report_late(settlement);
+            recount(&mut self.held, execution);
+            self.enqueue(id, None, now_us);
+        } else {
+            execution.listening = Listening::Answered(Box::new(settlement));
+            recount(&mut self.held, execution);
+        }
+    }
+
+    /// Execution `id` has made its report. Returns whether it goes on, because of a late answer.
+    pub(super) fn goes_on_listening(&mut self, id: u64) -> bool {
+        let Some(execution) = self.executions.get_mut(&id) else { return false };
+        match std::mem::replace(&mut execution.listening, Listening::No) {
+            Listening::AfterTimeout { until_us } => {
+                execution.listening = Listening::AfterTimeout { until_us };
+                execution.stage = Stage::Listening;
+                execution.op = Op::Idle;
+                let bytes = std::mem::take(&mut execution.bytes);
+                self.held.remove(execution.client(), bytes);
+                self.allowance.only_listening = self.allowance.only_listening.saturating_add(1);
+                true
+            }
+            Listening::Answered(settlement) => {
+                // The next tick sends it.
+                execution.report_late(*settlement);
+                recount(&mut self.held, execution);
+                true
+            }
+            Listening::No | Listening::BeforeTimeout { .. } | Listening::Reporting => false,
+        }
+    }
+}
+
+impl Execution {
+    /// Whether it reports a late answer.
+    pub(super) const fn is_late(&self) -> bool {
+        matches!(self.listening, Listening::Reporting)
+    }
+
+    fn report_late(&mut self, settlement: Settlement) {
+        self.listening = Listening::Reporting;
+        self.stage = Stage::Settling { settlement, answer: None, answer_by_us: u64::MAX };
+        self.op = Op::Idle;
+        self.tries = 0;
+        // Its lease ended with the report of the timeout.
+        self.stop_renewing();
+    }
+}
