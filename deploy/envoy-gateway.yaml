@@ -75,7 +75,7 @@ spec:
     failOpen: false
     # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
     # The default name is not in a registry of this project. Do not pull it.
-    code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.2.0" } } # CHANGE
+    code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.3.0" } } # CHANGE
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
     # CHANGE: docs/filter.md explains each field.
     config:
