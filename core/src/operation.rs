@@ -126,7 +126,8 @@ pub struct Ticket {
     pub subject: Subject,
     /// Which gateway runs it.
     pub gateway: String,
-    /// Whether the execution has timed out, and now brings the upstream's late answer.
+    /// Whether the execution has reported before, and now brings the upstream's late answer: after
+    /// its timeout, or at the end of a streamed response.
     pub is_late: bool,
 }
 

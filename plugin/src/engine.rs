@@ -37,6 +37,7 @@ mod large;
 mod listening;
 mod pacing;
 mod settle;
+mod streaming;
 mod verdicts;
 mod waiting;
 
@@ -112,6 +113,26 @@ pub enum Input {
         whole: bool,
         /// Whether it is held back until it is released or replaced.
         held: bool,
+    },
+    /// The response that was just reported without its body streams, and may still end in time to
+    /// be stored. [`Input::StreamingEnded`] or [`Input::StreamingFailed`] follows.
+    Streaming {
+        /// The execution.
+        execution: u64,
+    },
+    /// A streamed response is whole. Its end is held back until it is released.
+    StreamingEnded {
+        /// The execution.
+        execution: u64,
+        /// The stream.
+        stream: u32,
+        /// The response, with the headers that say who answered.
+        answer: CallResult,
+    },
+    /// A streamed response has broken off, or is too large to store.
+    StreamingFailed {
+        /// The execution.
+        execution: u64,
     },
     /// A request was not forwarded, because its stream was gone.
     NotForwarded {
@@ -265,6 +286,7 @@ pub struct Engine {
     waits: Waits,
     held: Ledger,
     allowance: Allowance,
+    held_ends: Vec<streaming::HeldEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
     last_warning_us: Option<u64>,
@@ -292,6 +314,7 @@ impl Engine {
             waits: Waits::default(),
             held: Ledger::default(),
             allowance: Allowance::default(),
+            held_ends: Vec::new(),
             next_id: 0,
             last_call_us: None,
             last_warning_us: None,
@@ -377,6 +400,11 @@ impl Engine {
                     }
                     self.upstream_answered(execution, answer, whole, now_us, &mut out);
                 }
+                Input::Streaming { execution } => self.streaming(execution),
+                Input::StreamingEnded { execution, stream, answer } => {
+                    self.streaming_ended(execution, stream, answer, now_us);
+                }
+                Input::StreamingFailed { execution } => self.streaming_failed(execution),
                 Input::NotForwarded { execution } => {
                     self.forget_stream(execution);
                     let answer = CallResult::NotDispatched;
@@ -393,6 +421,7 @@ impl Engine {
         }
         self.streams_gone(&gone, now_us);
         self.flush(now_us, &mut out);
+        self.release_ends(now_us, &mut out);
         out
     }
 

@@ -311,7 +311,8 @@ pub fn is_stream(headers: &[(String, Vec<u8>)]) -> bool {
 }
 
 /// Whether a response is an event stream, which cannot be replayed.
-fn is_event_stream(headers: &[(String, Vec<u8>)]) -> bool {
+#[must_use]
+pub fn is_event_stream(headers: &[(String, Vec<u8>)]) -> bool {
     has_type(headers, "text/event-stream")
 }
 

@@ -61,8 +61,12 @@ pub(super) fn complete(
         State::InProgress { .. } => {
             own || (ticket.is_late && env.holds(Safeguard::LateSuccessOvertakes))
         }
-        State::Completed { by: before, .. } if *before == by => {
-            return Step::unchanged(Some(record), Reply::Settled);
+        State::Completed { by: before, outcome: stored } if *before == by => {
+            if !(ticket.is_late && adds_body(outcome, stored)) {
+                return Step::unchanged(Some(record), Reply::Settled);
+            }
+            record.enter(State::Completed { outcome: outcome.clone(), by }, env);
+            return Step::changed(Some(record), Reply::Settled);
         }
         State::Completed { .. } => false,
         State::Retryable { .. } | State::Held { .. } => {
@@ -81,6 +85,13 @@ pub(super) fn complete(
     let mut step = fenced(record, Some(fingerprint), counts, env);
     step.changed |= suspected;
     step
+}
+
+/// The execution of a streamed response reports its status first, and all of it once it has ended.
+/// Both are encrypted, so their lengths tell them apart. A repeated report changes nothing.
+fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
+    (outcome.status, &outcome.redirect) == (stored.status, &stored.redirect)
+        && outcome.text.len() > stored.text.len()
 }
 
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {

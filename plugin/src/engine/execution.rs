@@ -27,6 +27,9 @@ const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
 /// The first pause, in µs; it doubles with each try.
 const PAUSE_MIN_US: u64 = 25_000;
 
+/// Gives a streamed response another salt than the tombstones of its execution.
+const STREAMED_SALT_MASK: u8 = 0x55;
+
 /// From claim to settlement.
 #[derive(Debug)]
 pub(super) struct Execution {
@@ -67,6 +70,8 @@ pub(super) struct Execution {
     pub(super) is_unpaid: bool,
     pub(super) failures: Failures,
     pub(super) listening: Listening,
+    /// Whether its response has streamed, so that a tombstone was reported before it.
+    pub(super) has_streamed: bool,
 }
 
 /// The failures of a large outcome.
@@ -105,7 +110,7 @@ pub(super) enum Stage {
         /// When the client stops waiting for the state.
         answer_by_us: u64,
     },
-    /// It has reported its timeout, and only waits for a late answer.
+    /// It has reported its timeout or the status of a streamed response, and only waits for the rest.
     Listening,
     /// It ended without sending anything, and has to report that to the state.
     Abandoning,
@@ -239,6 +244,7 @@ impl Execution {
             is_unpaid: false,
             failures: Failures::default(),
             listening: Listening::No,
+            has_streamed: false,
         }
     }
 
@@ -318,7 +324,12 @@ impl Execution {
                 };
                 // A salt is used for one outcome only, and the status alone is another.
                 let is_second = self.failures.are_too_many() && !self.is_large();
-                let salt = self.claim.execution.0.map(|byte| if is_second { !byte } else { byte });
+                let mask = match outcome {
+                    Outcome::Response(_) if self.has_streamed => STREAMED_SALT_MASK,
+                    Outcome::Response(_) | Outcome::Tombstone { .. } if is_second => u8::MAX,
+                    Outcome::Response(_) | Outcome::Tombstone { .. } => 0,
+                };
+                let salt = self.claim.execution.0.map(|byte| byte ^ mask);
                 let outcome = lock.seal(secrets, salt, outcome.clone())?;
                 let outcome = Sealed { redirect: self.redirect.clone(), ..outcome };
                 Some(FilterEvent::Complete { ticket, outcome })

@@ -29,6 +29,8 @@ pub(super) enum Listening {
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
     /// The rule's timeout has passed, and the call is still open.
     AfterTimeout { until_us: u64 },
+    /// The status is reported, and the body still [streams](super::streaming).
+    Streaming,
     /// The late answer has come, and waits until the state has acknowledged the timeout.
     Answered(Box<Settlement>),
     /// The execution reports the late answer.
@@ -73,6 +75,7 @@ impl Listening {
             Self::No
             | Self::BeforeTimeout { .. }
             | Self::AfterTimeout { .. }
+            | Self::Streaming
             | Self::Answered(_) => Timing::InTime,
         }
     }
@@ -89,7 +92,7 @@ impl Listening {
 }
 
 impl Engine {
-    /// Executions that have timed out, and only wait for a late answer.
+    /// Executions that only wait for a late answer, or for the end of a streamed one.
     #[must_use]
     pub const fn executions_listening(&self) -> usize {
         self.allowance.only_listening
@@ -129,7 +132,7 @@ impl Engine {
                 self.upstream_answered(id, answer, true, now_us, out);
             }
             Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
-            Listening::Answered(_) | Listening::Reporting => {}
+            Listening::Streaming | Listening::Answered(_) | Listening::Reporting => {}
         }
     }
 
@@ -143,6 +146,12 @@ impl Engine {
         if !settlement.is_unknown() {
             out.push(Command::Count(Metric::LateAnswers));
         }
+        self.report_again(id, settlement, now_us);
+    }
+
+    /// Reports `settlement` as soon as the state has acknowledged the execution's first report.
+    pub(super) fn report_again(&mut self, id: u64, settlement: Settlement, now_us: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
             self.held.add_regardless(execution.client(), 0);
@@ -155,12 +164,22 @@ impl Engine {
         }
     }
 
+    /// Execution `id` will have nothing more to report.
+    pub(super) fn stop_listening(&mut self, id: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        execution.listening = Listening::No;
+        if let Stage::Listening = execution.stage {
+            self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
+            self.executions.remove(&id);
+        }
+    }
+
     /// Execution `id` has made its report. Returns whether it goes on, because of a late answer.
     pub(super) fn goes_on_listening(&mut self, id: u64) -> bool {
         let Some(execution) = self.executions.get_mut(&id) else { return false };
         match std::mem::replace(&mut execution.listening, Listening::No) {
-            Listening::AfterTimeout { until_us } => {
-                execution.listening = Listening::AfterTimeout { until_us };
+            open @ (Listening::AfterTimeout { .. } | Listening::Streaming) => {
+                execution.listening = open;
                 execution.stage = Stage::Listening;
                 execution.op = Op::Idle;
                 let bytes = std::mem::take(&mut execution.bytes);

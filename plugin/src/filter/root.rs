@@ -367,6 +367,11 @@ impl Running {
     }
 
     fn release(&self, stream: u32, unstored: bool, expose: bool, no_retry: bool) {
+        // The client has the headers of a streamed response already.
+        self.on_stream(stream, &[RequestState::Ending], |host| {
+            self.shared.forget(stream);
+            host.resume_response();
+        });
         self.on_stream(stream, &[RequestState::Held], |host| {
             self.shared.timings.log(host, stream);
             self.shared.forget(stream);

@@ -35,6 +35,8 @@ pub(super) enum RequestState {
     Sent(Sent),
     /// Its response is held until the outcome is stored.
     Held,
+    /// Its response has streamed, and only the end is held back.
+    Ending,
     /// It passed without protection.
     Unguarded,
 }

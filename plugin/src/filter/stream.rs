@@ -5,6 +5,7 @@
 //! callback until the root context has decided, since one Continue would send the request upstream.
 //! The stream finds the decision in [`Shared`] at its next callback.
 
+mod copy;
 mod events;
 mod observe;
 
@@ -45,6 +46,8 @@ enum StreamState {
     Submitted,
     /// The filter buffers the response.
     Responding { sent: Sent, answer: Response },
+    /// The response goes to the client as it comes, and the filter keeps a copy.
+    Copying { sent: Sent, answer: Response, body: Copied },
     /// The filter holds the response until the root releases or replaces it.
     Held,
     /// The client has a response. The status is set if the stream sent it, and not the root.
@@ -52,6 +55,7 @@ enum StreamState {
 }
 
 /// A response with its headers.
+#[derive(Clone)]
 struct Response {
     status: Option<u16>,
     headers: Vec<(String, Vec<u8>)>,
@@ -247,6 +251,7 @@ impl Stream {
                 | StreamState::Buffering { .. }
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
+                | StreamState::Copying { .. }
                 | StreamState::Held
                 | StreamState::Answered(_),
                 Some(_) | None,
@@ -281,6 +286,7 @@ impl Stream {
                 StreamState::New
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
+                | StreamState::Copying { .. }
                 | StreamState::Held
                 | StreamState::Answered(_),
                 Some(_) | None,
@@ -357,7 +363,9 @@ impl Stream {
             match shared.request_state(self.id) {
                 Some(RequestState::Sent(sent)) => return self.respond(sent, end_of_stream),
                 Some(RequestState::Unguarded) => self.state = StreamState::Bypassed,
-                Some(RequestState::Waiting | RequestState::Held) | None => self.mend_type(&shared),
+                Some(RequestState::Waiting | RequestState::Held | RequestState::Ending) | None => {
+                    self.mend_type(&shared)
+                }
             }
         }
         if self.has_origin
@@ -391,7 +399,11 @@ impl Stream {
     /// goes to the client while its outcome is stored.
     fn respond(&mut self, sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
-        let streams = responses::is_stream(&response.headers) || {
+        let is_stream = responses::is_stream(&response.headers);
+        if is_stream && !end_of_stream && !responses::is_event_stream(&response.headers) {
+            return self.stream_and_copy(sent, response);
+        }
+        let streams = is_stream || {
             let length = response.headers.iter().find(|(name, _)| name == "content-length");
             let length =
                 length.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
@@ -442,6 +454,7 @@ impl Stream {
                     Turn::Pause
                 }
             }
+            (StreamState::Copying { .. }, _) => self.copy(size, end_of_stream),
             (StreamState::Held, _) => self.held(),
             (
                 StreamState::New
@@ -462,6 +475,7 @@ impl Stream {
     pub fn response_trailers(&mut self) -> Turn {
         match self.state {
             StreamState::Responding { .. } => self.hold(),
+            StreamState::Copying { .. } => self.copy(0, true),
             StreamState::Held => self.held(),
             StreamState::New
             | StreamState::Passed
@@ -478,7 +492,7 @@ impl Stream {
     fn held(&mut self) -> Turn {
         let request_state = self.shared.as_ref().and_then(|shared| shared.request_state(self.id));
         match request_state {
-            Some(RequestState::Held) => Turn::Pause,
+            Some(RequestState::Held | RequestState::Ending) => Turn::Pause,
             Some(RequestState::Waiting | RequestState::Sent(_) | RequestState::Unguarded)
             | None => {
                 self.state = StreamState::Passed;
@@ -546,6 +560,9 @@ impl Stream {
                 let status = status.filter(|_| known);
                 let answer = CallResult::Ended { status, headers, body: Vec::new() };
                 Input::Responded { execution, answer, whole: false, held: false }
+            }
+            (StreamState::Copying { sent, .. }, _) => {
+                Input::StreamingFailed { execution: sent.execution }
             }
             (StreamState::Submitted, Some(RequestState::Sent(Sent { execution, .. }))) => {
                 if self.details() == b"internal_redirect" {

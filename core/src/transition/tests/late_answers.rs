@@ -157,3 +157,23 @@ fn a_late_answer_does_not_replace_what_an_operator_has_resolved() {
     assert_eq!(store.resolve(false), OperatorReply::Resolved);
     assert_eq!(late_outcome(&mut store, &ticket, 201), Reply::Fenced(replay(99)));
 }
+
+#[test]
+fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
+    let (mut store, ticket) = live(HOLD);
+    let (tombstone, whole) = (outcome(1), Sealed { text: vec![1; 8], ..outcome(1) });
+    let late = Ticket { is_late: true, ..ticket.clone() };
+    let other = Ticket { execution: execution(3), ..late.clone() };
+    let reports = [
+        (&ticket, &tombstone, &tombstone),
+        (&other, &whole, &tombstone),
+        (&late, &Sealed { status: 200, ..whole.clone() }, &tombstone),
+        (&late, &whole, &whole),
+        (&ticket, &tombstone, &whole),
+        (&late, &tombstone, &whole),
+    ];
+    for (ticket, reported, kept) in reports {
+        store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome: reported.clone() });
+        assert_eq!(store.claim(claim(2, HOLD)), Reply::Refused(Verdict::Completed(kept.clone())));
+    }
+}
