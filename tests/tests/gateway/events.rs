@@ -183,6 +183,27 @@ async fn events_that_were_stored_by_their_id_alone_do_not_run_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_github_event_without_its_webhook_is_replayed_only_if_its_id_alone_names_it() {
+    for (key, is_replayed) in [(json!({}), false), (json!({ "header": "x-github-delivery" }), true)]
+    {
+        let change = orders(json!({ "source": "github-events", "key": key }));
+        play_scripted(&ON_SQLITE, change, async |act, upstream, _| {
+            number_responses(upstream, "events");
+            let event =
+                || Request::post(&path("orders", "events")).header("x-github-delivery", "d");
+            check_number(act, &event().header("x-github-hook-id", "7"), 1, false).await?;
+            if is_replayed {
+                check_number(act, &event(), 1, true).await?;
+            } else {
+                check_status(&act.send(&event()).await?, 503)?;
+            }
+            upstream.received("events", 1).map(drop)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::Result<()> {
     let (_, section) = include_str!("../../../docs/events.md")
         .split_once("## Other senders")
