@@ -218,6 +218,15 @@ impl Framed {
 // === impl Recipe ===
 
 impl Recipe {
+    /// The same recipe, in which `headers` count too. `None` if that changes nothing.
+    #[must_use]
+    pub fn with_headers(&self, headers: &[&str]) -> Option<Self> {
+        let missing = headers.iter().filter(|name| self.headers.iter().all(|it| it != *name));
+        let missing: Vec<_> = missing.map(|name| (*name).to_owned()).collect();
+        (!missing.is_empty() && self.body != BodyMode::Ignore)
+            .then(|| Self { headers: [self.headers.clone(), missing].concat(), ..self.clone() })
+    }
+
     /// Tells recipes apart (FNV-1a). It is stored with keys, and never 0.
     #[must_use]
     pub fn checksum(&self) -> u32 {

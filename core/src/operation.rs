@@ -83,6 +83,20 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// Whether `stored` was made of the same request.
+    ///
+    /// If the claim knows the recipe of `stored`, that one decides alone. A recipe that ignores a
+    /// header gives the same fingerprint as a request without that header, which is another request.
+    #[must_use]
+    pub fn is_request_of(&self, stored: &Candidate) -> bool {
+        let is_made_alike = |it: &Candidate| {
+            stored.recipe != 0 && it.recipe == stored.recipe && it.is_comparable(stored)
+        };
+        let knows_recipe = self.candidates.iter().any(is_made_alike);
+        let mut deciding = self.candidates.iter().filter(|it| !knows_recipe || is_made_alike(it));
+        deciding.any(|it| it.fingerprint == stored.fingerprint)
+    }
+
     /// Older filters report some unknown outcomes as retryable, so their attempts never free a key.
     pub(crate) const fn is_of_older_filter(&self) -> bool {
         self.deliveries.is_empty()

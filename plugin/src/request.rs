@@ -437,9 +437,7 @@ impl Plan {
         let mut subjects = subjects.into_iter();
         let Some(subject) = subjects.next() else { return Ok(None) };
         let identity = Identity::of(&subject);
-        let digests = self.with_parts(&body, |parts| {
-            Digests::new(parts, &recipes, rule.execute == Execute::Attached)
-        });
+        let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes, rule));
         let delivery = self.with_parts(&body, Delivery::of);
         let has_payment = self.headers.iter().any(|(name, _)| is_payment(name));
         let claim = Claim {

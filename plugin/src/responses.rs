@@ -462,7 +462,9 @@ fn held() -> Problem {
 
 /// The store has only a digest of the first request, so this cannot say which part differs.
 fn mismatch(rule: &Rule) -> Problem {
-    let headers = rule.fingerprints.iter().take(1).flat_map(|it| &it.headers);
+    let recipe = rule.fingerprints.first();
+    let with_account = recipe.and_then(|it| it.with_headers(rule.account_headers));
+    let headers = with_account.as_ref().or(recipe).into_iter().flat_map(|it| &it.headers);
     let headers: String = headers.map(|name| format!("`{name}`, ")).collect();
     let detail = format!(
         "This key was used for a different request. A retry needs the same method, host, path, query, \

@@ -29,6 +29,15 @@ pub enum Profile {
 const DAY_S: u32 = 24 * 60 * 60;
 
 impl Profile {
+    /// The headers that select the account for which a request acts.
+    pub(super) const fn account_headers(self) -> &'static [&'static str] {
+        match self {
+            // docs.stripe.com/connect/authentication, and docs.stripe.com/context.
+            Self::Stripe => &["stripe-account", "stripe-context"],
+            Self::Acp | Self::Ucp | Self::Events => &[],
+        }
+    }
+
     pub(super) fn defaults(self, source: Option<Source>) -> Value {
         // Stripe limits only a key's length (API reference, "Idempotent requests"). `opaque` would
         // rename stored keys in quotes. stripe-php sends no key unless retries are on (CurlClient.php).

@@ -31,6 +31,9 @@ pub struct Rule {
     pub client: ClientRule,
     /// How requests are compared: the preferred recipe, then others that are still recognised.
     pub fingerprints: Vec<Recipe>,
+    /// Headers that select an account. They count in addition to those of each recipe, except for
+    /// keys that were stored without them.
+    pub account_headers: &'static [&'static str],
     /// How older keys are named.
     pub previous: Vec<Previous>,
     /// How the upstream is called.

@@ -13,7 +13,7 @@ use crate::time::StoreTime;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return first(claim, env) };
-    let equal = claim.candidates.iter().any(|it| it.fingerprint == record.candidate.fingerprint);
+    let equal = claim.is_request_of(&record.candidate);
     if (!equal && env.holds(Safeguard::MismatchFirst)) || record.is_at_other_hop(claim) {
         return different(record, claim, env);
     }
@@ -25,7 +25,8 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 
 /// A request that does not have the key. It changes the record only if it runs.
 fn different(record: Record, claim: &Claim, env: &Env) -> Step {
-    let redirect = claim.candidates.iter().find_map(|it| record.redirect_of(&it.fingerprint));
+    let redirect = record.hops().iter().rfind(|hop| claim.is_request_of(&hop.candidate));
+    let redirect = redirect.map(|hop| Verdict::Completed(hop.outcome.clone()));
     let redirect = redirect.filter(|_| !record.leads_to(claim));
     let refusal = unequal(&record, claim);
     // During a change, gateways must not take a free key from each other.

@@ -64,8 +64,7 @@ impl Record {
         let (State::Completed { outcome, .. }, Some(trail)) = (&self.state, &self.trail) else {
             return false;
         };
-        follows(outcome, trail, claim)
-            && claim.candidates.iter().any(|it| it.fingerprint == self.candidate.fingerprint)
+        follows(outcome, trail, claim) && claim.is_request_of(&self.candidate)
     }
 
     /// A fingerprint can leave out what a redirect changes, such as the host. Then the delivery

@@ -4,6 +4,7 @@ use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_ov
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
 use super::state_v1 as wire;
 use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError};
+use crate::bounds::CLAIM_CANDIDATES_MAX;
 use crate::bounds::{
     ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS, RETRY_AFTER_MAX_S, TTL_MAX_S,
 };
@@ -78,7 +79,7 @@ fn encode_claim(claim: Claim) -> wire::Claim {
 }
 
 fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
-    if claim.candidates.is_empty() || claim.candidates.len() > CANDIDATES_MAX {
+    if claim.candidates.is_empty() || claim.candidates.len() > CLAIM_CANDIDATES_MAX {
         return Err(WireError::OutOfRange("candidates"));
     }
     if claim.previous.len() > PREVIOUS_MAX {

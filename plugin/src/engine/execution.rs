@@ -403,11 +403,6 @@ impl Execution {
         now_us < self.lease_until_us
     }
 
-    /// Whether its request has this fingerprint, under any recipe and secret.
-    pub(super) fn has_fingerprint(&self, fingerprint: &Fingerprint) -> bool {
-        self.claim.candidates.iter().any(|candidate| candidate.fingerprint == *fingerprint)
-    }
-
     /// Its request's preferred fingerprint.
     pub(super) fn fingerprint(&self) -> Option<&Fingerprint> {
         self.claim.candidates.first().map(|candidate| &candidate.fingerprint)

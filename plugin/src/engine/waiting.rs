@@ -190,9 +190,8 @@ impl Engine {
         let Some(execution) = self.executions.get(&id) else { return };
         let Some(wait) = self.waits.by_key.get(&execution.identity) else { return };
         let Some(leader) = wait.members.front().copied() else { return };
-        let print = execution.ticket().map(|ticket| &ticket.candidate.fingerprint);
-        let same = print.zip(self.executions.get(&leader));
-        let same = same.is_some_and(|(print, leader)| leader.has_fingerprint(print));
+        let same = execution.ticket().zip(self.executions.get(&leader));
+        let same = same.is_some_and(|(ticket, it)| it.claim.is_request_of(&ticket.candidate));
         let rule = self.config.rules.get(execution.rule);
         match rule.filter(|_| same).and_then(|rule| execution.answer_for_waiters(rule)) {
             Some((answer, metric)) => self.answer_all(leader, answer, metric, out),

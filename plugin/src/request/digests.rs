@@ -1,6 +1,8 @@
 //! The digests of a request, kept until its claim has met the key's record.
 
-use latchkey_core::config::plain_host;
+use std::borrow::Cow;
+
+use latchkey_core::config::{Execute, Rule, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
@@ -35,17 +37,22 @@ struct Digest {
 
 impl Digests {
     /// `names` has the recipes for each name.
-    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], is_attached: bool) -> Self {
-        let (mut recipes, mut by_name) = (Vec::new(), Vec::new());
+    pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], rule: &Rule) -> Self {
+        let (mut recipes, mut by_name) = (Vec::<Cow<'_, Recipe>>::new(), Vec::new());
         for name in names {
             let mut indexes = Vec::new();
-            for recipe in name {
-                if !recipes.contains(recipe) {
-                    recipes.push(*recipe);
+            // New keys get the first recipe. Those without the account recognise older keys.
+            let with_account = name.iter().map(|it| {
+                it.with_headers(rule.account_headers).map_or(Cow::Borrowed(*it), Cow::Owned)
+            });
+            for recipe in with_account.chain(name.iter().map(|it| Cow::Borrowed(*it))) {
+                let at = recipes.iter().position(|it| *it == recipe).unwrap_or(recipes.len());
+                if at == recipes.len() {
+                    recipes.push(recipe);
                 }
-                indexes.extend(
-                    recipes.iter().position(|it| it == recipe).filter(|at| !indexes.contains(at)),
-                );
+                if !indexes.contains(&at) {
+                    indexes.push(at);
+                }
             }
             by_name.push(indexes);
         }
@@ -58,7 +65,8 @@ impl Digests {
             }
             Digest { recipe: recipe.checksum(), value, framed, has_body }
         };
-        let digests: Vec<_> = recipes.into_iter().map(digest).collect();
+        let digests: Vec<_> = recipes.iter().map(|it| digest(it)).collect();
+        let is_attached = rule.execute == Execute::Attached;
         let needs_body = is_attached && digests.iter().any(|it| it.framed.has_changed());
         let body =
             (needs_body && request.body.len() <= COPIED_BYTES_MAX).then(|| request.body.to_vec());

@@ -10,6 +10,8 @@ use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Setup, StoreKind};
 use serde_json::{Value, json};
 
+use crate::rotation::push;
+
 const GATEWAYS: [(Mode, StoreKind); 2] =
     [(Mode::Detached, StoreKind::Sqlite), (Mode::Attached, StoreKind::Sqlite)];
 
@@ -181,6 +183,49 @@ async fn stripe_clients_get_their_errors_and_stored_failures() {
         let conflict = act.send(&post(name, name, &json!(2))).await?;
         check_status(&conflict, 400)?;
         ensure!(conflict.json()["error"]["type"] == "idempotency_error", "{:?}", conflict.body);
+        upstream.received(name, 1).map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stripe_account_never_gets_the_response_of_another() {
+    play_scripted(&GATEWAYS, orders(json!({ "profile": "stripe" })), async |act, upstream, _| {
+        for header in ["stripe-account", "stripe-context"] {
+            let pairs = [(Some("a"), Some("b")), (Some("a"), None), (None, Some("b"))];
+            for (at, (first, second)) in pairs.into_iter().enumerate() {
+                let name = format!("{header}-{at}");
+                let of = |account: Option<&str>| {
+                    let request = post(&name, &name, &json!(1));
+                    account.into_iter().fold(request, |request, it| request.header(header, it))
+                };
+                number_responses(upstream, &name);
+                check_number(act, &of(first), 1, false).await?;
+                check_status(&act.send(&of(second)).await?, 400)?;
+                check_number(act, &of(first), 1, true).await?;
+                upstream.received(&name, 1)?;
+            }
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_was_stored_without_its_stripe_account_is_replayed() {
+    // Without the profile, a rule has the fingerprint that the profile had in 0.3.0.
+    let change = |setup: &mut Setup| {
+        setup.dynamic_listeners = true;
+        Ok(())
+    };
+    play_scripted(&GATEWAYS[..1], change, async |act, upstream, _| {
+        let name = "older";
+        number_responses(upstream, name);
+        let request = post(name, name, &json!(1)).header("stripe-account", "a");
+        check_number(act, &request, 1, false).await?;
+        push(act, "the profile", |setup| setup.rule("orders")["profile"] = json!("stripe")).await?;
+        check_number(act, &request, 1, true).await?;
+        check_status(&act.send(&post(name, name, &json!(2))).await?, 400)?;
         upstream.received(name, 1).map(drop)
     })
     .await;

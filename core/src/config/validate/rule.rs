@@ -15,7 +15,7 @@ use crate::bounds::{
 use crate::classify::Statuses;
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
-    OnStoreLoss, Previous, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
+    OnStoreLoss, Previous, Profile, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::record::Terms;
@@ -55,7 +55,11 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         let reason = "`reject` has no effect, because on_state_failure `pass` lets these requests through. Remove one of them";
         return error(path("on_store_loss"), reason);
     }
+    // The keys of an earlier profile are only recognised with its headers.
+    let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
+    let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
     Ok(Rule {
+        account_headers: account_headers.unwrap_or_default(),
         heeds_loss,
         source: raw.source,
         mode: raw.mode.unwrap_or(mode),
