@@ -119,6 +119,11 @@ impl Service {
         self.process.signal(Signal::CONT)
     }
 
+    /// Sets `variables` in its environment, from its next start on.
+    pub fn set_variables(&mut self, variables: &[(&str, String)]) {
+        self.command.envs(variables.iter().cloned());
+    }
+
     /// Starts it again after [`Self::kill`], and waits until it is ready.
     ///
     /// # Errors

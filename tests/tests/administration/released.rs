@@ -1,5 +1,7 @@
 //! The stores of earlier releases open with all their data.
 
+mod clock;
+mod collections;
 mod dumps;
 
 use std::process::Stdio;
@@ -8,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_harness::postgres::PostgresServer;
-use latchkey_tests::client::Request;
+use latchkey_tests::client::{Request, Response};
 use latchkey_tests::stage::SECRET;
 use serde_json::Value;
 
@@ -45,6 +47,18 @@ async fn get(site: &Site<'_>, token: &Value, path: &str) -> anyhow::Result<Value
     Ok(response.json())
 }
 
+/// Sends the request again with which the release's gateway got `key`.
+async fn retry(site: &Site<'_>, path: &str, key: &str, action: &str) -> anyhow::Result<Response> {
+    let retry = Request::post(path)
+        .key(key)
+        .header("host", "api.example")
+        .header("content-type", "application/json");
+    let retry = retry.bytes(format!(r#"{{"amount": 1200, "key": "{key}", "do": "{action}"}}"#));
+    let answered =
+        async || Ok(Some(retry.send(site.stage.gateway()).await?).filter(|it| it.status != 503));
+    latchkey_tests::wait::until(key, answered).await
+}
+
 async fn is_whole(site: &mut Site<'_>, url: &str, Dump { about, .. }: &Dump) -> anyhow::Result<()> {
     site.stage.server.kill();
     site.start_on(url, "store_must_exist = true").await?;
@@ -66,22 +80,19 @@ async fn is_whole(site: &mut Site<'_>, url: &str, Dump { about, .. }: &Dump) -> 
         "{statistics}"
     );
     ensure!(site.stage.counted("holds").await? == 5);
-    let open = get(site, operator, "keys").await?["keys"].as_array().context("no keys")?.clone();
+    has_its_keys(site, about).await
+}
+
+async fn has_its_keys(site: &Site<'_>, about: &Value) -> anyhow::Result<()> {
+    let open =
+        get(site, &about["operator"], "keys").await?["keys"].as_array().context("no keys")?.clone();
     for (name, action, states, status, text) in KEYS {
         let key = format!("{}-{name}", about["key_prefix"].as_str().unwrap());
         let state = open.iter().find(|it| it["key"] == key).and_then(|it| it["state"].as_str());
         ensure!(states.split(' ').any(|it| it == state.unwrap_or("")), "{key} is {state:?}");
         let path =
             if ["exhausted", "failed-once"].contains(&name) { "/orders" } else { "/payments" };
-        let retry = Request::post(path)
-            .key(&key)
-            .header("host", "api.example")
-            .header("content-type", "application/json");
-        let retry = retry.bytes(format!(r#"{{"amount": 1200, "key": "{key}", "do": "{action}"}}"#));
-        let answered = async || {
-            Ok(Some(retry.send(site.stage.gateway()).await?).filter(|it| it.status != 503))
-        };
-        let response = latchkey_tests::wait::until(&key, answered).await?;
+        let response = retry(site, path, &key, action).await?;
         let ran = !response.is_replayed() && response.problem().is_none();
         let is_right =
             response.status == status && String::from_utf8_lossy(&response.body).contains(text);

@@ -36,6 +36,15 @@ impl PostgresServer {
         Self::with_data(super::create)
     }
 
+    /// The same with more `variables` in its environment.
+    pub fn start_with_variables(variables: &[(&str, String)]) -> Self {
+        Self::with_data(|folder, port| {
+            let mut command = super::create(folder, port)?;
+            command.envs(variables.iter().cloned());
+            Ok(command)
+        })
+    }
+
     /// Starts a replica of this server.
     pub fn replica(&self) -> Self {
         Self::with_data(|folder, port| {

@@ -83,6 +83,11 @@ impl RedisServer {
         self.until_ready().await;
     }
 
+    /// Sets `variables` in its environment, from its next start on.
+    pub fn set_variables(&mut self, variables: &[(&str, String)]) {
+        self.command.envs(variables.iter().cloned());
+    }
+
     /// Pauses it. Its connections stay open, but get no replies.
     pub fn freeze(&self) {
         self.process.signal(Signal::STOP).unwrap();

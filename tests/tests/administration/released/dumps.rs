@@ -1,5 +1,5 @@
-//! Loads the dumps in `tests/released`, with their times moved to a few minutes ago. Times are found by
-//! their values, so no code of today's formats touches a dump.
+//! Loads the dumps in `tests/released`, as they are or with their times moved to a few minutes ago. Times
+//! are found by their values, so no code of today's formats touches a dump.
 
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -23,12 +23,19 @@ pub(super) struct Dump {
 struct Shift(u64, i64);
 
 impl Dump {
-    pub(super) fn read(release: &str, file: &str) -> Self {
+    pub(super) fn unchanged(release: &str, file: &str) -> Self {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(release);
         let [about, text] =
             ["tokens.json", file].map(|it| std::fs::read_to_string(folder.join(it)).unwrap());
         let about =
             serde_json::from_str::<Value>(&about).unwrap()[file.split('.').next().unwrap()].take();
+        Self { about, text }
+    }
+
+    /// With its times moved. That spoils what is sealed, signed or chained, so it only suits releases
+    /// before 0.3.0.
+    pub(super) fn read(release: &str, file: &str) -> Self {
+        let Self { about, text } = Self::unchanged(release, file);
         let written_s = about["written_s"].as_u64().unwrap();
         let minutes =
             (UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed() - written_s.cast_signed()) / 60;
@@ -51,9 +58,14 @@ impl Dump {
         format!("sqlite:{}", file.display())
     }
 
-    /// Each line is a command, with tabs between its words.
     pub(super) async fn in_redis(&self) -> RedisServer {
         let redis = RedisServer::start(&[]).await;
+        self.fill(&redis).await;
+        redis
+    }
+
+    /// Each line is a command, with tabs between its words.
+    pub(super) async fn fill(&self, redis: &RedisServer) {
         let bytes = |word: &str| match word.strip_prefix("X'") {
             Some(digits) => HEXLOWER.decode(digits.trim_end_matches('\'').as_bytes()).unwrap(),
             None => word.into(),
@@ -63,7 +75,6 @@ impl Dump {
                 .ask::<()>(redis::Cmd::new().arg(line.split('\t').map(bytes).collect::<Vec<_>>()))
                 .await;
         }
-        redis
     }
 }
 
