@@ -90,6 +90,7 @@ spec:
             "key": { "required": true },
             "client": { "header": "x-client-id", "missing": "reject" },
             "execute": { "cluster": "latchkey_execute", "timeout_ms": 30000 },
+            "on_conflict": { "wait": { "timeout_ms": 35000 } },
             "on_ambiguous": "hold"
           }
         ]

@@ -72,7 +72,7 @@ static_resources:
                   latchkey_upstream_us: "%FILTER_STATE(wasm.latchkey_upstream_us:PLAIN)%"
                   latchkey_store_us: "%FILTER_STATE(wasm.latchkey_store_us:PLAIN)%"
           # Route timeouts do not cover requests that wait for their claim, but these do. Keep both
-          # above every rule's execute.timeout_ms.
+          # above every rule's execute.timeout_ms and on_conflict.wait.timeout_ms.
           request_timeout: 60s
           stream_idle_timeout: 60s
           # Authentication needs all headers, so this is how long a stranger can hold their memory.
@@ -157,6 +157,7 @@ static_resources:
                           "key": { "required": true },
                           "client": { "header": "x-client-id", "missing": "reject" },
                           "execute": { "direct": true, "timeout_ms": 30000 },
+                          "on_conflict": { "wait": { "timeout_ms": 35000 } },
                           "on_ambiguous": "hold"
                         }
                       ]

@@ -56,6 +56,7 @@ spec:
                       "key": { "required": true },
                       "client": { "jwt_claim": "sub", "jwt_payload": "payload", "missing": "reject" },
                       "execute": { "cluster": "latchkey_execute", "timeout_ms": 30000 },
+                      "on_conflict": { "wait": { "timeout_ms": 35000 } },
                       "on_ambiguous": "hold"
                     }
                   ]

@@ -74,6 +74,7 @@ spec:
                       "key": { "required": true },
                       "client": { "uri_san": true, "missing": "reject" },
                       "execute": { "direct": true, "timeout_ms": 30000 },
+                      "on_conflict": { "wait": { "timeout_ms": 35000 } },
                       "on_ambiguous": "hold"
                     }
                   ]

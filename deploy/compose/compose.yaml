@@ -67,6 +67,7 @@ configs:
             "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
             "client": { "header": "x-client-id" },
             "execute": { "direct": true },
+            "on_conflict": { "wait": { "timeout_ms": 35000 } },
             "on_ambiguous": "hold"
           }
         ]

@@ -18,11 +18,9 @@ pub(crate) fn find(
     listen: SocketAddr,
     folder: Option<&Path>,
 ) -> Result<Vec<(String, String)>, String> {
-    if let Some(text) = std::env::var(VARIABLE).ok().filter(|it| !it.trim().is_empty()) {
-        return parse(&text);
-    }
-    if listen.ip().is_loopback() {
-        return Ok(Vec::new());
+    let keys = given()?;
+    if !keys.is_empty() || listen.ip().is_loopback() {
+        return Ok(keys);
     }
     let Some(file) = folder.map(|it| it.join(environment::FILE)) else {
         return Err(format!(
@@ -37,6 +35,12 @@ pub(crate) fn find(
         file.display()
     ));
     parse(&kept.concat())
+}
+
+/// The keys that you have set, if any.
+pub(crate) fn given() -> Result<Vec<(String, String)>, String> {
+    let text = std::env::var(VARIABLE).ok().filter(|it| !it.trim().is_empty());
+    text.map_or(Ok(Vec::new()), |it| parse(&it))
 }
 
 fn parse(text: &str) -> Result<Vec<(String, String)>, String> {

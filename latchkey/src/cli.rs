@@ -164,6 +164,10 @@ pub struct EnvoyConfigArguments {
     #[arg(default_value_if("platform", IsPresent, IMAGE))]
     pub filter: String,
 
+    /// Ask nobody for an API key. Every caller then reaches every route of your service
+    #[arg(long, conflicts_with = "platform")]
+    pub no_authentication: bool,
+
     /// Write the filter and the secret to this directory [default: that of the output's file]
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "platform")]
     pub files: Option<PathBuf>,

@@ -3,7 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use latchkey_check::{Document, Manifests, Output, Values, envoy_config, manifests, variables};
+use latchkey_check::{
+    Document, Manifests, Output, Values, envoy_config, envoy_config_without_authentication,
+    has_only_senders, manifests, variables,
+};
 
 use crate::cli::EnvoyConfigArguments;
 use crate::embedded::{FILTER, FILTER_FILE};
@@ -20,15 +23,29 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     }
     let needs_filter = filter == FILTER_FILE;
     let folder = arguments.files.or_else(folder_of_output);
-    let api_keys = match api_keys::find(listen, folder.as_deref()) {
+    // A pipe can be read only once, which is left to the printing.
+    let document = config.filter(|it| it.is_file()).and_then(|it| Document::read(it).ok());
+    let api_keys = if arguments.no_authentication {
+        Ok(Vec::new())
+    } else if document.as_ref().is_some_and(has_only_senders) {
+        api_keys::given()
+    } else {
+        api_keys::find(listen, folder.as_deref())
+    };
+    let api_keys = match api_keys {
         Ok(keys) => keys,
         Err(why) => {
             return Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: 2 };
         }
     };
     let has_keys = !api_keys.is_empty();
+    let print = if arguments.no_authentication {
+        envoy_config_without_authentication
+    } else {
+        envoy_config
+    };
     let mut output =
-        envoy_config(&Values { listen, upstream, state, state_tls, filter, api_keys }, config);
+        print(&Values { listen, upstream, state, state_tls, filter, api_keys }, config);
     if has_keys {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }

@@ -1,5 +1,6 @@
 //! Mistakes in Envoy's configuration around each Latchkey filter.
 
+mod access;
 mod buffers;
 mod certificate;
 mod clusters;
@@ -89,6 +90,7 @@ pub(crate) fn check(
         plugin::check(&case, embedded.as_ref(), found);
         order::check(&case, found);
         identity::check(&case, found);
+        access::check(&case, found);
         buffers::check(&case, found);
         replies::check(&case, found);
         markers::check(&case, found);

@@ -75,6 +75,11 @@ impl Findings {
         }
     }
 
+    /// Drops the findings of this kind.
+    pub(crate) fn remove(&mut self, lint: Lint) {
+        self.all.retain(|it| it.lint != lint);
+    }
+
     /// Puts errors first.
     pub(crate) fn sort(&mut self) {
         self.all.sort_by_key(|it| it.lint.severity());

@@ -28,7 +28,8 @@ pub use lint::{Lint, Severity};
 pub use output::{Output, human, json};
 pub use write::{
     Endpoint, EndpointError, IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE,
-    Target, TargetError, Values, envoy_config, local, manifests, needs_api_key, variables,
+    Target, TargetError, Values, envoy_config, envoy_config_without_authentication,
+    has_only_senders, local, manifests, needs_api_key, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.

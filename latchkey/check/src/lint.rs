@@ -128,6 +128,8 @@ lints! {
     AuthenticationAfter = ("authentication-after", Error):
         "Replays are answered before this filter runs. Clients without access could get stored \
          responses.";
+    AuthenticationMissing = ("authentication-missing", Warning):
+        "Every caller reaches your service, and can get the stored response of another by its key.";
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses.";
     ApiKeyPublic = ("api-key-public", Warning):

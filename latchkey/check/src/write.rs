@@ -66,7 +66,8 @@ pub struct Values {
     pub state_tls: Option<String>,
     /// The path of the filter's WebAssembly file.
     pub filter: String,
-    /// Each client with its API key. Without any, the template's public ones stay.
+    /// Each client with its API key. Without any, the template's public ones stay, except
+    /// in a gateway for senders only that other machines can reach.
     pub api_keys: Vec<(String, String)>,
 }
 
@@ -74,12 +75,25 @@ pub struct Values {
 /// in it. `config` is a file with the filter's configuration.
 #[must_use]
 pub fn envoy_config(values: &Values, config: Option<&Path>) -> Output {
-    printed(config, |config| {
-        let text = render(values, config)?;
-        let envoy = Document { name: "envoy.yaml".to_owned(), text };
-        let findings = check(None, Some(&envoy))?;
-        Ok((envoy.text, findings))
-    })
+    printed(config, |config| checked(render(values, config)?))
+}
+
+/// Like [`envoy_config`], for a gateway that asks nobody for an API key.
+#[must_use]
+pub fn envoy_config_without_authentication(values: &Values, config: Option<&Path>) -> Output {
+    printed(config, |config| checked(render_gateway(values, config, false)?))
+}
+
+fn checked(text: String) -> Result<(String, Findings), InputError> {
+    let envoy = Document { name: "envoy.yaml".to_owned(), text };
+    let findings = check(None, Some(&envoy))?;
+    Ok((envoy.text, findings))
+}
+
+/// Whether all rules are for senders of events that have no API key.
+#[must_use]
+pub fn has_only_senders(config: &Document) -> bool {
+    config.config().is_ok_and(|it| authentication::has_only_senders(&it))
 }
 
 /// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
@@ -142,7 +156,8 @@ fn render_gateway(
         (r#""127.0.0.1", port_value: 7070"#, socket(&state.host, state.port)),
         (r#""latchkey_plugin.wasm""#, quoted(filter)),
     ];
-    edits.extend(authentication::credentials(api_keys));
+    let needs_no_keys = !listen.ip().is_loopback() && document.is_some_and(has_only_senders);
+    edits.extend(authentication::credentials(api_keys, needs_no_keys));
     let tls = state_tls
         .as_ref()
         .map(|directory| replace_line("    $", "$", &tls_socket(&state.host, directory)));
@@ -158,9 +173,13 @@ fn render_gateway(
         let lines = with_state(text.trim(), None, needs_token);
         (embedded(), replace_line(&format!("{CONFIG_INDENT}$"), "$", &lines))
     };
+    let finished = |template: &str, edits: &[(&str, String)]| {
+        let text = replace_all(template, edits);
+        if authenticates { text } else { authentication::removed(&text) }
+    };
     let Some(document) = document else {
         edits.push(embed(&default_config()));
-        return Ok(replace_all(BOOTSTRAP, &edits));
+        return Ok(finished(BOOTSTRAP, &edits));
     };
     let mut config = document.config()?;
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
@@ -172,8 +191,7 @@ fn render_gateway(
         authentication::edit(&config, &mut edits);
     }
     let template = if execute.is_some() { &with_listener() } else { BOOTSTRAP };
-    let text = replace_all(template, &edits);
-    Ok(if authenticates { text } else { authentication::removed(&text) })
+    Ok(finished(template, &edits))
 }
 
 /// The TLS settings of the state's cluster, for a server at `host`.

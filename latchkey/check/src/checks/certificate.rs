@@ -3,7 +3,12 @@
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 
-pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+/// Whether only clients with a trusted certificate can connect.
+pub(super) fn authenticates(case: &Case<'_>) -> bool {
+    required_and_verified(case) == (true, true)
+}
+
+fn required_and_verified(case: &Case<'_>) -> (bool, bool) {
     let chain = &case.guard.manager.chain;
     let socket = chain.at("transport_socket").and_then(|it| it.typed_config());
     // QUIC wraps the same settings.
@@ -18,10 +23,15 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let verified = tls.as_ref().and_then(|it| it.get("common_tls_context")).is_some_and(|common| {
         contexts.iter().filter_map(|it| common.at(it)).any(|it| verifies(&it))
     });
+    (required, verified)
+}
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    let (required, verified) = required_and_verified(case);
     if required && verified {
         return;
     }
-    let place = case.place(&chain.path_of("transport_socket"));
+    let place = case.place(&case.guard.manager.chain.path_of("transport_socket"));
     let what = match (required, verified) {
         (false, false) => "client certificates are neither required nor verified",
         (false, true) => "client certificates are not required",

@@ -18,7 +18,7 @@ const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 const PUBLIC_KEYS: [&str; 2] = ["acme-demo-key", "globex-demo-key"];
 
 /// Filters that never set a client's name.
-const KNOWN: [&str; 14] = [
+pub(super) const KNOWN: [&str; 14] = [
     "Cors",
     "RBAC",
     "HealthCheck",
@@ -37,7 +37,7 @@ const KNOWN: [&str; 14] = [
 
 /// Whether a filter makes a header safe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Proof {
+pub(super) enum Proof {
     /// It neither sets nor verifies the header.
     None,
     /// This check cannot see what it does.
@@ -179,7 +179,7 @@ fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
 }
 
 /// Whether the filter requires a token for the rule's requests. Its first matching rule decides.
-fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
+pub(super) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
     let mut sure = true;
     for asked in config.items("rules") {
         let overlap = overlap(&asked, rule, rule.matches.path.as_ref());
@@ -202,13 +202,17 @@ fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
     }
 }
 
-fn jwt(case: &Case<'_>, at: usize, payload: &str, found: &mut Findings) {
+/// Whether a filter before Latchkey stores a token's payload under this name.
+pub(super) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
     let mut filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
-    let has_payload = filters.any(|filter| {
+    filters.any(|filter| {
         let providers = filter.config().map(|it| it.entries("providers")).unwrap_or_default();
         providers.iter().any(|(_, it)| it.text("payload_in_metadata") == Some(payload))
-    });
-    if has_payload {
+    })
+}
+
+fn jwt(case: &Case<'_>, at: usize, payload: &str, found: &mut Findings) {
+    if has_payload(case, payload) {
         return;
     }
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));

@@ -2,7 +2,7 @@
 
 use super::template::replace_all;
 use super::{LOG_END, LOG_START, Values, between, needs_api_key, render_gateway};
-use crate::{Document, Findings, InputError, check};
+use crate::{Document, Findings, InputError, Lint, check};
 
 const ACCESS_LOG: &str = r#"
           access_log:
@@ -35,5 +35,8 @@ pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Loca
     let text =
         replace_all(&render_gateway(values, Some(config), needs_api_key(Some(config)))?, &edits);
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
-    Ok(Local { findings: check(None, Some(&envoy))?, text: envoy.text })
+    let mut findings = check(None, Some(&envoy))?;
+    // `latchkey up` has its own warning, for the case that other machines can reach it.
+    findings.remove(Lint::AuthenticationMissing);
+    Ok(Local { findings, text: envoy.text })
 }

@@ -181,6 +181,58 @@ fn routes_of_senders_leave_the_api_keys_of_other_rules_on() {
 }
 
 #[test]
+fn a_broad_sender_leaves_every_spelling_of_an_earlier_rule_closed() {
+    let config = with_senders(&[json!({ "path_prefix": "/" })], true);
+    for (kind, closed) in [
+        ("path_prefix", &[r#"prefix: "/orders""#][..]),
+        ("path_exact", &[r#"path: "/orders""#, r#"path: "/orders/""#]),
+        ("path_regex", &["(?:/orders)/?"]),
+    ] {
+        let own = format!(r#""{kind}":"/orders""#);
+        let text = rendered(&config.replace(r#""path_prefix":"/orders""#, &own)).unwrap();
+        assert_eq!(ids(&text), [""; 0]);
+        let (_, routes) = text.split_once("route_config:").unwrap();
+        let (before, open) = routes.split_once(r#"prefix: "/","#).unwrap();
+        assert!(closed.iter().all(|it| before.contains(it)), "{routes}");
+        assert!(!before.contains("disabled") && open.contains("[^;?]*"), "{routes}");
+    }
+}
+
+#[test]
+fn a_gateway_for_senders_that_other_machines_reach_has_no_api_keys() {
+    let text = with_senders(&[json!({ "path_exact": "/hooks" })], false);
+    let document = Document { name: "filter.json".to_owned(), text };
+    let listen = SocketAddr::from((std::net::Ipv4Addr::UNSPECIFIED, 10000));
+    let text =
+        render(&Values { api_keys: Vec::new(), listen, ..values() }, Some(&document)).unwrap();
+    assert_eq!(ids(&text), [""; 0]);
+    let credentials = "/static_resources/listeners/0/filter_chains/0/filters/0/typed_config/\
+                       http_filters/0/typed_config/credentials";
+    assert_eq!(Yaml::read(&text).unwrap().value.pointer(credentials), Some(&json!([])));
+}
+
+#[test]
+fn a_gateway_without_authentication_is_reported() {
+    let open = |text: Option<String>| {
+        let document = text.map(|text| Document { name: "filter.json".to_owned(), text });
+        let text = render_gateway(&values(), document.as_ref(), false).unwrap();
+        assert!(!text.contains("api_key_auth"), "{text}");
+        ids(&text)
+    };
+    let senders = with_senders(&[json!({ "path_exact": "/hooks" })], false);
+    assert_eq!(open(Some(senders)), ["authentication-missing"]);
+    assert_eq!(open(None), ["client-forgeable"]);
+}
+
+#[test]
+fn the_example_lets_duplicates_wait_for_a_whole_execution() {
+    let config = Config::from_json(default_config().as_bytes()).unwrap();
+    let (rule, written) = (&config.rules[0], serde_json::from_str::<Value>(&default_config()));
+    let execution_ms = written.unwrap()["rules"][0]["execute"]["timeout_ms"].as_u64().unwrap();
+    assert!(u64::from(rule.on_conflict.wait_ms) > execution_ms);
+}
+
+#[test]
 fn reports_what_it_cannot_fill_in() {
     let claims = CONFIG.replace(r#""header": "X-Tenant""#, r#""jwt_claim": "sub""#);
     let text = rendered(&claims).unwrap();

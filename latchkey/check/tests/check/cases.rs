@@ -131,6 +131,12 @@ const CASES: &[Case] = &[
         it.execute_attached();
         it.filters(0).insert(2, filter("authorise", "ext_authz.v3.ExtAuthz"));
     }),
+    ("authentication-missing", |it| {
+        it.rule(|rule| {
+            rule["client"] = json!({ "jwt_claim": "sub", "missing": "bypass" });
+        });
+        it.filters(0)[0] = jwt("/other", &json!({ "provider_name": "a" }));
+    }),
     ("client-forgeable", |it| { it.filters(0).remove(0); }),
     ("client-forgeable", |it| it.rule(|rule| rule["client"]["header"] = json!("x-user"))),
     ("client-forgeable", |it| {

@@ -1,5 +1,6 @@
 //! Each change of the files in `deploy/` causes exactly one finding.
 
+mod access;
 mod bootstrap;
 mod cases;
 mod changes;

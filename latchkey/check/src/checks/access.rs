@@ -1,0 +1,84 @@
+//! Whether strangers reach the service. Only senders of events need no authentication, on their own routes.
+
+use latchkey_core::config::{ClientName, PathMatch, Rule};
+
+use super::identity::{KNOWN, Proof, has_payload, jwt_required};
+use super::order::is_authentication;
+use super::{Case, Findings, Lint, certificate};
+use crate::read::{Filter, RULE, Route};
+
+const INSTEAD: &str = "an authentication filter before Latchkey, as `latchkey envoy-config` prints it, or \
+                       client certificates. No change if only trusted callers can connect";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    if certificate::authenticates(case) {
+        return;
+    }
+    let (senders, others): (Vec<&Rule>, Vec<&Rule>) =
+        case.config.rules.iter().partition(|it| it.is_for_events());
+    let filters = case.guard.manager.node.path_of("http_filters");
+    for rule in others.iter().filter(|it| !is_judged_elsewhere(case, it)) {
+        if let Some(path) = open_place(case, rule, &filters) {
+            let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
+            found.add(Lint::AuthenticationMissing, case.place(&path), what, INSTEAD);
+        }
+    }
+    // With other rules, a gateway without any authentication has its finding already.
+    let is_open = others.is_empty()
+        && !senders.iter().any(|it| is_judged_elsewhere(case, it))
+        && !case.guard.before().iter().any(may_authenticate);
+    let routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
+    let is_foreign = |route: &Route<'_>| !senders.iter().any(|it| belongs_to(route, it));
+    if is_open && routes.iter().any(|it| it.forwards() && is_foreign(it)) {
+        let what =
+            "nothing authenticates callers, also on routes that belong to no sender of events";
+        found.add(Lint::AuthenticationMissing, case.place(&filters), what, INSTEAD);
+    }
+}
+
+/// Whether another lint speaks up if the rule has no authentication before Latchkey.
+fn is_judged_elsewhere(case: &Case<'_>, rule: &Rule) -> bool {
+    case.after(rule).any(is_authentication)
+        || rule.clients().any(|client| match &client.name {
+            ClientName::Header(_) | ClientName::UriSan => true,
+            ClientName::JwtClaim { payload, .. } => !has_payload(case, payload),
+            ClientName::Fixed(_) => false,
+        })
+}
+
+/// What lets strangers use the rule: the list of `filters`, or a route that turns authentication off.
+fn open_place(case: &Case<'_>, rule: &Rule, filters: &str) -> Option<String> {
+    let asks_for_token =
+        |it: &Filter<'_>| it.config().is_none_or(|it| jwt_required(&it, rule) != Proof::None);
+    let guards: Vec<_> = (case.guard.before().iter())
+        .filter(|it| may_authenticate(it) && (it.kind != "JwtAuthentication" || asks_for_token(it)))
+        .collect();
+    if guards.is_empty() {
+        return Some(filters.to_owned());
+    }
+    let is_open = |route: &Route<'_>| route.forwards() && !guards.iter().any(|it| route.runs(it));
+    case.routes(rule).into_iter().find(is_open).map(|it| it.node.path().to_owned())
+}
+
+/// Scripts and unknown filters count, because this check cannot see what they do.
+fn may_authenticate(filter: &Filter<'_>) -> bool {
+    is_authentication(filter) || !(KNOWN.contains(&filter.kind) || filter.mutates_headers())
+}
+
+/// Whether a route names the sender's rule, or has no other paths than that rule.
+fn belongs_to(route: &Route<'_>, sender: &Rule) -> bool {
+    let text = |field: &str| route.node.text(&format!("match.{field}"));
+    let is = |path: &str, own: &str| {
+        path == own || sender.matches.ignore_case && path.eq_ignore_ascii_case(own)
+    };
+    route.node.text(RULE) == Some(sender.name.as_str())
+        || match &sender.matches.path {
+            Some(PathMatch::Prefix(own)) => ["prefix", "path", "path_separated_prefix"]
+                .into_iter()
+                .filter_map(|field| text(field)?.get(..own.len()))
+                .any(|start| is(start, own)),
+            Some(PathMatch::Exact(own)) => text("path").is_some_and(|path| is(path, own)),
+            Some(PathMatch::Regex(own)) => text("safe_regex.regex") == Some(own.pattern()),
+            None => false,
+        }
+}
