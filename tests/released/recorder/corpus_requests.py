@@ -1,0 +1,111 @@
+"""The requests that a new recording freezes. `traffic.py` explains a case."""
+
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from corpus_rules import EVENTS, GATEWAYS, KEYED, OWN_KEYED, PAYMENT, Json, event
+from traffic import ID_DIGITS
+
+# For what Envoy's file has no part in.
+RELEASE_ONLY = ["release"]
+
+KEY_LENGTH_MAX = 255
+RESPONSE_MAX_BYTES = 1024 * 1024
+
+ODD_KEYS = {
+    "empty": "",
+    "quoted": '"key-$ID"',
+    "half-quoted": '"key-$ID',
+    "spaces": "key $ID",
+    "comma": "key,$ID",
+    "not-ascii": "schlüssel-$ID",
+    "twice": ["key-$ID", "key-$ID"],
+    "two": ["key-$ID", "other-$ID"],
+    "longest": "$ID" + "k" * (KEY_LENGTH_MAX - ID_DIGITS),
+    "too-long": "$ID" + "k" * (KEY_LENGTH_MAX - ID_DIGITS + 1),
+    "undefined": "undefined",
+    "null": "null",
+    "object": "[object Object]",
+    "nil-uuid": "00000000-0000-0000-0000-000000000000",
+    "template": "{{key}}",
+    "number-in-braces": "{{order-$ID}}",
+    "number-after-dollar": "${order-$ID}",
+}
+
+ADVICE = {
+    # Longer than a case takes on any machine.
+    "retry-after": {"retry-after": "120"},
+    "should-retry": {"x-should-retry": "true"},
+    "should-not-retry": {"x-should-retry": "false"},
+    "outcome-retryable": {"idempotency-outcome": "retryable"},
+    "outcome-final": {"idempotency-outcome": "final"},
+}
+
+
+def case(name: str, rules: Iterable[str], gateway: str = "main", **fields: Any) -> Json:
+    return {"name": name, "gateway": gateway, "origins": ["release", "today"], "rules": list(rules), **fields}
+
+
+def keys_and_credentials() -> Iterator[Json]:
+    for gateway, rules in GATEWAYS.items():
+        origins = {"origins": RELEASE_ONLY} if gateway == "no-server" else {}
+        yield case("valid", rules, gateway, **origins)
+        yield case("no-key", rules, gateway, request={"headers": {}, "body": "{}"}, **origins)
+        yield case("no-credentials", rules, gateway, request={"credentials": {}}, **origins)
+        wrong = {"credentials": {"x-api-key": "wrong"}}
+        yield case("wrong-credentials", rules, gateway, request=wrong, **origins)
+    for source, forms in EVENTS.items():
+        for number, form in enumerate(forms[1:], 2):
+            yield case(f"form-{number}", [source], request=event(*form))
+    for name, key in ODD_KEYS.items():
+        request = {"headers": {"idempotency-key": key}}
+        yield case(f"key-{name}", [*KEYED, "nameless-bypass"], request=request, origins=RELEASE_ONLY)
+        yield case(f"key-{name}", ["down-pass"], "no-server", request=request, origins=RELEASE_ONLY)
+
+
+def addresses() -> Iterator[Json]:
+    for gateway, rules in {"main": ["hold", "ucp", "stripe-events"], "one-client": ["fixed"]}.items():
+        for method in ("GET", "PUT", "PATCH", "DELETE", "OPTIONS"):
+            yield case(method.lower(), rules, gateway, request={"method": method})
+        for name, suffix in {"final-slash": "/", "other-path": "-other"}.items():
+            yield case(name, rules, gateway, request={"suffix": suffix})
+
+
+def other_retries() -> Iterator[Json]:
+    rules = [*KEYED, *OWN_KEYED]
+    yield case("other-amount", rules, retry={"body": PAYMENT.replace("1250", "1251")})
+    yield case("other-spacing", rules, retry={"body": PAYMENT.replace(" ", "")})
+    yield case("other-query", rules, retry={"suffix": "?page=2"})
+    yield case("other-client", rules, retry={"credentials": {"x-api-key": "globex-demo-key"}})
+    yield case("duplicate", [it for it in KEYED if it != "strict"], timing="overlap")
+    yield case("duplicate", ["wait", "events", *EVENTS], timing="wait")
+    yield case("late-answer", ["hasty-hold", "hasty-reexecute"], timing="late")
+
+
+def sizes(rules: Json) -> Iterator[Json]:
+    for name in ("hold", "attached", "internal", "stripe", "acp", "ucp", "events", *EVENTS):
+        limit = rules[name]["request_body_max_bytes"] if name in rules else rules["hold"]["request_body_max_bytes"]
+        origins = {} if name in ("hold", "attached", "github-events") else {"origins": RELEASE_ONLY}
+        yield case("largest-body", [name], request={"size": limit}, **origins)
+        yield case("too-large-body", [name], request={"size": limit + 1}, **origins)
+    modes = ["hold", "attached", "internal"]
+    yield case("largest-response", modes, answer={"size": RESPONSE_MAX_BYTES})
+    yield case("too-large-response", modes, answer={"size": RESPONSE_MAX_BYTES + 1})
+
+
+def answers() -> Iterator[Json]:
+    others = ["attached", "internal", "stripe", "acp", "ucp", "events", "stripe-events"]
+    for status in range(200, 600):
+        yield case(f"status-{status}", ["hold", "reexecute"], answer={"status": status}, origins=RELEASE_ONLY)
+    for status in (200, 302, 400, 401, 404, 408, 409, 422, 429, 500, 501, 502, 503, 504):
+        yield case(f"status-{status}", others, answer={"status": status})
+    yield case("status-500", ["no-budget", "one-attempt"], answer={"status": 500})
+    yield case("hang-up", ["hold", "reexecute", *others], answer={"hang_up": True})
+    for status in (201, 400, 409, 413, 429, 500, 503):
+        for name, headers in ADVICE.items():
+            answer = {"status": status, "headers": headers}
+            yield case(f"status-{status}-{name}", ["hold", "reexecute"], answer=answer, origins=RELEASE_ONLY)
+
+
+def cases(effective_rules: Json) -> list[Json]:
+    return [*keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers()]

@@ -1,0 +1,124 @@
+//! Prints the rules of a filter's configuration with all defaults filled in, as JSON.
+//!
+//! The recordings in `tests/released` compare this output. So it uses the manual's names, which stay
+//! when the code's names change. Add new fields here: they are no difference from a recording.
+
+use anyhow::Context as _;
+use latchkey_core::budget::Limits;
+use latchkey_core::config::{Config, Execute, KeyRule, Part, Rule};
+use serde_json::{Map, Value, json};
+
+const US_PER_MS: u64 = 1000;
+const US_PER_S: u64 = 1_000_000;
+
+fn main() -> anyhow::Result<()> {
+    let file = std::env::args_os().nth(1).context("usage: effective-rules FILTER.json")?;
+    let config = Config::from_json(&std::fs::read(file)?)?;
+    let rules: Map<_, _> = config.rules.iter().map(|it| (it.name.clone(), rule(it))).collect();
+    serde_json::to_writer(std::io::stdout(), &rules)?;
+    Ok(())
+}
+
+fn rule(rule: &Rule) -> Value {
+    let timeout_ms = match rule.execute {
+        Execute::Detached { timeout_ms, .. } => Some(timeout_ms),
+        Execute::Attached => None,
+    };
+    let fingerprint = rule.fingerprints.first().map(|it| {
+        json!({
+            "body": it.body, "body_exclude": it.body_exclude, "headers": it.headers,
+            "host": it.host, "normalize": it.normalize, "query_exclude": it.query_exclude,
+        })
+    });
+    json!({
+        "client": { "missing": rule.client.missing },
+        "execute": { "timeout_ms": timeout_ms },
+        "fingerprint": fingerprint,
+        "held_ttl_s": rule.terms.held_ttl_us / US_PER_S,
+        "key": key(&rule.key),
+        "label": parts(&rule.label),
+        "lease_ms": rule.terms.lease_us / US_PER_MS,
+        "match": { "methods": sorted(&rule.matches.methods), "ignore_case": rule.matches.ignore_case },
+        "mode": rule.mode,
+        "on_conflict": on_conflict(rule),
+        "on_mismatch": { "status": rule.mismatch_status },
+        "on_state_failure": rule.on_state_failure,
+        "on_store_loss": if rule.heeds_loss { "reject" } else { "continue" },
+        "outcomes": {
+            "final": sorted(&rule.statuses.finals),
+            "retryable": sorted(&rule.statuses.retryable),
+            "ambiguous": sorted(&rule.statuses.ambiguous),
+        },
+        "request_body_max_bytes": rule.request_body_max_bytes,
+        "responses": { "errors": rule.responses.errors, "echo": sorted(&rule.responses.echo) },
+        "retry": retry(rule),
+        "second_person": rule.terms.second_person,
+        "store": store(rule),
+        "ttl_s": rule.terms.ttl_us / US_PER_S,
+        "unkeyed_retries": rule.unkeyed_retries,
+    })
+}
+
+fn key(key: &KeyRule) -> Value {
+    let forms: Vec<_> = key.forms.iter().map(|it| parts(it)).collect();
+    json!({
+        "header": key.headers.first(),
+        "also": key.headers.get(1..).unwrap_or_default(),
+        "body": key.body.as_ref().map(|it| it.join(".")),
+        "parts": forms.first(),
+        "fallback": forms.get(1..).unwrap_or_default(),
+        "length_max": key.length_max,
+        "required": key.required,
+        "scope": key.scope,
+        "syntax": key.syntax,
+        "upstream": key.upstream,
+    })
+}
+
+fn parts(parts: &[Part]) -> Vec<String> {
+    let name = |part: &Part| match part {
+        Part::Header(name) => name.clone(),
+        Part::Field(path) => format!("body:{}", path.join(".")),
+        Part::Body => "body".to_owned(),
+    };
+    parts.iter().map(name).collect()
+}
+
+fn on_conflict(rule: &Rule) -> Value {
+    let retry_after_s = rule.on_conflict.retry_after_s;
+    match rule.on_conflict.wait_ms {
+        0 => json!({ "reject": { "retry_after_s": retry_after_s } }),
+        wait_ms => json!({ "wait": { "timeout_ms": wait_ms, "retry_after_s": retry_after_s } }),
+    }
+}
+
+fn retry(rule: &Rule) -> Value {
+    let budget = |limits: Limits| {
+        let ratio = f64::from(limits.ratio_permille) / 1000.0;
+        json!({ "ratio": ratio, "min_per_s": limits.min_per_s, "window_s": limits.window_s })
+    };
+    json!({
+        "attempts_max": rule.terms.attempts_max,
+        "backoff": { "base_s": rule.retry.backoff.base_s, "cap_s": rule.retry.backoff.cap_s },
+        "budget": rule.retry.budget.rule.map(budget),
+        "client_budget": rule.retry.budget.client.map(budget),
+        "retry_after_max_s": rule.retry.retry_after_max_s,
+    })
+}
+
+fn store(rule: &Rule) -> Value {
+    json!({
+        "answer": rule.store.answer,
+        "no_store": rule.store.no_store,
+        "request": rule.store.request,
+        "response_body_max_bytes": rule.store.response_body_max_bytes,
+        "set_cookie": rule.store.set_cookie,
+    })
+}
+
+/// For lists whose order has no meaning.
+fn sorted<T: Clone + Ord>(list: &[T]) -> Vec<T> {
+    let mut list = list.to_vec();
+    list.sort();
+    list
+}
