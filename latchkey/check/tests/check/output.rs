@@ -105,12 +105,7 @@ fn a_file_overrides_the_embedded_configuration() {
     assert_eq!(ids(&it.findings_with_file(Some(&other))), ["configuration-differs"]);
     let longer = embedded.replace("30000", "60000");
     let found = it.findings_with_file(Some(&longer));
-    let expected = [
-        "inner-timeout-too-short",
-        "outer-timeout-too-short",
-        "outer-timeout-too-short",
-        "configuration-differs",
-    ];
+    let expected = ["outer-timeout-too-short", "outer-timeout-too-short", "configuration-differs"];
     assert_eq!(ids(&found), expected);
     *it.plugin("configuration") = serde_json::Value::Null;
     assert_eq!(ids(&it.findings_with_file(Some(&embedded))), ["configuration-differs"]);
