@@ -79,7 +79,9 @@ def other_retries() -> Iterator[Json]:
     yield case("other-client", rules, retry={"credentials": {"x-api-key": "globex-demo-key"}})
     yield case("duplicate", [it for it in KEYED if it != "strict"], timing="overlap")
     yield case("duplicate", ["wait", "events", *EVENTS], timing="wait")
-    yield case("late-answer", ["hasty-hold", "hasty-reexecute"], timing="late")
+    yield case("no-answer", ["hasty-hold", "hasty-reexecute"], timing="never")
+    # Under `reexecute`, the retry would race with the late answer.
+    yield case("late-answer", ["hasty-hold"], timing="late")
 
 
 def sizes(rules: Json) -> Iterator[Json]:

@@ -2,16 +2,21 @@
 
 A case has a `name`, a `gateway` and its `rules`. It sends each rule's sample twice. `request` replaces
 members of the sample, and `retry` does so for the second request alone. Only the first one gets
-`answer` from the service. `timing` is `late`, `overlap` or `wait`, as `Sender.play` explains.
+`answer` from the service. With `timing`, the service is slow:
+
+* `overlap`, `wait`: the retry comes while the first request runs. With `wait`, the rule lets it wait.
+* `never`: the service answers neither request before the gateway gives up.
+* `late`: it answers the first request after the gateway has given up.
 """
 
 import contextlib
 import http.client
 import json
 import secrets
+import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from client import PATIENCE_S, Response, send
 from comparison import RAN, REPLAYED, UNGUARDED
@@ -35,6 +40,15 @@ TRIES = 4
 
 # How long a duplicate gets to arrive, or to be refused. A later one gets the same replay as one that waits.
 HEAD_START_S = {"wait": 0.5, "overlap": 20}
+
+# How long a late answer gets to decide a held key. Nothing shows that a gateway has ignored it.
+LATE_ANSWER_S = 15
+HELD = 409
+
+
+class Call(NamedTuple):
+    request: Json
+    visit: Visit
 
 
 def describe(response: Response, visit: Visit) -> str:
@@ -66,37 +80,45 @@ class Sender:
         path = request["path"] + request.get("suffix", "")
         return send(self.port, request.get("method", "POST"), path, headers, body)
 
+    def overlap(self, first: Call, second: Call, head_start_s: float) -> tuple[Response, Response]:
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(self.send, *first)
+            running.add_done_callback(lambda _: first.visit.has_arrived.set())
+            first.visit.has_arrived.wait(PATIENCE_S)
+            duplicate = pool.submit(self.send, *second)
+            wait([duplicate], head_start_s)
+            first.visit.may_answer.set()
+        return running.result(), duplicate.result()
+
+    def answer_late(self, first: Call, second: Call) -> tuple[Response, Response]:
+        timed_out = self.send(*first)
+        first.visit.may_answer.set()
+        deadline = time.monotonic() + LATE_ANSWER_S
+        while (retried := self.send(*second)).status == HELD and time.monotonic() < deadline:
+            time.sleep(0.2)
+        return timed_out, retried
+
     def play(self, sample: Json, case: Json) -> list[str]:
         timing = case.get("timing")
         request = sample | case.get("request", {})
-        retry = request | case.get("retry", {})
-        first = self.service.expect(case.get("answer", {}), is_slow=timing is not None)
-        second = self.service.expect({}, is_slow=timing == "late")
+        first = Call(request, self.service.expect(case.get("answer", {}), is_slow=timing is not None))
+        second = Call(request | case.get("retry", {}), self.service.expect({}, is_slow=timing == "never"))
         try:
             if timing in HEAD_START_S:
-                # The retry comes while the service works on the first request.
-                with ThreadPoolExecutor() as pool:
-                    running = pool.submit(self.send, request, first)
-                    running.add_done_callback(lambda _: first.has_arrived.set())
-                    first.has_arrived.wait(PATIENCE_S)
-                    duplicate = pool.submit(self.send, retry, second)
-                    wait([duplicate], HEAD_START_S[timing])
-                    first.may_answer.set()
-                responses = running.result(), duplicate.result()
+                responses = self.overlap(first, second, HEAD_START_S[timing])
+            elif timing == "late":
+                responses = self.answer_late(first, second)
             else:
-                # With `late`, the service answers only after the gateway has given up.
-                response = self.send(request, first)
-                first.may_answer.set()
-                responses = response, self.send(retry, second)
+                responses = self.send(*first), self.send(*second)
         finally:
-            first.may_answer.set()
-            second.may_answer.set()
-        return [describe(*it) for it in zip(responses, (first, second), strict=True)]
+            first.visit.may_answer.set()
+            second.visit.may_answer.set()
+        return [describe(responses[0], first.visit), describe(responses[1], second.visit)]
 
 
 def is_disturbed(step: str, case: Json) -> bool:
     has_timed_out = step.startswith("504") and case.get("answer", {}).get("status") != 504
-    is_planned = case.get("timing") == "late" and RAN in step.split()
+    is_planned = case.get("timing") in ("never", "late") and RAN in step.split()
     return (has_timed_out and not is_planned) or any(it in step.replace("_", "-") for it in DISTURBANCES)
 
 
