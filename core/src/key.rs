@@ -13,6 +13,7 @@ mod find;
 
 use std::fmt;
 
+pub use accident::template;
 pub use find::{Found, Request};
 
 /// The header's standard name, in lower case.

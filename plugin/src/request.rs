@@ -240,7 +240,7 @@ fn plan(
     let previous = rule.previous.iter().map(|it| client::name(&it.client, &headers, attributes));
     let previous_clients: Vec<_> = previous.map(|name| name.ok().flatten()).collect();
     let client = match client::name(&rule.client, &headers, attributes) {
-        Ok(None) if previous_clients.iter().all(Option::is_none) => return Ok(Decision::Bypass),
+        Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),
         // Only a request with a key needs a client.
         Err(problem) if !has_key => Err(problem),
@@ -252,6 +252,18 @@ fn plan(
         method.make_ascii_uppercase();
     }
     Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
+}
+
+/// A request without a client passes unguarded, unless its key looks like a [`key::template`].
+fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
+    let request = key::Request { headers: &headers.0, body: &[] };
+    if !rule.key.reads_body()
+        && let Ok(Some(found)) = request.key(&rule.key)
+        && let Some(shape) = key::template(found.key.as_str())
+    {
+        return Err(key_invalid(rule, &key::KeyError::Placeholder(shape)));
+    }
+    Ok(Decision::Bypass)
 }
 
 /// Whether the response can be replayed.

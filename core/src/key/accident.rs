@@ -34,15 +34,26 @@ const JOINED_MIN_BYTES: usize = 8;
 
 /// The placeholder that `key` is. All operations of its client would share it.
 pub(super) fn placeholder(key: &str) -> Option<&'static str> {
-    let inside = |shape: &str| {
-        let (start, end) = shape.split_once("...")?;
-        let inner = key.strip_prefix(start)?.strip_suffix(end)?;
-        // Around a number or a UUID, the brackets are only decoration.
-        inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
-    };
     let word = WORDS.into_iter().find(|word| key == *word);
-    word.or_else(|| OBJECTS.into_iter().find(|shape| inside(shape).is_some()))
-        .or_else(|| TEMPLATES.into_iter().find(|shape| inside(shape).is_some_and(is_unfilled)))
+    word.or_else(|| OBJECTS.into_iter().find(|shape| inside(key, shape).is_some()))
+        .or_else(|| TEMPLATES.into_iter().find(|shape| inside(key, shape).is_some_and(is_unfilled)))
+}
+
+/// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
+///
+/// Such a key may be unique, so it is guarded. But it never passes unguarded, not even under a rule
+/// that lets other keys pass: 0.3.0 refused it, and a refused request never starts to run unguarded.
+#[must_use]
+pub fn template(key: &str) -> Option<&'static str> {
+    TEMPLATES.into_iter().find(|shape| inside(key, shape).is_some())
+}
+
+/// What `key` has in place of the `...` in `shape`.
+fn inside<'k>(key: &'k str, shape: &str) -> Option<&'k str> {
+    let (start, end) = shape.split_once("...")?;
+    let inner = key.strip_prefix(start)?.strip_suffix(end)?;
+    // Around a number or a UUID, the brackets are only decoration.
+    inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
 }
 
 /// Whether the text inside a template is code such as `order.id`, and not a value such as `order-17`.

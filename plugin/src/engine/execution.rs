@@ -3,6 +3,7 @@
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Fingerprint, Secret};
 use latchkey_core::identity::Identity;
+use latchkey_core::key;
 use latchkey_core::operation::{
     Claim, Claimed, Fail, FailKind, FilterEvent, Ticket, Timing, Verdict,
 };
@@ -458,7 +459,8 @@ impl Execution {
     pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
         match &mut self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
-                self.give_up(rule, rule.passes_without_state(), out);
+                let is_template = key::template(&self.claim.subject.key).is_some();
+                self.give_up(rule, rule.passes_without_state() && !is_template, out);
             }
             Stage::Settling { answer_by_us, .. } if now_us >= *answer_by_us => {
                 self.tell_fresh(Stored::NotInTime, out);
