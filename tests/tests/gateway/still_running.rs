@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
-use latchkey_tests::scenario::{Act, EVERY_MODE, check_replay, check_status, play_scripted};
+use latchkey_tests::scenario::{Act, EVERY_MODE, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 use serde_json::json;
@@ -32,7 +32,9 @@ async fn unknown(
 async fn check_final(act: &Act<'_>, request: &Request, status: u16) -> anyhow::Result<()> {
     let first = act.send(request).await?;
     check_status(&first, status)?;
-    check_replay(&first, &act.send(request).await?)
+    let retry = act.send(request).await?;
+    ensure!(retry.status == status && retry.is_replayed(), "{retry} is no replay of {status}");
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
