@@ -31,7 +31,10 @@ pub(crate) fn against(new: &Version, old: &Version) -> anyhow::Result<Report> {
         let (parent, field) = pointer.context("invalid pointer")?;
         file.pointer_mut(parent).context("unknown pointer")?[field] = fix["value"].clone();
     }
-    let ids = ids(&findings).filter(|id| !id.starts_with("client") && id != "rule-shadowed");
+    // These are about the new file alone, and not about the change.
+    let of_the_file = ["rule-shadowed", "key-optional-by-default", "proxy-repeats"];
+    let ids =
+        ids(&findings).filter(|id| !id.starts_with("client") && !of_the_file.contains(&&**id));
     Ok(Report { ids: ids.collect(), fails, fixed })
 }
 
