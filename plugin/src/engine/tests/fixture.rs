@@ -67,7 +67,7 @@ pub(super) fn config(change: impl FnOnce(&mut Value)) -> Config {
             "name": "payments",
             "match": {"path_prefix": "/payments"},
             "client": {"fixed": "acme"},
-            "execute": {"direct": true, "timeout_ms": 20_000},
+            "execute": {"direct": true, "timeout_ms": 60_000},
             "store": {"response_body_max_bytes": 1000},
             "lease_ms": LEASE / MS,
             "on_ambiguous": "hold",

@@ -18,7 +18,7 @@ fn the_request_goes_to_the_routes_cluster_with_our_headers_once() {
     let mut it = Fixture::greeted();
     let derived_key = it.request("k1", b"").claim.candidates[0].derived_key.clone();
     let call = it.running("k1").call;
-    assert_eq!((call.cluster.as_str(), call.timeout_ms), ("upstream", 20_000));
+    assert_eq!((call.cluster.as_str(), call.timeout_ms), ("upstream", 60_000 + 300_000));
     assert_eq!(call.body, b"pay k1");
     assert_eq!(values(&call, ":method"), ["POST"]);
     assert_eq!(values(&call, "x-note"), ["as sent"]);

@@ -71,9 +71,9 @@ impl Settings {
     pub(super) fn json(&self) -> Value {
         let execute = match self.manner {
             // The slowest answers come after the timeout, while the gateway listens.
-            Manner::Direct => json!({"direct": true, "timeout_ms": 8_000, "listen_ms": 12_000}),
+            Manner::Direct => json!({"direct": true, "timeout_ms": 14_000, "listen_ms": 8_000}),
             Manner::Cluster => {
-                json!({"cluster": "inner", "timeout_ms": 8_000, "listen_ms": 12_000})
+                json!({"cluster": "inner", "timeout_ms": 14_000, "listen_ms": 8_000})
             }
             Manner::Attached => json!({"mode": "attached"}),
         };

@@ -222,8 +222,9 @@ impl Simulation {
             Some(3) => Upstream::reset(),
             Some(_) => Upstream { executed: self.chance(50), ..Upstream::answer(500, b"oops") },
         };
-        // Some take longer than a lease.
-        let longest_us = if self.chance(20) { 12_000_000 } else { 400_000 };
+        // Some take longer than a lease. Only a faulty upstream takes longer than the timeout.
+        let slow_us = if self.scenario.upstream > 0 { 20_000_000 } else { 12_000_000 };
+        let longest_us = if self.chance(20) { slow_us } else { 400_000 };
         self.within(longest_us, at, Event::UpstreamResponse(id, response));
     }
 }
