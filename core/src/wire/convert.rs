@@ -135,6 +135,10 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
     })
 }
 
+/// What older servers see in place of a 4xx that asks for the same request again. They know no such
+/// kind, but they never free a key after a status that can hide a success.
+const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
+
 fn encode_fail(fail: Fail) -> wire::Fail {
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
@@ -145,17 +149,23 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         Timing::TimedOut { listens_us } => listens_us,
         Timing::InTime | Timing::Late => 0,
     };
+    let status = fail.status.map_or(0, u32::from);
+    let (status, send_again_status) = if fail.kind == FailKind::SendAgain {
+        (STATUS_THAT_KEEPS_THE_KEY, status)
+    } else {
+        (status, 0)
+    };
     wire::Fail {
         execution: fail.execution.0.to_vec(),
         fence: fail.fence.map_or(0, |fence| fence.0),
         fingerprint: fail.fingerprint.map(encode_fingerprint),
         kind: kind.into(),
-        status: fail.status.map_or(0, u32::from),
+        status,
         retry_after_us: fail.retry_after_us,
         subject: Some(encode_subject(fail.subject)),
         listens_us,
         is_late: fail.timing == Timing::Late,
-        send_again: fail.kind == FailKind::SendAgain,
+        send_again_status,
     }
 }
 
@@ -163,7 +173,7 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
     let kind = match fail.kind() {
         wire::FailKind::Unspecified => return Err(WireError::OutOfRange("kind")),
         wire::FailKind::NeverSent => FailKind::NeverSent,
-        wire::FailKind::Retryable if fail.send_again => FailKind::SendAgain,
+        wire::FailKind::Retryable if fail.send_again_status != 0 => FailKind::SendAgain,
         wire::FailKind::Retryable => FailKind::Retryable,
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
@@ -175,12 +185,13 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         }
         (_, _) => return Err(WireError::OutOfRange("listens_us")),
     };
+    let status = if kind == FailKind::SendAgain { fail.send_again_status } else { fail.status };
     Ok(Fail {
         execution: execution(&fail.execution)?,
         fence: fence(fail.fence)?,
         fingerprint: fail.fingerprint.map(decode_fingerprint).transpose()?,
         kind,
-        status: optional_status(fail.status)?,
+        status: optional_status(status)?,
         retry_after_us: Some(fail.retry_after_us)
             .filter(|us| *us <= u64::from(RETRY_AFTER_MAX_S) * 1_000_000)
             .ok_or(WireError::OutOfRange("retry_after_us"))?,

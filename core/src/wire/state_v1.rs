@@ -225,9 +225,10 @@ pub struct Fail {
     /// The call ended while the gateway listened. Older servers leave the outcome unknown.
     #[prost(bool, tag = "9")]
     pub is_late: bool,
-    /// With a retryable kind: only the same request may run again. Older servers reject unknown kinds.
-    #[prost(bool, tag = "10")]
-    pub send_again: bool,
+    /// The upstream's status if only the same request may run again, else 0. Older servers ignore it,
+    /// so `kind` is then retryable and `status` is 503, which keeps the key for its request there too.
+    #[prost(uint32, tag = "10")]
+    pub send_again_status: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fingerprint {

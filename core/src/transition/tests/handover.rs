@@ -2,10 +2,15 @@
 
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
+use crate::identity::Identity;
 use crate::mark::{Mark, MarkKind};
-use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+};
 use crate::record::{HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
+use crate::time::StoreTime;
 use crate::transition::apply_marked;
+use crate::wire::{decode_operation, encode_operation, state_v1 as wire};
 
 const MISMATCH: Reply = Reply::Refused(Verdict::Mismatch);
 
@@ -142,4 +147,22 @@ fn hops_with_one_fingerprint_run_once_each() {
     store.complete(&last);
     assert!(matches!(store.claim(moved(9)), Reply::Refused(Verdict::Completed(_))));
     assert_eq!(store.claim(of(9, 1)), store.claim(moved(9)));
+}
+
+#[test]
+fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
+    let mut store = Store::new();
+    let ticket = run(&mut store, of(1, 1));
+    let fail = Fail { status: Some(419), ..failure(&ticket, FailKind::SendAgain) };
+    let event = Event::Filter { void_after: StoreTime(u64::MAX), event: FilterEvent::Fail(fail) };
+    let operation = Operation { identity: Identity::of(&subject()), event };
+    let mut message = encode_operation(operation.clone()).unwrap();
+    assert_eq!(decode_operation(message.clone()), Ok(operation));
+
+    let Some(wire::operation::Kind::Fail(fail)) = &mut message.kind else { panic!("a failure") };
+    // An older server does not know this field.
+    fail.send_again_status = 0;
+    assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Settled);
+    assert_eq!(store.claim(of(2, 2)), MISMATCH);
+    assert_eq!(run(&mut store, of(3, 1)).attempt, 2);
 }
