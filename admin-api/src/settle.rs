@@ -64,6 +64,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(stop))
         .routes(routes!(resume))
         .routes(routes!(result))
+        .routes(routes!(delete))
 }
 
 /// A file as requests carry it.
@@ -155,7 +156,7 @@ async fn start(
     let saving = async {
         progress::make_room(&admin, &progress).await?;
         for (number, part) in parts.iter().enumerate() {
-            parts::write(&admin, &progress, number, part, actor.is_signed).await?;
+            parts::add(&admin, &progress, number, part, actor.is_signed).await?;
         }
         progress::add(&admin, &progress).await
     };
@@ -237,6 +238,27 @@ async fn switch(
         applies(it).then(|| (it.state, it.problem) = (state, None))
     });
     Ok(Json(audited(admin, actor, &before, reason, change).await?.0.shown()))
+}
+
+/// Delete a settlement and its file
+///
+/// Stop a running settlement first. The keys stay as the settlement left them, and the audit log keeps
+/// its entries. The response is the settlement as it was.
+#[utoipa::path(
+    post, path = "/settlements/{id}/delete", operation_id = "delete_settlement", tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn delete(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    let progress = progress::get(&admin, &actor, &id).await?;
+    if progress.state == SettlementState::Running {
+        return Err(invalid("The settlement is running. Stop it, and then delete it."));
+    }
+    audited(&admin, &actor, &progress, "Deleted", progress::delete(&admin, &progress)).await?;
+    Ok(Json(progress.shown()))
 }
 
 /// Get the file with a result in each line

@@ -1,22 +1,22 @@
 //! A file as providers and people save it, as a table with named columns.
 
 use std::fmt::Display;
+use std::io::Write;
 
 use data_encoding::BASE64;
 use latchkey_api::settle::FILE_BYTES_MAX;
 
+mod cells;
+mod excel;
 mod ods;
 mod text;
-mod workbook;
+mod value;
 mod zip;
 
-const LINES_MAX: usize = 100_000;
-const COLUMNS_MAX: usize = 256;
+use cells::{CELL_BYTES, CellWriter, Content, Format, TABLE_BYTES_MAX};
 
-/// What the cells may cost, in bytes: [`CELL_BYTES`] for each, and all copies of their texts.
-const TABLE_BYTES_MAX: usize = 96 << 20;
-const CELL_BYTES: usize = 48;
-const COPIES: usize = 4;
+/// Longer names of columns are cut off, in characters. The detail of each line can repeat a name.
+const COLUMN_NAME_MAX: usize = 200;
 
 /// The header is among the first lines with content.
 const TITLE_LINES_MAX: usize = 30;
@@ -28,33 +28,81 @@ pub(super) struct Line {
     pub(super) cells: Vec<String>,
 }
 
-/// The lines below the header.
+/// A visible sheet of a workbook.
+#[derive(Default)]
+pub(super) struct Sheet {
+    pub(super) name: String,
+    /// All lines with content, also titles and headers. They can differ in their widths.
+    pub(super) lines: Vec<Line>,
+}
+
+/// The lines below the header. Of a workbook, these are from the visible sheet with the most lines.
+///
+/// Dates and times of a workbook are `2026-12-01T14:02:05`, `2026-12-01` or `14:02:05`. In Excel's
+/// formats, midnight is only a date. A file that stores a date as ISO text can add fractions or a zone.
 pub(super) struct Table {
     pub(super) columns: Vec<String>,
     pub(super) lines: Vec<Line>,
     pub(super) separator: char,
+    /// The other visible sheets that have content. Hidden sheets are never read.
+    pub(super) other_sheets: Vec<Sheet>,
     /// What was left out.
     pub(super) note: Option<String>,
 }
 
-/// The lines of one sheet. It rejects cells as soon as they cost too much.
-#[derive(Default)]
-struct Grid {
-    lines: Vec<Line>,
-    bytes: usize,
-}
-
 /// Reads a file in Base64. The error is for the operator.
 pub(super) fn read(base64: &str) -> Result<Table, String> {
+    let mut records = Vec::new();
+    write_cells(&decode(base64)?, &mut records)?;
+    table(&records)
+}
+
+/// The bytes of a file in Base64.
+pub(super) fn decode(base64: &str) -> Result<Vec<u8>, String> {
     let bytes = BASE64.decode(base64.as_bytes()).map_err(|_| "file: it is not Base64.")?;
     if bytes.len() > FILE_BYTES_MAX {
         return Err(too_large("is larger than 8 MiB"));
     }
-    let (grid, separator, note) = match workbook::read(&bytes)? {
-        Some((grid, note)) => (grid, ',', note),
-        None => text::read(&bytes).map(|(grid, separator)| (grid, separator, None))?,
+    Ok(bytes)
+}
+
+/// Writes the cells of a file as records, or why the file cannot be read. It fails only if `output` does.
+pub(super) fn write_cells(bytes: &[u8], output: &mut dyn Write) -> Result<(), String> {
+    let mut writer = CellWriter::new(output)?;
+    let result = read_any_format(bytes, &mut writer);
+    writer.finish(result)
+}
+
+fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, String> {
+    if bytes.starts_with(excel::XLS_START) {
+        excel::read_xls(bytes, writer)?;
+    } else if bytes.starts_with(zip::ENTRY) {
+        let archive = zip::Archive::open(bytes)?;
+        if let Some(content) = archive.unpack("content.xml")? {
+            ods::read(&content, &archive.unpack("styles.xml")?.unwrap_or_default(), writer)?;
+        } else {
+            excel::read_xlsx(bytes, writer)?;
+        }
+    } else {
+        return Ok(Format::Text { separator: text::read(bytes, writer)? });
+    }
+    Ok(Format::Workbook)
+}
+
+/// The table in the records of [`write_cells`]. The error is for the operator.
+pub(super) fn table(records: &[u8]) -> Result<Table, String> {
+    let Content { format, mut sheets } = cells::read(records)?;
+    sheets.retain(|sheet| !sheet.lines.is_empty());
+    // Of equally long sheets, the first one.
+    let longest = (0..sheets.len()).rev().max_by_key(|at| sheets[*at].lines.len());
+    let Sheet { name, mut lines } = longest.map(|at| sheets.remove(at)).unwrap_or_default();
+    let separator = match format {
+        Format::Text { separator } => separator.into(),
+        Format::Workbook => {
+            fill_rows(&mut lines)?;
+            ','
+        }
     };
-    let mut lines = grid.lines;
     let columns = match header(&lines) {
         Some(at) => {
             let header = lines.drain(..=at).next_back().map(|it| it.cells).unwrap_or_default();
@@ -62,17 +110,41 @@ pub(super) fn read(base64: &str) -> Result<Table, String> {
             lines.retain(|line| line.cells != header);
             names(header)
         }
-        None => {
-            names(vec![String::new(); lines.iter().map(|it| it.cells.len()).max().unwrap_or(0)])
-        }
+        None => names(vec![String::new(); width(&lines)]),
     };
     if lines.is_empty() {
         return Err("The file has no lines to settle. Check that the export is complete.".into());
     }
-    Ok(Table { columns, lines, separator, note })
+    let mut table = Table { columns, lines, separator, other_sheets: sheets, note: None };
+    if !table.other_sheets.is_empty() {
+        table.note = Some(format!(
+            "Only the sheet {name:?} was read. To use another, save it as its own file."
+        ));
+    }
+    Ok(table)
+}
+
+/// How many cells the widest line has.
+fn width(lines: &[Line]) -> usize {
+    lines.iter().map(|line| line.cells.len()).max().unwrap_or(0)
+}
+
+/// Gives all rows the same width. Unlike a line of a CSV file, a row cannot be cut off.
+fn fill_rows(rows: &mut [Line]) -> Result<(), String> {
+    let width = width(rows);
+    if width * rows.len() * CELL_BYTES > TABLE_BYTES_MAX {
+        return Err(too_large("has too many cells"));
+    }
+    for row in rows {
+        row.cells.reserve_exact(width - row.cells.len());
+        row.cells.resize(width, String::new());
+    }
+    Ok(())
 }
 
 pub(super) fn damaged(why: &dyn Display) -> String {
+    // A library's error can quote much of the file.
+    let why: String = why.to_string().chars().take(200).collect();
     format!("The file cannot be read: {why}. Save it as CSV, without a password.")
 }
 
@@ -105,6 +177,7 @@ fn header(lines: &[Line]) -> Option<usize> {
 /// Names that differ from each other, and fit into templates.
 fn names(header: Vec<String>) -> Vec<String> {
     let tidy = |name: String| {
+        let name: String = name.trim().chars().take(COLUMN_NAME_MAX).collect();
         name.replace(['{', '}', '"'], " ").split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let names: Vec<_> = header.into_iter().map(tidy).collect();
@@ -121,41 +194,6 @@ fn names(header: Vec<String>) -> Vec<String> {
 /// `text` without what people spell differently: `Not_found ` is `not found`.
 pub(super) fn plain(text: &str) -> String {
     text.to_lowercase().replace('_', " ").split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-impl Grid {
-    /// Adds a cell. Lines and columns count from 0, and lines come in their order.
-    fn add(&mut self, line: usize, column: usize, text: &str) -> Result<(), String> {
-        if text.trim().is_empty() {
-            return Ok(());
-        }
-        if column >= COLUMNS_MAX {
-            let number = line.saturating_add(1);
-            return Err(too_large(&format!(
-                "has more than {COLUMNS_MAX} columns in line {number}"
-            )));
-        }
-        if self.lines.last().is_none_or(|last| last.number != line.saturating_add(1)) {
-            self.lines.push(Line { number: line.saturating_add(1), cells: Vec::new() });
-        }
-        self.widen(column + 1);
-        self.bytes += COPIES * text.len();
-        if self.lines.len() > LINES_MAX + TITLE_LINES_MAX || self.bytes > TABLE_BYTES_MAX {
-            return Err(too_large("has more than 100,000 lines, or too many cells"));
-        }
-        if let Some(last) = self.lines.last_mut() {
-            text.clone_into(&mut last.cells[column]);
-        }
-        Ok(())
-    }
-
-    /// Gives the last line at least this many cells.
-    fn widen(&mut self, width: usize) {
-        if let Some(last) = self.lines.last_mut().filter(|it| it.cells.len() < width) {
-            self.bytes += (width - last.cells.len()) * CELL_BYTES;
-            last.cells.resize(width, String::new());
-        }
-    }
 }
 
 impl Table {

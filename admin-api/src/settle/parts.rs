@@ -8,7 +8,7 @@ use latchkey_api::problem::Code;
 use latchkey_api::settle::csv_line;
 use latchkey_core::identity::Identity;
 use latchkey_state::driver::Text;
-use latchkey_state::{Collection, Kept};
+use latchkey_state::{Collection, Kept, Name};
 use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
@@ -119,7 +119,23 @@ impl Step {
     }
 }
 
-/// Writes a part. With results, it replaces only a part that has none yet: the first server wins.
+/// Stores a part of a new settlement.
+pub(super) async fn add(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+    part: &Part,
+    is_signed: bool,
+) -> ApiResult<()> {
+    let name = name(&progress.id, Some(number));
+    let text = stored_text(admin, name, part, is_signed).await?;
+    let kept = Kept::Until(progress.expires_at());
+    admin.driver.add(Collection::Settlements, name, text, kept).await?;
+    Ok(())
+}
+
+/// Writes a part's results. It replaces only a part that has none yet: the first server wins, and a
+/// part that an operator has deleted in the meantime does not come back.
 pub(super) async fn write(
     admin: &Admin,
     progress: &Progress,
@@ -128,14 +144,19 @@ pub(super) async fn write(
     is_signed: bool,
 ) -> ApiResult<()> {
     let name = name(&progress.id, Some(number));
+    let text = stored_text(admin, name, part, is_signed).await?;
+    let write = |before: Option<&str>, _| {
+        let put = || Text::Put(text.clone(), Kept::Until(progress.expires_at()));
+        (before.is_some_and(|it| it.starts_with(OPEN)).then(put), ())
+    };
+    Ok(admin.driver.update(Collection::Settlements, name, write).await?)
+}
+
+async fn stored_text(admin: &Admin, name: Name, part: &Part, is_signed: bool) -> ApiResult<String> {
     let text = serde_json::to_string(part).unwrap_or_default();
     let text = Cipher::new(admin, name).await?.seal(&text, is_signed).unwrap_or(text);
     let mark = if part.steps().next().is_some() { OPEN } else { "" };
-    let write = |before: Option<&str>, _| {
-        let put = || Text::Put(format!("{mark}{text}"), Kept::Until(progress.expires_at()));
-        (before.is_none_or(|it| it.starts_with(OPEN)).then(put), ())
-    };
-    Ok(admin.driver.update(Collection::Settlements, name, write).await?)
+    Ok(format!("{mark}{text}"))
 }
 
 /// A part, and whether it may record responses.

@@ -166,8 +166,11 @@ pub(super) async fn update(
 }
 
 pub(super) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    // The parts go first. If the store fails in between, the settlement is still listed, and you can
+    // delete it again.
+    parts::delete(admin, progress).await?;
     admin.driver.delete(Collection::Settlements, name(&progress.id, None)).await?;
-    parts::delete(admin, progress).await
+    Ok(())
 }
 
 /// Deletes the oldest settlements until one more fits: finished ones first, then stopped ones.

@@ -32,7 +32,7 @@ pub enum Action {
     AcknowledgeLoss,
     /// A backup was restored.
     Restore,
-    /// A settlement from a file was started, stopped or continued.
+    /// A settlement from a file was started, stopped, continued or deleted.
     Settle,
     /// A retry budget was raised for a while.
     RaiseBudget,

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use csv::{Reader, ReaderBuilder, StringRecord};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-use super::{COLUMNS_MAX, Grid, damaged};
+use super::cells::{COLUMNS_MAX, CellWriter};
+use super::damaged;
 
 /// Of those that fit equally well, the last one wins: commas also occur in numbers.
 const SEPARATORS: [u8; 4] = *b",|;\t";
@@ -14,8 +15,8 @@ const SEPARATORS: [u8; 4] = *b",|;\t";
 /// How many lines decide about the separator.
 const SAMPLE: usize = 200;
 
-/// The lines, and their separator.
-pub(super) fn read(bytes: &[u8]) -> Result<(Grid, char), String> {
+/// Writes the lines as one sheet, and returns their separator.
+pub(super) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, String> {
     let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
     let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\u{1a}', '\0']);
     if text.contains('\0') || text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF")
@@ -27,8 +28,8 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Grid, char), String> {
         [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', it, ..] if it.is_ascii() => (rest, *it, 1),
         _ => (text, separator(text), 0),
     };
-    let (mut grid, mut record, mut reader) =
-        (Grid::default(), StringRecord::new(), reader(text, separator));
+    let (mut record, mut reader) = (StringRecord::new(), reader(text, separator));
+    writer.begin_sheet("")?;
     let mut start = 0;
     while reader.read_record(&mut record).map_err(|why| damaged(&why))? {
         let end = usize::try_from(reader.position().byte()).unwrap_or(text.len());
@@ -38,17 +39,14 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Grid, char), String> {
         if content.trim_end().contains('\n') && content.matches('"').count() % 2 == 1 {
             return Err(format!("Line {} has a quote that does not end. Correct it.", line + 1));
         }
-        let before = grid.lines.len();
         for (column, cell) in record.iter().enumerate() {
-            grid.add(line, column, cell)?;
+            writer.add(line, column, cell)?;
         }
-        if grid.lines.len() > before {
-            grid.widen(record.len().min(COLUMNS_MAX));
-        }
+        writer.widen(line, record.len().min(COLUMNS_MAX))?;
         line += content.matches('\n').count();
         start = end;
     }
-    Ok((grid, separator.into()))
+    Ok(separator)
 }
 
 fn decode(bytes: &[u8]) -> Cow<'_, str> {
