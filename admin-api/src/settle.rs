@@ -114,8 +114,9 @@ async fn planned<T: Send + 'static>(
 async fn show_preview(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
-    Body(PreviewSettlement { file, choices }, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
+    Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<SettlementPreview>> {
+    let PreviewSettlement { file, choices, .. } = request;
     planned(&admin, &actor, file, choices, preview::of).await.map(Json)
 }
 

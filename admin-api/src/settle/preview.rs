@@ -66,6 +66,14 @@ pub(super) fn of(plan: Plan) -> SettlementPreview {
         seen: BASE64.encode(&digests),
         columns: plan.table.columns,
         choices: plan.choices,
+        rows: Vec::new(),
+        rows_left_out: 0,
+        actions: Vec::new(),
+        csv: None,
+        missing: Vec::new(),
+        type_column: None,
+        time_column: None,
+        sheets: Vec::new(),
     }
 }
 

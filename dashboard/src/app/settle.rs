@@ -138,7 +138,7 @@ impl Draft {
         let (status, response) = self.supplied.result();
         let choices =
             SettleChoices { status: Some(status), response, ..self.choices.get_untracked() };
-        let body = PreviewSettlement { file: self.file.get_value().1, choices };
+        let body = PreviewSettlement { file: self.file.get_value().1, choices, with_csv: false };
         self.previewing.set_value(Some(Previewing::Current));
         self.busy.set(true);
         leptos::task::spawn_local(async move {

@@ -56,7 +56,8 @@ fn start(
             "--output would replace the provider's file. Choose another name.".to_owned(),
         ));
     }
-    let asked = PreviewSettlement { file: read(path)?, choices: choices(arguments)? };
+    let asked =
+        PreviewSettlement { file: read(path)?, choices: choices(arguments)?, with_csv: false };
     let preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
     if *dry_run {
         match change.server.json {
@@ -145,6 +146,7 @@ fn choices(it: &SettleArguments) -> Result<SettleChoices, Failure> {
         unpaid: it.unpaid.clone(),
         status: it.status,
         response,
+        ..SettleChoices::default()
     })
 }
 
