@@ -61,6 +61,7 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         label: None,
         seen: None,
         force: false,
+        despite: Vec::new(),
         status: None,
         response: None,
         outcome: None,

@@ -17,7 +17,7 @@ use super::json::Body;
 use super::operate::proposal;
 use super::problem::{ApiResult, Refusal};
 use super::view::View;
-use super::{Actor, Admin, audit, body};
+use super::{Actor, Admin, audit, body, doubts};
 
 /// How many entries of the audit log are read at once for a key's timeline.
 const ACTS_CHUNK: usize = 2_000;
@@ -55,6 +55,7 @@ impl Admin {
         }
         Ok(KeyDetail {
             proposal,
+            doubts: doubts::of_key(self, &actor.sees(), identity, &record).await,
             ..self.view().detail(&identity, &record, acts, blocked.unwrap_or_default())
         })
     }
@@ -151,12 +152,13 @@ async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResu
 fn happening(entry: AuditEntry) -> Happening {
     let outcome = entry.outcome.map_or("done", |outcome| outcome.name());
     let approved = entry.proposed_by.map(|it| format!(", as {it} proposed")).unwrap_or_default();
+    let despite: String = entry.despite.iter().map(|it| format!(" Despite: {}", it.fact)).collect();
     Happening {
         at_us: entry.at_us,
         what: What::Operator,
         execution: None,
         fence: entry.seen.map(|seen| seen.fence),
         actor: Some(entry.actor),
-        detail: format!("{}: {outcome}{approved}. {}", entry.action.name(), entry.reason),
+        detail: format!("{}: {outcome}{approved}. {}{despite}", entry.action.name(), entry.reason),
     }
 }

@@ -37,6 +37,7 @@ mod clients;
 mod cookie;
 mod dashboard;
 mod deprecated;
+mod doubts;
 mod events;
 mod extract;
 mod find;

@@ -12,6 +12,7 @@ use latchkey_api::operations::{
     Selected,
 };
 use latchkey_api::problem::Code;
+use latchkey_core::doubt::Decision;
 use latchkey_core::record::Outcome;
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
@@ -22,12 +23,14 @@ use super::extract::{Operator, identity};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 
+mod grounds;
 mod outcome;
 mod prepare;
 pub(super) mod proposal;
 mod run;
 pub(super) mod supplied;
 
+pub(super) use grounds::Grounds;
 pub(super) use prepare::{Change, READ_AT_ONCE, check_secret, prepare};
 pub(super) use run::commit;
 use run::run;
@@ -43,18 +46,18 @@ struct Command {
 
 /// A change to a key.
 pub(super) enum What {
-    Release { force: bool },
-    Resolve { outcome: Outcome, force: bool },
-    Forget,
+    Release { force: bool, grounds: Grounds },
+    Resolve { outcome: Outcome, force: bool, grounds: Grounds },
+    Forget { grounds: Grounds },
 }
 
 impl What {
     /// Its name in the audit log, and whether it also changes keys with a running request.
     const fn action(&self) -> (Action, bool) {
         match self {
-            Self::Release { force } => (Action::Release, *force),
+            Self::Release { force, .. } => (Action::Release, *force),
             Self::Resolve { force, .. } => (Action::Resolve, *force),
-            Self::Forget => (Action::Forget, false),
+            Self::Forget { .. } => (Action::Forget, false),
         }
     }
 
@@ -62,8 +65,21 @@ impl What {
     const fn outcome(&self) -> Option<&Outcome> {
         match self {
             Self::Resolve { outcome, .. } => Some(outcome),
-            Self::Release { .. } | Self::Forget => None,
+            Self::Release { .. } | Self::Forget { .. } => None,
         }
+    }
+
+    const fn grounds(&self) -> &Grounds {
+        match self {
+            Self::Release { grounds, .. }
+            | Self::Resolve { grounds, .. }
+            | Self::Forget { grounds } => grounds,
+        }
+    }
+
+    /// Deleting a key without a result lets its request run again, as a release does.
+    fn decision(&self) -> Decision {
+        self.outcome().map_or(Decision::Release, |it| Decision::Resolve { status: it.status() })
     }
 }
 
@@ -74,6 +90,7 @@ fn late() -> StoreError {
 /// Release a key: let the next retry run
 ///
 /// If a request is still running, you need `force`. The upstream may then process both requests.
+/// If the key has `doubts` against a release, you need `despite`.
 #[utoipa::path(
     post, path = "/keys/{identity}/release", tag = "operations", request_body = Release,
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
@@ -86,16 +103,16 @@ pub(super) async fn release(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(text): Path<String>,
-    Body(Release { seen, reason, force }, _room): Body<Release>,
+    Body(Release { seen, reason, force, despite }, _room): Body<Release>,
 ) -> ApiResult<Response> {
-    let what = What::Release { force };
+    let what = What::Release { force, grounds: Grounds::OneKey { despite } };
     one(admin, &actor, &text, seen, Command { reason, what }).await
 }
 
 /// Resolve a key: record its result
 ///
 /// All retries get the response that you supply. Without a response, they get 409 and the status.
-/// No further request with this key runs.
+/// No further request with this key runs. If the key has `doubts` against this status, you need `despite`.
 #[utoipa::path(
     post, path = "/keys/{identity}/resolve", tag = "operations", request_body = Resolve,
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
@@ -110,8 +127,9 @@ pub(super) async fn resolve(
     Path(text): Path<String>,
     Body(resolve, _room): Body<Resolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Response> {
-    let Resolve { seen, reason, force, status, response } = resolve;
-    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force };
+    let Resolve { seen, reason, force, status, response, despite } = resolve;
+    let grounds = Grounds::OneKey { despite };
+    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
     one(admin, &actor, &text, seen, Command { reason, what }).await
 }
 
@@ -130,15 +148,16 @@ pub(super) async fn forget(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Path(text): Path<String>,
-    Body(Forget { seen, reason }, _room): Body<Forget>,
+    Body(Forget { seen, reason, despite }, _room): Body<Forget>,
 ) -> ApiResult<Response> {
-    one(admin, &actor, &text, seen, Command { reason, what: What::Forget }).await
+    let what = What::Forget { grounds: Grounds::OneKey { despite } };
+    one(admin, &actor, &text, seen, Command { reason, what }).await
 }
 
 /// Release several keys
 ///
 /// The server changes each key on its own, and only if it has not changed since you saw it. The
-/// response has an outcome for each key, even if some of them failed.
+/// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
 #[utoipa::path(
     post, path = "/keys/release", tag = "operations", request_body = BulkRelease,
     responses((status = 200, body = BulkOperated), Refusal),
@@ -148,14 +167,14 @@ pub(super) async fn bulk_release(
     Operator(actor): Operator,
     Body(BulkRelease { keys, reason, force }, _room): Body<BulkRelease>,
 ) -> ApiResult<Json<BulkOperated>> {
-    let what = What::Release { force };
+    let what = What::Release { force, grounds: grounds_of(&keys) };
     several(admin, &actor, keys, Command { reason, what }).await
 }
 
 /// Resolve several keys with the same result
 ///
 /// The server changes each key on its own, and only if it has not changed since you saw it. The
-/// response has an outcome for each key, even if some of them failed.
+/// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
 #[utoipa::path(
     post, path = "/keys/resolve", tag = "operations", request_body = BulkResolve,
     responses((status = 200, body = BulkOperated), Refusal),
@@ -166,8 +185,14 @@ pub(super) async fn bulk_resolve(
     Body(resolve, _room): Body<BulkResolve, RESOLVE_BYTES_MAX>,
 ) -> ApiResult<Json<BulkOperated>> {
     let BulkResolve { keys, reason, force, status, response } = resolve;
-    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force };
+    let grounds = grounds_of(&keys);
+    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
     several(admin, &actor, keys, Command { reason, what }).await
+}
+
+/// Older command lines send a single key as a selection, and their `--force` still counts.
+const fn grounds_of(keys: &[Selected]) -> Grounds {
+    if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
 }
 
 /// Does `command` to each of `keys`.

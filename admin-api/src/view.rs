@@ -126,6 +126,7 @@ impl View {
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
             mismatches: blocked.mismatches,
             response: response(record),
+            doubts: latchkey_api::doubts::KeyDoubts::default(),
             proposal: None,
             now_us: self.moment.now.0,
             derived_key: record.candidate.derived_key.clone(),

@@ -7,6 +7,7 @@
 //!   [`fingerprint`] compares requests.
 //! * [`record`] is what is stored for a key, and [`transition`] everything that can happen to it.
 //!   [`seal`] encrypts its outcome.
+//! * [`doubt`] says what speaks against an operator's decision, and [`label`] remembers an order's keys for it.
 //! * [`budget`] limits retries, and [`stamp`] shows whether a store has lost data.
 //! * [`observe`] says what a rule that only observes would have done.
 //! * [`classify`] finds the outcome in an upstream's response, and [`headers`] what of it is
@@ -27,11 +28,13 @@ pub mod classify;
 pub mod config;
 pub mod cors;
 pub mod counter;
+pub mod doubt;
 pub mod fingerprint;
 pub mod headers;
 pub mod hex;
 pub mod identity;
 pub mod key;
+pub mod label;
 pub mod link;
 pub mod listening;
 pub mod mark;

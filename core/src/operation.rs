@@ -185,6 +185,8 @@ pub enum Timing {
         /// How much longer the gateway listens, in µs.
         listens_us: u64,
     },
+    /// The execution has timed out, and the gateway has hung up. Nothing follows this report.
+    HungUp,
     /// The call ended while the gateway listened.
     Late,
 }

@@ -66,6 +66,8 @@ pub struct Terms {
     pub derives_key: Option<bool>,
     /// Whether two operators have to agree on a change. One claim that asks for it is enough.
     pub second_person: bool,
+    /// Whether different operations have the same label on purpose, as instalments do.
+    pub label_repeats: bool,
 }
 
 /// How operators identify a key.
@@ -226,6 +228,8 @@ pub struct Record {
     pub trail: Option<Trail>,
     /// The executions that have timed out, and whose late answer may still come.
     pub listening: Listening,
+    /// When an attempt last timed out, unless the upstream has since answered it.
+    pub timed_out_at: Option<StoreTime>,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.

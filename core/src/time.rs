@@ -4,7 +4,19 @@
 ///
 /// Only the store's clock counts for records. Gateways use their own monotonic clocks, and
 /// durations from the store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct StoreTime(pub u64);
 
 impl StoreTime {

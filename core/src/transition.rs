@@ -230,6 +230,7 @@ impl Record {
             // The key decrypts the outcome, and is no longer needed.
             self.subject.key = String::new();
             self.listening = Listening::default();
+            self.timed_out_at = None;
         }
         self.state = state;
         self.revision = self.revision.saturating_add(1);

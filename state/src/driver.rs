@@ -16,6 +16,7 @@ mod aliases;
 mod clocks;
 mod entries;
 mod index;
+mod labels;
 mod log;
 mod marks;
 mod owned;
@@ -25,6 +26,7 @@ mod revoked;
 mod space;
 mod stamps;
 mod stored;
+mod successes;
 mod sweep;
 
 use std::sync::Arc;
@@ -42,6 +44,7 @@ pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
 pub use index::Indexed;
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
+pub use successes::PastSuccess;
 pub use sweep::Swept;
 pub(crate) use {entries::value as text_value, log::name as log_name, stored::kept};
 
@@ -69,6 +72,7 @@ pub struct Driver {
     last_entry: LastEntry,
     accounts: accounts::Accounts,
     index: index::Index,
+    label_notes: labels::UnwrittenNotes,
     proven: space::Proven,
     revoked: revoked::Revoked,
 }
@@ -127,6 +131,7 @@ impl Driver {
             last_entry: LastEntry::default(),
             accounts: accounts::Accounts::default(),
             index: index::Index::default(),
+            label_notes: labels::UnwrittenNotes::default(),
             proven: space::Proven::default(),
             revoked: revoked::Revoked::default(),
         }

@@ -205,12 +205,13 @@ impl Endpoint {
         let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
         let flushed = tokio::join!(
             driver.flush_index(),
+            driver.flush_labels(),
             statistics.flush(driver),
             statistics.rejections().flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.exchange(),
         );
-        <[_; 5]>::from(flushed).into_iter().collect()
+        <[_; 6]>::from(flushed).into_iter().collect()
     }
 
     fn tokens(&self) -> Tokens {

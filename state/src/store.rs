@@ -185,6 +185,8 @@ pub enum Collection {
     Chain,
     /// Changes of keys that wait for a second operator.
     Proposals,
+    /// The keys that have had each label.
+    Labels,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -291,7 +293,7 @@ impl StoreError {
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -311,6 +313,7 @@ impl Collection {
         Self::Revoked,
         Self::Chain,
         Self::Proposals,
+        Self::Labels,
     ];
 
     /// The name in stores.
@@ -336,6 +339,7 @@ impl Collection {
             Self::Revoked => "revoked",
             Self::Chain => "chain",
             Self::Proposals => "proposals",
+            Self::Labels => "labels",
         }
     }
 

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use latchkey_api::audit::{Action, RecordedResponse};
+use latchkey_api::doubts::{self, Doubt};
 use latchkey_api::operations::{Proposal, SeenKey};
 use latchkey_api::problem::Code;
+use latchkey_core::doubt::{Case, OtherKeys};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record};
@@ -14,6 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::super::Admin;
 use super::super::access::Actor;
+use super::super::doubts::{Search, of_case, other_keys};
 use super::super::problem::{ApiResult, Refusal};
 use super::{What, outcome, proposal, supplied};
 
@@ -30,6 +33,8 @@ pub(crate) struct Change {
     pub(super) step: Step,
     pub(super) action: Action,
     pub(super) force: bool,
+    /// The doubts that the operator has overridden.
+    pub(super) despite: Vec<Doubt>,
     pub(super) status: Option<u16>,
     pub(super) response: Option<RecordedResponse>,
     /// Unless the operator cannot see the key.
@@ -45,16 +50,35 @@ pub(super) enum Step {
     Apply(Box<Event>),
     /// With the sentence for the operator.
     Propose(Box<Proposal>, &'static str),
+    /// Nothing, because these doubts speak against the change.
+    Doubted {
+        doubts: Vec<Doubt>,
+        detail: String,
+    },
     /// Nothing, because this is the result.
     Skip(Result<Reply, StoreError>),
 }
 
 /// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
+///
+/// The caller has made a whole search for other keys some time ago, as a settlement's plan does.
 pub(crate) async fn prepare(
+    admin: &Admin,
+    by: (&Actor, &str),
+    key: (Identity, SeenKey),
+    what: &What,
+    deadline: Instant,
+) -> ApiResult<Change> {
+    prepare_with(admin, by, key, what, None, deadline).await
+}
+
+/// The same with the key's `others`, if the caller has just searched for them.
+pub(super) async fn prepare_with(
     admin: &Admin,
     (actor, reason): (&Actor, &str),
     (identity, seen): (Identity, SeenKey),
     what: &What,
+    others: Option<OtherKeys>,
     deadline: Instant,
 ) -> ApiResult<Change> {
     let (action, force) = what.action();
@@ -64,6 +88,7 @@ pub(crate) async fn prepare(
         step: Step::Skip(Ok(Reply::Operator(OperatorReply::NotFound))),
         action,
         force,
+        despite: Vec::new(),
         status: what.outcome().map(Outcome::status),
         response: what.outcome().and_then(supplied::recorded),
         namespace: None,
@@ -93,7 +118,7 @@ pub(crate) async fn prepare(
     change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
     let event = match what {
         What::Release { .. } => OperatorEvent::Release { force },
-        What::Forget => OperatorEvent::Forget,
+        What::Forget { .. } => OperatorEvent::Forget,
         What::Resolve { outcome, .. } => {
             let outcome =
                 admin.settings.secrets.seal(actor, &identity, &record, outcome.clone()).await?;
@@ -102,14 +127,41 @@ pub(crate) async fn prepare(
     };
     let event =
         Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
+    // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
+    let refusal = refusal(admin, record.clone(), &event);
+    if refusal.is_none() {
+        let others = match others {
+            Some(others) => others,
+            None => {
+                let keys = [(identity, &record)];
+                let found = other_keys(admin, &actor.sees(), &keys, Search::Histories).await;
+                found.into_iter().next().unwrap_or_default()
+            }
+        };
+        let (grounds, decision) = (what.grounds(), what.decision());
+        let case =
+            Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
+        let weighed = grounds.weigh(of_case(admin, &case), force);
+        if !weighed.standing.is_empty() {
+            let detail = grounds.refusal(&weighed.standing);
+            let step = Step::Doubted { doubts: weighed.standing, detail };
+            return Ok(Change { step, ..change });
+        }
+        change.despite = weighed.overridden;
+    }
+    if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) = refusal {
+        // These two pass with time alone, so the store could make a change whose doubts nobody has checked.
+        return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
+    }
     if !record.terms.second_person {
         return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
     }
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
     let response = what.outcome().and_then(supplied::as_supplied);
-    let own = Proposal { actor, reason, action, seen, force, status: change.status, response };
+    let (status, despite) = (change.status, doubts::kinds(&change.despite));
+    let own = Proposal { actor, reason, action, seen, force, status, response, despite };
     let first = proposal::read(admin, identity, &record).await?;
-    change.step = match (first, refusal(admin, record, &event)) {
+    change.step = match (first, refusal) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {
             Step::Propose(Box::new(own), outcome::REPLACED)
         }

@@ -66,7 +66,10 @@ pub(super) async fn write(
 /// Whether both ask for the same change.
 pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
     let (actor, reason) = (second.actor.clone(), second.reason.clone());
-    Proposal { actor, reason, ..first.clone() } == *second
+    // A doubt that has ended needs no override, but the first operator must have seen each that remains.
+    let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
+    let despite = second.despite.clone();
+    has_seen_doubts && Proposal { actor, reason, despite, ..first.clone() } == *second
 }
 
 /// Whether both have the same author. `Anna` is no second person for `anna`.

@@ -4,6 +4,7 @@
 //! Without an intent nothing is changed. After it, a failure of the store does not say whether a
 //! key was changed: its outcome is then unknown, and the other keys keep theirs.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -11,17 +12,20 @@ use latchkey_api::Named as _;
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::operations::{Operated, OperationOutcome, SeenKey};
+use latchkey_core::doubt::{NamedBy, OtherKeys};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, Operation};
+use latchkey_core::record::Record;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::access::Actor;
+use super::super::doubts::{Search, other_keys};
 use super::super::problem::ApiResult;
 use super::super::{Admin, audit};
-use super::prepare::{READ_TIMEOUT, Step};
-use super::{Change, Command, READ_AT_ONCE, late, outcome, prepare, proposal};
+use super::prepare::{READ_TIMEOUT, Step, prepare_with};
+use super::{Change, Command, READ_AT_ONCE, late, outcome, proposal};
 
 /// A change that is in the audit log, and was not made yet.
 struct Intent {
@@ -38,12 +42,34 @@ pub(super) async fn run(
     command: Command,
 ) -> ApiResult<Vec<Operated>> {
     let reason = audit::reason(&command.reason)?;
+    let mut others = search_others(&admin, actor, &keys).await;
     let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + STORE_TIMEOUT);
-    let preparing =
-        keys.into_iter().map(|key| prepare(&admin, (actor, reason), key, &command.what, deadline));
+    let preparing = keys.into_iter().map(|key| {
+        let others = others.remove(&key.0);
+        prepare_with(&admin, (actor, reason), key, &command.what, others, deadline)
+    });
     let changes =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).try_collect().await?;
     commit(admin, actor, reason, changes, is_bulk).await
+}
+
+/// One search for all keys reads each page of the index once. A key is missing if it could not be read.
+async fn search_others(
+    admin: &Admin,
+    actor: &Actor,
+    keys: &[(Identity, SeenKey)],
+) -> HashMap<Identity, OtherKeys> {
+    let read = |identity| async move {
+        let record = admin.driver.get(identity).await.ok().flatten();
+        record.filter(Record::unresolved).map(|record| (identity, record))
+    };
+    let identities: Vec<_> = keys.iter().map(|(identity, _)| *identity).collect();
+    let reading = futures_util::stream::iter(identities).map(read).buffer_unordered(READ_AT_ONCE);
+    let records: Vec<_> = reading.take_until(tokio::time::sleep(READ_TIMEOUT)).collect().await;
+    let keys: Vec<_> =
+        records.iter().flatten().map(|(identity, record)| (*identity, record)).collect();
+    let others = other_keys(admin, &actor.sees(), &keys, Search::Whole(NamedBy::Label)).await;
+    keys.iter().map(|(identity, _)| *identity).zip(others).collect()
 }
 
 /// Makes the changes, between their entries in the audit log.
@@ -60,6 +86,7 @@ pub(crate) async fn commit(
         seen: Some(change.seen),
         reason: reason.to_owned(),
         force: change.force,
+        despite: change.despite.clone(),
         status: change.status,
         response: change.response.clone(),
         bulk,
@@ -90,7 +117,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
                 operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
             Step::Propose(it, _) => proposing.push(proposal::write(&admin, *identity, it)),
-            Step::Skip(_) => {}
+            Step::Doubted { .. } | Step::Skip(_) => {}
         }
     }
     let proposing = futures_util::stream::iter(proposing).buffered(READ_AT_ONCE);
@@ -114,6 +141,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     for Intent { change, number, entry } in intents {
         let result = match &change.step {
             Step::Apply(_) => results.next(),
+            Step::Doubted { .. } => None,
             Step::Skip(result) => Some(result.clone()),
             Step::Propose(..) => proposed.next().unwrap_or_else(|| Err(late())).err().map(Err),
         };
@@ -124,6 +152,10 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             (Step::Propose(_, detail), None) => {
                 operated(&change, (OperationOutcome::NeedsApproval, detail))
             }
+            (Step::Doubted { doubts, detail }, _) => Operated {
+                doubts: doubts.clone(),
+                ..operated(&change, (OperationOutcome::Refused, detail))
+            },
             (_, result) => operated(&change, outcome::of(result.as_ref(), change.force)),
         };
         let (phase, intent, outcome) = (Phase::Outcome, Some(number), Some(operated.outcome));
@@ -157,7 +189,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
 
 fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Operated {
     let (identity, name) = (change.identity.to_hex(), change.name.clone());
-    Operated { identity, name, outcome, detail: detail.to_owned(), key: None }
+    Operated { identity, name, outcome, detail: detail.to_owned(), key: None, doubts: Vec::new() }
 }
 
 async fn summary(admin: &Admin, identity: Identity) -> ApiResult<Option<KeySummary>> {

@@ -20,7 +20,7 @@ use super::progress::{self, Progress};
 use super::verdict::Verdict;
 use crate::access::Actor;
 use crate::access::tokens::random_hex;
-use crate::operate::{self, What, supplied};
+use crate::operate::{self, Grounds, What, supplied};
 use crate::problem::{ApiResult, Refusal};
 use crate::{Admin, Rights};
 
@@ -157,10 +157,12 @@ async fn change(
 
 async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<operate::Change> {
     let what = match step.paid.clone() {
-        Some(paid) => {
-            What::Resolve { outcome: supplied::outcome(paid.status, paid.response)?, force: false }
-        }
-        None => What::Release { force: false },
+        Some(paid) => What::Resolve {
+            outcome: supplied::outcome(paid.status, paid.response)?,
+            force: false,
+            grounds: Grounds::Selection,
+        },
+        None => What::Release { force: false, grounds: Grounds::Selection },
     };
     operate::prepare(
         admin,

@@ -279,6 +279,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             held_ttl_us: 7_200 * SECOND_US,
             derives_key: None,
             second_person: false,
+            label_repeats: false,
         },
         subject: Subject {
             namespace: "prod".to_owned(),

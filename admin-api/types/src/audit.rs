@@ -97,6 +97,9 @@ pub struct AuditEntry {
     /// Whether the operator used `force`.
     #[serde(default)]
     pub force: bool,
+    /// The doubts that the operator overrode.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<crate::doubts::Doubt>,
     /// The status that the operator recorded, if the key was resolved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,

@@ -127,6 +127,9 @@ pub struct KeyDetail {
     pub last_rejected_at_us: Option<u64>,
     /// The stored response. None if there is no final result.
     pub response: Option<StoredResponse>,
+    /// What speaks against each decision.
+    #[serde(default)]
+    pub doubts: crate::doubts::KeyDoubts,
     /// A change that waits for a second operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposal: Option<crate::operations::Proposal>,

@@ -11,6 +11,7 @@ pub mod actions;
 pub mod audit;
 pub mod budgets;
 pub mod clients;
+pub mod doubts;
 pub mod events;
 pub mod gateways;
 pub mod keys;

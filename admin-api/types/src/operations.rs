@@ -7,6 +7,7 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
 use crate::actions::KeyAction;
 use crate::audit::Action;
+use crate::doubts::{Doubt, DoubtKind};
 use crate::keys::{HeaderLine, KeySummary};
 
 /// The most keys in one bulk operation.
@@ -41,6 +42,9 @@ pub struct Release {
     /// Also if a request is running: the upstream may then process both.
     #[serde(default)]
     pub force: bool,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// Records the result. All retries get it from now on.
@@ -62,6 +66,9 @@ pub struct Resolve {
     /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<SuppliedResponse>,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// A response that an operator supplies.
@@ -97,6 +104,9 @@ pub struct Proposal {
     pub status: Option<u16>,
     /// The response to record. Only those who can change the key get it.
     pub response: Option<SuppliedResponse>,
+    /// The kinds of doubts that they have overridden. The second operator has to override them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// Deletes a finished key. The next request with it runs as a new one.
@@ -109,6 +119,9 @@ pub struct Forget {
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
 }
 
 /// Records the same result for several keys.
@@ -176,6 +189,9 @@ pub struct Operated {
     pub detail: String,
     /// The key as it is now; none if it does not exist, or could not be read.
     pub key: Option<KeySummary>,
+    /// The doubts that were not overridden. If there are any, the outcome is `refused`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
 }
 
 /// The results of a bulk operation.
@@ -204,7 +220,7 @@ pub enum OperationOutcome {
     Forgotten,
     /// A request is running, and `force` was not given; nothing was changed.
     Live,
-    /// The key's state does not allow it, or its record is damaged; nothing was changed.
+    /// A doubt speaks against it, the key's state does not allow it, or its record is damaged; nothing was changed.
     Refused,
     /// The key has just changed, and can be deleted in a few seconds; nothing was changed.
     TooSoon,

@@ -149,6 +149,7 @@ fn first(claim: &Claim, env: &Env) -> Step {
         state: in_progress(&claim.terms, env),
         trail: (!claim.is_of_older_filter()).then(Trail::default),
         listening: Listening::default(),
+        timed_out_at: None,
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)

@@ -33,6 +33,10 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return settle::fail(None, fail, env) };
     let was_listening = fail.fence.is_some_and(|fence| record.listening.end(fence));
     let is_latest = fail.fence.is_some() && owns(&record, fail.execution, fail.fence);
+    if was_listening && is_latest && fail.status.is_some() {
+        // The service has answered, so it no longer works on the request, unless a proxy gave up too.
+        record.timed_out_at = settle::is_timeout(fail).then_some(env.now);
+    }
     // After a release, an operator has decided the key.
     let is_unknown = matches!(
         record.state,

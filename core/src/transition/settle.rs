@@ -126,6 +126,7 @@ fn still_held(mut record: Record, fail: &Fail, env: &Env) -> Step {
         return Step::unchanged(Some(record), Reply::Settled);
     };
     record.listening.begin(call);
+    record.timed_out_at = Some(env.now);
     record.enter(State::Held { last_status: None, lost_lease: false }, env);
     Step::changed(Some(record), Reply::Settled)
 }
@@ -136,10 +137,20 @@ fn open_call(record: &Record, fail: &Fail, env: &Env) -> Option<OpenCall> {
     Some(OpenCall { fence: record.fence, until: env.now.plus(listens_us) })
 }
 
+/// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has.
+pub(super) const fn is_timeout(fail: &Fail) -> bool {
+    // Cloudflare's 524 means the same as 504.
+    matches!(fail.timing, Timing::TimedOut { .. } | Timing::HungUp)
+        || matches!(fail.status, Some(504 | 524))
+}
+
 /// The present execution is over, as `fail` says.
 pub(super) fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if let Some(call) = open_call(&record, fail, env) {
         record.listening.begin(call);
+    }
+    if is_timeout(fail) {
+        record.timed_out_at = Some(env.now);
     }
     let last_status = fail.status;
     let unknown = match fail.kind {
@@ -210,5 +221,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         state,
         trail: None,
         listening: Listening::default(),
+        timed_out_at: None,
     }
 }

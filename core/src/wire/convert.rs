@@ -147,7 +147,7 @@ fn encode_fail(fail: Fail) -> wire::Fail {
     };
     let listens_us = match fail.timing {
         Timing::TimedOut { listens_us } => listens_us,
-        Timing::InTime | Timing::Late => 0,
+        Timing::InTime | Timing::HungUp | Timing::Late => 0,
     };
     let status = fail.status.map_or(0, u32::from);
     let (status, send_again_status) = if fail.kind == FailKind::SendAgain {
@@ -166,6 +166,7 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         listens_us,
         is_late: fail.timing == Timing::Late,
         send_again_status,
+        has_hung_up: fail.timing == Timing::HungUp,
     }
 }
 
@@ -178,6 +179,7 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
     let timing = match (fail.listens_us, fail.is_late) {
+        (0, false) if fail.has_hung_up => Timing::HungUp,
         (0, false) => Timing::InTime,
         (0, true) => Timing::Late,
         (listens_us, false) if listens_us <= u64::from(LISTEN_MAX_MS) * 1_000 => {
@@ -249,6 +251,7 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         held_ttl_us: terms.held_ttl_us,
         derives_key: terms.derives_key,
         second_person: terms.second_person,
+        label_repeats: terms.label_repeats,
     }
 }
 
@@ -285,6 +288,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
         held_ttl_us: terms.held_ttl_us,
         derives_key: terms.derives_key,
         second_person: terms.second_person,
+        label_repeats: terms.label_repeats,
     })
 }
 

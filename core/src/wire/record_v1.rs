@@ -32,6 +32,9 @@ pub struct Record {
     /// The calls on which gateways listen for a late answer. Older servers drop them.
     #[prost(message, repeated, tag = "18")]
     pub listening: ::prost::alloc::vec::Vec<OpenCall>,
+    /// When an attempt last timed out without a later answer, or 0. Older servers drop it.
+    #[prost(uint64, tag = "19")]
+    pub timed_out_at_us: u64,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }

@@ -229,6 +229,9 @@ pub struct Fail {
     /// so `kind` is then retryable and `status` is 503, which keeps the key for its request there too.
     #[prost(uint32, tag = "10")]
     pub send_again_status: u32,
+    /// The execution has timed out, and the gateway does not listen. Older servers ignore it.
+    #[prost(bool, tag = "11")]
+    pub has_hung_up: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fingerprint {
@@ -267,6 +270,9 @@ pub struct Terms {
     /// Whether two operators have to agree on a change of the key.
     #[prost(bool, tag = "7")]
     pub second_person: bool,
+    /// Whether different operations have the same label on purpose.
+    #[prost(bool, tag = "8")]
+    pub label_repeats: bool,
 }
 /// How operators identify a key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

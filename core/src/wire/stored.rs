@@ -76,6 +76,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         gateway: record.gateway,
         trail: record.trail.map(encode_trail),
         listening: record.listening.calls().iter().map(open_call).collect(),
+        timed_out_at_us: record.timed_out_at.map_or(0, |at| at.0),
     };
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
@@ -132,6 +133,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?)?,
         trail: record.trail.map(decode_trail).transpose()?,
         listening: record.listening.into_iter().map(open_call).collect(),
+        timed_out_at: Some(StoreTime(record.timed_out_at_us)).filter(|at| at.0 > 0),
     })
 }
 

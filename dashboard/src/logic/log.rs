@@ -60,6 +60,7 @@ mod tests {
             label: None,
             seen: None,
             force: false,
+            despite: Vec::new(),
             status: None,
             response: None,
             outcome: None,

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use latchkey_api::doubts::DoubtKind;
 use latchkey_api::keys::{Cause, HeaderLine, KeyState};
 use latchkey_api::list::SortBy;
 
@@ -162,6 +163,14 @@ pub struct ChangeArguments {
     pub server: ServerArguments,
 }
 
+/// The doubts that you override.
+#[derive(Args, Clone, Debug, Default)]
+pub struct Overrides {
+    /// Change one key although a doubt of this kind speaks against it; the audit log records that
+    #[arg(long, value_name = "DOUBT", value_delimiter = ',', value_parser = named::<DoubtKind>())]
+    pub despite: Vec<DoubtKind>,
+}
+
 /// The keys of a change.
 #[derive(Args, Clone, Debug)]
 pub struct Which {
@@ -189,6 +198,10 @@ pub struct ReleaseArguments {
     /// Also if a request is running: the upstream may process both
     #[arg(long)]
     pub force: bool,
+
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
 
     /// Why, and where.
     #[command(flatten)]
@@ -218,6 +231,10 @@ pub struct ResolveArguments {
     #[arg(long)]
     pub force: bool,
 
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
+
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
@@ -238,6 +255,10 @@ pub struct DeleteArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
+
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
@@ -257,6 +278,10 @@ pub struct ApproveArguments {
     /// Only this proposal, by its id in `keys show`. Required with --yes, because its author can replace it
     #[arg(long, value_name = "ID", required_if_eq("yes", "true"))]
     pub proposal: Option<String>,
+
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
 
     /// Why, and where.
     #[command(flatten)]

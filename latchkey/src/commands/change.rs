@@ -9,10 +9,11 @@ use std::path::Path;
 
 use latchkey_api::Named as _;
 use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::doubts::DoubtKind;
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Proposal,
-    Selected, SuppliedResponse,
+    Release, Resolve, Selected, SuppliedResponse,
 };
 
 use super::deprecated::Results;
@@ -22,7 +23,8 @@ use super::key_table::{short, table};
 use super::table::Table;
 use super::{find, print, print_json, show, terminal, text};
 use crate::cli::keys::{
-    ApproveArguments, ChangeArguments, DeleteArguments, ReleaseArguments, ResolveArguments, Which,
+    ApproveArguments, ChangeArguments, DeleteArguments, Overrides, ReleaseArguments,
+    ResolveArguments, Which,
 };
 
 /// What to do after an unknown result.
@@ -32,18 +34,62 @@ const AFTER_UNKNOWN: &str =
 /// The longest body that is sent, in bytes. The server takes less.
 const BODY_BYTES_MAX: u64 = 2 << 20;
 
+/// What to do to the keys.
+struct Wanted {
+    action: KeyAction,
+    force: bool,
+    /// The status and the response to record.
+    status: Option<u16>,
+    response: Option<SuppliedResponse>,
+    despite: Vec<DoubtKind>,
+}
+
+impl Wanted {
+    fn new(action: KeyAction, force: bool, overrides: &Overrides) -> Self {
+        Self { action, force, status: None, response: None, despite: overrides.despite.clone() }
+    }
+
+    /// Asks the server to change `keys`.
+    fn send(
+        &self,
+        client: &Client,
+        mut keys: Vec<Selected>,
+        reason: String,
+    ) -> Result<BulkOperated, Failure> {
+        let (force, response, despite) = (self.force, self.response.clone(), self.despite.clone());
+        // The API deletes keys and overrides doubts only one key at a time.
+        if self.action != KeyAction::Delete && despite.is_empty() {
+            return match self.status {
+                Some(status) => client
+                    .post("/keys/resolve", &BulkResolve { keys, reason, force, status, response }),
+                None => client.post("/keys/release", &BulkRelease { keys, reason, force }),
+            };
+        }
+        let Some(Selected { identity, seen }) = keys.pop() else {
+            return Err(Failure::NotDone("No matching keys.".to_owned()));
+        };
+        let path = format!("/keys/{identity}/{}", self.action.name());
+        let operated = match (self.action, self.status) {
+            (KeyAction::Delete, _) => client.post(&path, &Forget { seen, reason, despite }),
+            (_, Some(status)) => {
+                client.post(&path, &Resolve { seen, reason, force, status, response, despite })
+            }
+            (_, None) => client.post(&path, &Release { seen, reason, force, despite }),
+        };
+        Ok(BulkOperated { results: vec![operated?] })
+    }
+}
+
 /// `keys release`.
 pub(super) fn release(arguments: &ReleaseArguments) -> Result<(), Failure> {
-    let ReleaseArguments { which, force, change } = arguments;
-    several(which, change, KeyAction::Release, *force, "", |client, keys, reason| {
-        client.post("/keys/release", &BulkRelease { keys, reason, force: *force })
-    })
+    let ReleaseArguments { which, force, overrides, change } = arguments;
+    several(which, change, &Wanted::new(KeyAction::Release, *force, overrides), "")
 }
 
 /// `keys resolve`.
 pub(super) fn resolve(arguments: &ResolveArguments) -> Result<(), Failure> {
-    let ResolveArguments { which, status, body_file, headers, force, change } = arguments;
-    let (status, force) = (*status, *force);
+    let ResolveArguments { which, status, body_file, headers, force, overrides, change } =
+        arguments;
     let body = body_file.as_deref().map(read).transpose()?;
     let response = (body.is_some() || !headers.is_empty())
         .then(|| SuppliedResponse { headers: headers.clone(), body: body.unwrap_or_default() });
@@ -53,38 +99,22 @@ pub(super) fn resolve(arguments: &ResolveArguments) -> Result<(), Failure> {
         }
         None => format!("\nResult: status {status} without a response. Retries get 409.\n"),
     };
-    several(which, change, KeyAction::Resolve, force, &result, |client, keys, reason| {
-        let response = response.clone();
-        client.post("/keys/resolve", &BulkResolve { keys, reason, force, status, response })
-    })
+    let wanted = Wanted::new(KeyAction::Resolve, *force, overrides);
+    several(which, change, &Wanted { status: Some(*status), response, ..wanted }, &result)
 }
 
 /// `keys delete`.
 pub(super) fn delete(arguments: &DeleteArguments) -> Result<(), Failure> {
-    let DeleteArguments { key, client, change, deprecated } = arguments;
+    let DeleteArguments { key, client, overrides, change, deprecated } = arguments;
     let filters = crate::cli::keys::Filters { client: client.clone(), ..Default::default() };
     let which =
         Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
-    several(&which, change, KeyAction::Delete, false, "", forget)
-}
-
-/// The API deletes one key at a time, and so does the command.
-fn forget(
-    client: &Client,
-    mut keys: Vec<Selected>,
-    reason: String,
-) -> Result<BulkOperated, Failure> {
-    let Some(Selected { identity, seen }) = keys.pop() else {
-        return Err(Failure::NotDone("No matching keys.".to_owned()));
-    };
-    let path = format!("/keys/{identity}/{}", KeyAction::Delete.name());
-    let operated = client.post(&path, &Forget { seen, reason })?;
-    Ok(BulkOperated { results: vec![operated] })
+    several(&which, change, &Wanted::new(KeyAction::Delete, false, overrides), "")
 }
 
 /// `keys approve`.
 pub(super) fn approve(
-    ApproveArguments { key, client: of_client, proposal: id, change }: &ApproveArguments,
+    ApproveArguments { key, client: of_client, proposal: id, overrides, change }: &ApproveArguments,
 ) -> Result<(), Failure> {
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
@@ -108,32 +138,32 @@ pub(super) fn approve(
     );
     let (keys, reason) = (vec![Selected { identity, seen }], terminal::reason(change)?);
     terminal::confirm(change)?;
-    let operated: Result<BulkOperated, _> = match (action, status) {
-        (KeyAction::Delete, _) => forget(&client, keys, reason),
-        (_, Some(status)) => {
-            client.post("/keys/resolve", &BulkResolve { keys, reason, force, status, response })
-        }
-        (_, None) => client.post("/keys/release", &BulkRelease { keys, reason, force }),
-    };
-    let results = operated.map_err(unknown)?.results;
+    let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
+    let results = wanted.send(&client, keys, reason).map_err(unknown)?.results;
     report(&results, change.server.json);
     is_done(action, &results)
 }
 
-/// Changes the keys, up to [`BULK_MAX`] with each call of `send`.
+/// Changes the keys, up to [`BULK_MAX`] with each call.
 fn several(
     which: &Which,
     change: &ChangeArguments,
-    action: KeyAction,
-    force: bool,
+    wanted: &Wanted,
     result: &str,
-    send: impl Fn(&Client, Vec<Selected>, String) -> Result<BulkOperated, Failure>,
 ) -> Result<(), Failure> {
+    let (action, force) = (wanted.action, wanted.force);
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
     let (keys, now_us) = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
+    }
+    // A filter that matches one key today is still a selection.
+    let is_selection = keys.len() > 1 || which.keys.is_empty();
+    if is_selection && !wanted.despite.is_empty() {
+        let why = "--despite is for one key that you name. Nothing was changed. Read each key's doubts \
+                   with `latchkey keys show`, and change it on its own.";
+        return Err(Failure::Usage(why.to_owned()));
     }
     if let [key] = keys.as_slice() {
         let detail = find::detail(&client, &key.identity, None)?.body;
@@ -147,7 +177,7 @@ fn several(
     let mut results = Vec::new();
     for chunk in keys.chunks(BULK_MAX) {
         let selected = chunk.iter().map(Selected::of).collect();
-        match send(&client, selected, reason.clone()) {
+        match wanted.send(&client, selected, reason.clone()) {
             Ok(response) => results.extend(response.results),
             Err(failure) => {
                 if !results.is_empty() {

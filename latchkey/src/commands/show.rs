@@ -17,6 +17,13 @@ pub(super) fn all(detail: &KeyDetail) -> String {
     if !detail.timeline.is_empty() {
         output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
     }
+    let doubts = detail.doubts.all();
+    if !doubts.is_empty() {
+        output += "\nDoubts\n";
+    }
+    for doubt in doubts {
+        output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
+    }
     if let Some(response) = &detail.response {
         let by = if response.by_operator { "an operator's" } else { "the upstream's" };
         output += &format!(

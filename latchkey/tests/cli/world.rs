@@ -139,6 +139,7 @@ fn claim(key: &str) -> Claim {
             held_ttl_us: HOUR_US,
             derives_key: None,
             second_person: false,
+            label_repeats: false,
         },
         subject: Subject {
             namespace: "prod".to_owned(),

@@ -45,6 +45,7 @@ fn claim(execution: u8) -> Vec<u8> {
             held_ttl_us: 3_600_000_000,
             derives_key: None,
             second_person: false,
+            label_repeats: false,
         },
         subject: subject(),
         gateway: "edge-1".into(),

@@ -133,7 +133,7 @@ pub(super) struct Request {
 #[derive(Debug)]
 pub(super) enum Settlement {
     Complete(Outcome),
-    Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64 },
+    Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
 }
 
 /// The answer to the client that caused the execution.
@@ -335,8 +335,11 @@ impl Execution {
                 let outcome = Sealed { redirect: self.redirect.clone(), ..outcome };
                 Some(FilterEvent::Complete { ticket, outcome })
             }
-            Settlement::Fail { kind, status, retry_after_us } => {
-                let timing = self.listening.timing(now_us);
+            Settlement::Fail { kind, status, retry_after_us, has_timed_out } => {
+                let mut timing = self.listening.timing(now_us);
+                if *has_timed_out && timing == Timing::InTime {
+                    timing = Timing::HungUp;
+                }
                 Some(FilterEvent::Fail(Fail {
                     timing,
                     ..self.fail(*kind, *status, *retry_after_us)

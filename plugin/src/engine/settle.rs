@@ -103,7 +103,15 @@ impl Execution {
                         &responses::unreachable(self.next_attempt(rule)),
                         &rule.responses,
                     ));
-                    (Settlement::Fail { kind, status: None, retry_after_us: 0 }, fresh)
+                    (
+                        Settlement::Fail {
+                            kind,
+                            status: None,
+                            retry_after_us: 0,
+                            has_timed_out: false,
+                        },
+                        fresh,
+                    )
                 }
                 (Origin::Unknown, status) => unknown(status, again, rule),
             },
@@ -173,13 +181,16 @@ fn passed_on(
             (Some(status), responses::retry_after_us(status, headers, max_s, held.since))
         }
     };
-    (Settlement::Fail { kind, status, retry_after_us }, fresh)
+    (Settlement::Fail { kind, status, retry_after_us, has_timed_out: false }, fresh)
 }
 
 fn unknown(status: Option<u16>, again: Option<RetryAfter>, rule: &Rule) -> (Settlement, Fresh) {
     let problem = responses::unknown(status == Some(504), again);
     let fresh = own(HttpResponse::problem(&problem, &rule.responses));
-    (Settlement::Fail { kind: FailKind::Ambiguous, status: None, retry_after_us: 0 }, fresh)
+    // Envoy answers 408 if a stream was idle for too long.
+    let has_timed_out = matches!(status, Some(408 | 504));
+    let kind = FailKind::Ambiguous;
+    (Settlement::Fail { kind, status: None, retry_after_us: 0, has_timed_out }, fresh)
 }
 
 fn own(answer: HttpResponse) -> Fresh {

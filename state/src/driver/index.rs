@@ -11,6 +11,7 @@ use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use sha2::{Digest as _, Sha256};
 
+use super::successes::IndexedSuccess;
 use super::{Driver, Text};
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
@@ -67,7 +68,7 @@ struct Replayed {
 pub(super) struct Names(Vec<(StoreTime, Item)>);
 
 /// What a search has found. Rarely, a key has another name with the same digest.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Indexed {
     /// The keys, those that expire last at the end.
     pub identities: Vec<Identity>,
@@ -75,18 +76,39 @@ pub struct Indexed {
     pub more: bool,
 }
 
+/// The keys that a search has found so far, by their expiry.
+#[derive(Default)]
+struct Found(BTreeSet<(StoreTime, Identity)>);
+
+impl Found {
+    /// Keeps one key more than `most`, which shows that there are more.
+    fn add(&mut self, until: StoreTime, identity: Identity, most: usize) {
+        self.0.insert((until, identity));
+        if self.0.len() > most + 1 {
+            self.0.pop_first();
+        }
+    }
+
+    fn indexed(&self, most: usize, is_cut: bool) -> Indexed {
+        let identities = self.0.iter().map(|(_, identity)| *identity).collect();
+        Indexed { identities, more: is_cut || self.0.len() > most }
+    }
+}
+
 impl Names {
     /// The record no longer has its `key`.
     pub(super) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
-        let item = |name: &str| {
-            let mut item = [0; TAG + 32];
-            item[..TAG].copy_from_slice(&tag(name));
-            item[TAG..].copy_from_slice(&identity.0);
-            (record.expires_at(), item)
-        };
-        let names = [key, label, request_id, &record.candidate.derived_key];
-        Self(names.into_iter().filter(|name| !name.is_empty()).map(item).collect())
+        let mut items = Vec::new();
+        for name in [key, label, request_id, &record.candidate.derived_key] {
+            if !name.is_empty() {
+                items.push((record.expires_at(), item(name, &identity.0)));
+            }
+        }
+        if let Some(success) = IndexedSuccess::of(&identity.0, record) {
+            items.push((success.until, item(&success.name, &success.bytes)));
+        }
+        Self(items)
     }
 }
 
@@ -124,6 +146,13 @@ impl Index {
 
 fn tag(name: &str) -> [u8; TAG] {
     Sha256::digest(name.to_lowercase()).first_chunk().copied().unwrap_or_default()
+}
+
+fn item(name: &str, identity: &[u8; 32]) -> Item {
+    let mut item = [0; TAG + 32];
+    item[..TAG].copy_from_slice(&tag(name));
+    item[TAG..].copy_from_slice(identity);
+    item
 }
 
 fn name(page: Page, until: StoreTime, number: u64) -> Name {
@@ -182,19 +211,55 @@ impl Driver {
         most: usize,
     ) -> Result<Indexed, StoreError> {
         let tags: BTreeSet<_> = names.iter().map(|name| tag(name)).collect();
-        let (mut found, mut bytes) = (BTreeSet::new(), 0);
-        let mut add = |until: StoreTime, item: &Item| {
-            let (tag, identity) = item.split_at(TAG);
-            if let (true, Ok(identity)) = (tags.contains(tag), identity.try_into()) {
-                found.insert((until, Identity(identity)));
-            }
-            if found.len() > most + 1 {
-                found.pop_first();
+        let mut found = Found::default();
+        let is_cut =
+            self.visit(&tags, since, |_, until, identity| found.add(until, identity, most));
+        let is_cut = is_cut.await?;
+        Ok(found.indexed(most, is_cut))
+    }
+
+    /// The same for each of `names` on its own, in their order. An empty name has no keys.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn indexed_by_name(
+        &self,
+        names: &[&str],
+        most: usize,
+    ) -> Result<Vec<Indexed>, StoreError> {
+        let tags: BTreeSet<_> =
+            names.iter().filter(|it| !it.is_empty()).map(|it| tag(it)).collect();
+        let mut found = BTreeMap::<[u8; TAG], Found>::new();
+        let add = |tag, until, identity| found.entry(tag).or_default().add(until, identity, most);
+        let is_cut = self.visit(&tags, StoreTime(0), add).await?;
+        let indexed = |name: &&str| match found.get(&tag(name)) {
+            Some(found) => found.indexed(most, is_cut),
+            None => Indexed { identities: Vec::new(), more: is_cut && !name.is_empty() },
+        };
+        Ok(names.iter().map(indexed).collect())
+    }
+
+    /// Calls `add` with each item that has one of `tags`. Returns whether there was too much to read.
+    async fn visit(
+        &self,
+        tags: &BTreeSet<[u8; TAG]>,
+        since: StoreTime,
+        mut add: impl FnMut([u8; TAG], StoreTime, Identity),
+    ) -> Result<bool, StoreError> {
+        if tags.is_empty() {
+            return Ok(false);
+        }
+        let mut look_at = |until: StoreTime, item: &Item| {
+            if let (Some(tag), Some(identity)) = (item.first_chunk(), item.last_chunk())
+                && tags.contains(tag)
+            {
+                add(*tag, until, Identity(*identity));
             }
         };
         let pages: BTreeSet<Page> = tags.iter().map(|tag| [tag[0], 0]).collect();
         let since = StoreTime(since.0.max(self.moment().now.0));
-        self.index.lock().iter().for_each(|(until, item)| add(*until, item));
+        self.index.lock().iter().for_each(|(until, item)| look_at(*until, item));
+        let mut bytes = 0;
         // In the order in which names move, so that none is missed.
         for page in [FRESH].into_iter().chain(pages) {
             let mut after = Some(name(page, since, 0));
@@ -203,12 +268,11 @@ impl Driver {
                 after = entries.get(CHUNK - 1).map(|(name, _)| *name);
                 for (name, value) in &entries {
                     bytes += value.bytes.len();
-                    items(value).iter().for_each(|item| add(until(name), item));
+                    items(value).iter().for_each(|item| look_at(until(name), item));
                 }
             }
         }
-        let more = found.len() > most || bytes >= READ_BYTES_MAX;
-        Ok(Indexed { identities: found.into_iter().map(|(_, it)| it).collect(), more })
+        Ok(bytes >= READ_BYTES_MAX)
     }
 
     /// Drops the expired fresh entries, and those of these `pages`.

@@ -16,6 +16,7 @@ use latchkey_core::wire::encode_record;
 use tracing::warn;
 
 use super::index::Names;
+use super::labels::{Expect, LabelNote};
 use super::recent::Written;
 use super::stored::{kept, read};
 use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
@@ -53,6 +54,8 @@ struct Turn<'o> {
     names: Option<Names>,
     /// The names of a replayed key that may be missing from the index.
     replayed_names: Option<Names>,
+    /// What the history of the key's label has to learn.
+    label_note: Option<LabelNote>,
     /// Set when the replies are final, or an error replaces them.
     ended: Option<Result<(), StoreError>>,
 }
@@ -90,6 +93,7 @@ impl Driver {
         let mut turns: Vec<_> = operations.chunk_by(same).map(turn).collect();
         self.heed_losses(&mut turns).await;
         self.take_turns(&mut turns).await;
+        self.note_labels(&mut turns).await;
         let now = turns.iter().filter_map(|turn| turn.clock).min().or(located_at);
         let mut incidents = Vec::new();
         for turn in turns {
@@ -132,6 +136,37 @@ impl Driver {
                     self.proven.doubt();
                 }
                 turn.answered(answer, self);
+            }
+        }
+    }
+
+    /// A claim is granted only after the history of its label has its key. An operator waits for the
+    /// history too, because a change can extend the key's life. Other notes are written in the background.
+    async fn note_labels(&self, turns: &mut [Turn<'_>]) {
+        let (mut waiting, mut notes) = (Vec::new(), Vec::new());
+        for turn in turns {
+            let Some(note) = turn.label_note.take() else { continue };
+            if turn.ended != Some(Ok(())) {
+                continue;
+            }
+            let is_by_operator = turn.replies.iter().any(|it| matches!(it, Reply::Operator(_)));
+            if turn.grants_claim() || is_by_operator {
+                waiting.push(turn);
+                notes.push(note);
+            } else {
+                self.label_notes.add(note);
+            }
+        }
+        if notes.is_empty() {
+            return;
+        }
+        let results = Box::pin(self.write_label_notes(&notes, Expect::NewLabel)).await;
+        for ((turn, note), result) in waiting.into_iter().zip(notes).zip(results) {
+            match result {
+                Ok(()) => {}
+                // The gateway repeats its claim, as after any lost reply.
+                Err(error) if turn.grants_claim() => turn.ended = Some(Err(error)),
+                Err(_) => self.label_notes.add(note),
             }
         }
     }
@@ -242,8 +277,13 @@ impl<'o> Turn<'o> {
             incidents,
             names: None,
             replayed_names: None,
+            label_note: None,
             ended,
         }
+    }
+
+    fn grants_claim(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)))
     }
 
     /// The key's namespace, if one of its claims heeds losses.
@@ -316,6 +356,7 @@ impl<'o> Turn<'o> {
         let env = Env { has_loss: self.has_loss, void_mark: self.void_mark, ..moment.into() };
         self.replies.clear();
         self.incidents.clear();
+        let revision_before = record.as_ref().map(|it| (it.fence, it.revision));
         // A completed record no longer has its key.
         let mut key = record.as_ref().map(|it| it.subject.key.clone()).unwrap_or_default();
         for (_, operation) in self.operations {
@@ -338,6 +379,11 @@ impl<'o> Turn<'o> {
             counts.add_all(&step.counts);
             self.replies.push(step.reply);
         }
+        // A renewal is no news. A repeated claim may be: its first try can have failed to write the note.
+        let has_news =
+            |it: &&Record| Some((it.fence, it.revision)) != revision_before || self.grants_claim();
+        self.label_note =
+            record.as_ref().filter(has_news).and_then(|it| LabelNote::of(self.name, it));
         let completed = record.as_ref().filter(|it| changed && !it.unresolved());
         self.names = completed.map(|record| Names::of(self.name, record, &key));
         // Releases without the index wrote no trail either, so today's replays skip this.

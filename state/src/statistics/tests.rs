@@ -66,6 +66,7 @@ fn terms() -> Terms {
         held_ttl_us: 60_000_000,
         derives_key: None,
         second_person: false,
+        label_repeats: false,
     }
 }
 

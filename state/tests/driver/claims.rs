@@ -37,6 +37,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         history: History::default(),
         state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE_US) },
         listening: Listening::default(),
+        timed_out_at: None,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

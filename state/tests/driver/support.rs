@@ -202,6 +202,7 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         held_ttl_us: HELD_TTL_US,
         derives_key: None,
         second_person: false,
+        label_repeats: false,
     }
 }
 

@@ -48,6 +48,10 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) label: Option<String>,
+    /// Whether different operations have the same label on purpose, as instalments, subscriptions and
+    /// refunds do. Other keys with a stuck key's label are then no doubt against a person's decision.
+    #[serde(default)]
+    pub(in crate::config) label_repeats: bool,
     /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
     /// 512 bytes of UTF-8 without control characters.
     pub(in crate::config) client: Client,

@@ -126,6 +126,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         held_ttl_us: lease_us.max(raw.held_ttl_s * 1_000_000),
         derives_key: Some(raw.key.upstream != UpstreamKey::Client),
         second_person: raw.second_person,
+        label_repeats: raw.label_repeats,
     })
 }
 

@@ -53,6 +53,7 @@ pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         held_ttl_us: HELD_TTL,
         derives_key: None,
         second_person: false,
+        label_repeats: false,
     }
 }
 

@@ -123,7 +123,7 @@ impl Change {
                 let mut results = Vec::new();
                 for Selected { identity, seen } in keys {
                     let path = format!("/keys/{identity}/{}", KeyAction::Delete.name());
-                    let body = Forget { seen, reason: reason.clone() };
+                    let body = Forget { seen, reason: reason.clone(), despite: Vec::new() };
                     results.push(fetch::post(&path, &body).await?);
                 }
                 BulkOperated { results }

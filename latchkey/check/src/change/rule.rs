@@ -137,6 +137,7 @@ impl RuleChange<'_, '_> {
             ("retry.attempts_max", before.attempts_max != after.attempts_max, "lower"),
             ("on_ambiguous", before.on_ambiguous != after.on_ambiguous, "stricter"),
             ("second_person", before.second_person != after.second_person, "old"),
+            ("label_repeats", before.label_repeats != after.label_repeats, "old"),
             ("key.upstream", before.derives_key != after.derives_key, "old"),
         ];
         for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {

@@ -51,7 +51,7 @@ fn the_client_gets_the_same_timeout_as_if_envoy_had_ended_the_call() {
     let body = b"upstream request timeout".to_vec();
     deaf.upstream(other.execution, CallResult::Ended { status: Some(504), headers: vec![], body });
     let report = deaf.call();
-    assert_eq!(report.fail().timing, Timing::InTime);
+    assert_eq!(report.fail().timing, Timing::HungUp);
     deaf.reply(&report, vec![settled()]);
     assert_eq!(it.response(running.stream), deaf.response(other.stream));
     deaf.assert_idle();

@@ -35,6 +35,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     let record = Record {
         trail: None,
         listening: Vec::new(),
+        timed_out_at_us: 0,
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),
@@ -70,6 +71,7 @@ fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Optio
         held_ttl_us: number(held_ttl)?,
         derives_key: None,
         second_person: false,
+        label_repeats: false,
     })
 }
 

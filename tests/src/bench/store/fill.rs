@@ -246,6 +246,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
             held_ttl_us: DAY_US,
             derives_key: None,
             second_person: false,
+            label_repeats: false,
         },
         subject: subject(number),
         gateway: "bench".to_owned(),

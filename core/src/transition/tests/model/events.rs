@@ -60,6 +60,7 @@ impl Config {
             held_ttl_us: u64::from(RETENTION) * TICK_US,
             derives_key: None,
             second_person: false,
+            label_repeats: false,
         }
     }
 

@@ -95,6 +95,7 @@ impl Packed {
                 .may_have_acted
                 .map(|may_have_acted| Trail { may_have_acted, hops: Vec::from_iter(hop) }),
             listening: Listening::default(),
+            timed_out_at: None,
         }
     }
 

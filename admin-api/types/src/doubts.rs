@@ -1,0 +1,94 @@
+//! What speaks against a decision about a key.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// A fact that speaks against a decision. The server refuses the decision unless `despite` has its kind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Doubt {
+    /// The kind.
+    pub kind: DoubtKind,
+    /// The fact, in sentences.
+    pub fact: String,
+    /// The identity of the other key that the fact is about, if that key still exists.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_key: Option<String>,
+}
+
+/// The kinds of doubts.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    EnumIter,
+)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum DoubtKind {
+    /// The upstream may still be working on the request.
+    StillWorking,
+    /// Another key with the same label has succeeded.
+    OtherKeySucceeded,
+    /// Another key with the same label is open.
+    OtherKeyOpen,
+    /// A line of a file could be about another key.
+    LineFitsOtherKey,
+    /// A line of a file may be older than the request.
+    OldEvidence,
+    /// Other keys could not be checked.
+    CannotCheck,
+}
+
+/// What speaks against each decision about a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyDoubts {
+    /// Against a release, and against deleting a key that has no result.
+    pub release: Vec<Doubt>,
+    /// Against recording a success: a status below 400, except 307 and 308.
+    pub success: Vec<Doubt>,
+    /// Against recording any other status.
+    pub failure: Vec<Doubt>,
+}
+
+impl KeyDoubts {
+    /// The doubts against recording `status`. Without a status, those against a release or a delete.
+    #[must_use]
+    pub fn against(&self, status: Option<u16>) -> &[Doubt] {
+        match status {
+            None => &self.release,
+            Some(307 | 308 | 400..) => &self.failure,
+            Some(_) => &self.success,
+        }
+    }
+
+    /// The doubts against any decision, each once.
+    #[must_use]
+    pub fn all(&self) -> Vec<&Doubt> {
+        let mut all = Vec::new();
+        for doubt in self.release.iter().chain(&self.success).chain(&self.failure) {
+            if !all.contains(&doubt) {
+                all.push(doubt);
+            }
+        }
+        all
+    }
+}
+
+/// The kinds of `doubts`, each once. This is what `despite` needs to override them all.
+#[must_use]
+pub fn kinds(doubts: &[Doubt]) -> Vec<DoubtKind> {
+    let mut kinds: Vec<_> = doubts.iter().map(|doubt| doubt.kind).collect();
+    kinds.sort_unstable();
+    kinds.dedup();
+    kinds
+}

@@ -1,0 +1,338 @@
+//! What speaks against an operator's decision about a key.
+//!
+//! A decision can cost money in two ways. After a release, the customer may pay twice. After a resolve,
+//! the customer may hear "paid" for a request that never ran. [`doubts`] lists the facts that point to
+//! either. The key's page, the command line, selections, files and approvals all ask it.
+//!
+//! Doubts must be rare, or nobody reads them. So a declined key is no doubt, and neither is another
+//! client's order with the same number, unless a line of a file could be about that order.
+
+use serde::{Deserialize, Serialize};
+
+use crate::identity::Identity;
+use crate::label::{Standing, is_success};
+use crate::record::{OnAmbiguous, Record, State};
+use crate::time::StoreTime;
+
+/// How long a service may go on working on a request that nobody waits for, in µs. By default, a
+/// gateway listens as long for a late answer.
+pub const SERVICE_WORKS_US: u64 = 300_000_000;
+
+/// How far a provider's clock may be behind the store's, in µs.
+const CLOCKS_DIFFER_US: u64 = 5_000_000;
+
+/// What an operator wants to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// Let the next retry run.
+    Release,
+    /// Record a result.
+    Resolve {
+        /// The status that retries get.
+        status: u16,
+    },
+}
+
+/// The name by which a line of a file finds its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum NamedBy {
+    /// The label, which several keys can have.
+    Label,
+    /// The client's key, which several clients can have.
+    Key,
+    /// The upstream's key, which is exact.
+    UpstreamKey,
+}
+
+/// A time that is not known exactly. A date without a zone covers more than a day.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeRange {
+    /// It was not before this.
+    pub earliest: StoreTime,
+    /// It was not after this.
+    pub latest: StoreTime,
+}
+
+/// The line of a file that asks for a decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Evidence {
+    /// How the line finds its key.
+    pub names_key_by: NamedBy,
+    /// The line's own time.
+    pub line_time: Option<TimeRange>,
+    /// When the file was exported, as the operator states it.
+    pub exported_at: Option<StoreTime>,
+    /// Whether the operator states that the line is about this key's client.
+    pub is_limited_to_client: bool,
+    /// Whether the operator states that the line is about this key's rule.
+    pub is_limited_to_rule: bool,
+}
+
+/// Another key that has a name in common with the key in question.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OtherKey {
+    /// Which name both keys have.
+    pub shares: NamedBy,
+    /// Whether both keys are in the same namespace.
+    pub is_same_namespace: bool,
+    /// Whether the clients of both keys have the same name.
+    pub is_same_client: bool,
+    /// Whether the rules of both keys have the same name.
+    pub is_same_rule: bool,
+    /// What the other key has done.
+    pub standing: Standing,
+    /// When it got that standing.
+    pub at: StoreTime,
+    /// Its identity, if its record still exists.
+    pub identity: Option<Identity>,
+}
+
+/// Why some keys may be missing among the [`OtherKeys`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gap {
+    /// The store did not return them.
+    Unreadable,
+    /// The name has too many keys to look at.
+    TooManyKeys,
+}
+
+/// The keys that have a name in common with the key in question.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OtherKeys {
+    /// The keys that were found.
+    pub keys: Vec<OtherKey>,
+    /// Set if there may be more.
+    pub gap: Option<Gap>,
+}
+
+/// A decision, with everything that is known about it.
+#[derive(Clone, Copy, Debug)]
+pub struct Case<'a> {
+    /// The key.
+    pub record: &'a Record,
+    /// What the operator wants to do.
+    pub decision: Decision,
+    /// The line that asks for it. `None` if a person decides.
+    pub evidence: Option<Evidence>,
+    /// The keys with the same names.
+    pub others: &'a OtherKeys,
+}
+
+/// A fact that speaks against a decision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Doubt {
+    /// Nobody saw the end of an attempt, so the service may still be working on it.
+    StillWorking {
+        /// When this doubt ends.
+        until: StoreTime,
+    },
+    /// The same order has succeeded with another key.
+    OtherKeySucceeded(OtherKey),
+    /// The same order has another key, which may have had an effect or may still run.
+    OtherKeyOpen(OtherKey),
+    /// The line could be about another key.
+    LineFitsOtherKey(OtherKey),
+    /// The line or its file is older than the request.
+    EvidenceTooOld {
+        /// The time of the line or the file.
+        evidence_at: StoreTime,
+        /// The earliest time that would do.
+        needed_at: StoreTime,
+    },
+    /// Nothing shows that the line was written after the last attempt.
+    EvidenceUndated {
+        /// The earliest time of an export that would do.
+        needed_at: StoreTime,
+    },
+    /// Other keys could not be checked.
+    CannotCheck(Gap),
+}
+
+/// What speaks against the decision in `case`, at the time `now`.
+#[must_use]
+pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
+    if !case.record.unresolved() {
+        // Nothing can be decided about a completed key.
+        return Vec::new();
+    }
+    match case.decision {
+        Decision::Release if next_retry_runs(case.record) => Vec::new(),
+        Decision::Release => against_release(case, now),
+        Decision::Resolve { status } if is_success(status) => against_success(case),
+        // A client that hears "failed" pays again with a new key.
+        Decision::Resolve { .. } => still_working(case.record, now).into_iter().collect(),
+    }
+}
+
+/// Whether the key's next retry runs even without a release.
+fn next_retry_runs(record: &Record) -> bool {
+    let State::Retryable { unknown, released, .. } = record.state else { return false };
+    let would_be_held = unknown && record.terms.on_ambiguous == OnAmbiguous::Hold;
+    released || (record.sent < record.terms.attempts_max && !would_be_held)
+}
+
+fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
+    let mut doubts = Vec::from_iter(still_working(case.record, now));
+    for other in &case.others.keys {
+        let doubt = if is_same_order(case, other) {
+            match other.standing {
+                Standing::Succeeded => Doubt::OtherKeySucceeded,
+                Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
+                    Doubt::OtherKeyOpen
+                }
+                Standing::Declined => continue,
+            }
+        } else if line_fits(case, other) {
+            let is_own_decline = other.standing == Standing::Declined && is_same_series(other);
+            if is_own_decline {
+                continue;
+            }
+            Doubt::LineFitsOtherKey
+        } else {
+            continue;
+        };
+        doubts.push(doubt(other.clone()));
+    }
+    if let Some(evidence) = &case.evidence {
+        doubts.extend(too_old_to_release(case, evidence, now));
+    }
+    doubts.extend(cannot_check(case));
+    doubts
+}
+
+fn against_success(case: &Case<'_>) -> Vec<Doubt> {
+    if case.evidence.is_some_and(|evidence| evidence.names_key_by == NamedBy::UpstreamKey) {
+        return Vec::new();
+    }
+    let mut doubts = Vec::new();
+    for other in &case.others.keys {
+        // A key without an effect cannot be the reason why the order looks paid.
+        if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
+            continue;
+        }
+        // A line that names the client's key says nothing about other keys with the same label.
+        let looks_at_label =
+            case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
+        if looks_at_label && is_same_order(case, other) {
+            doubts.push(if other.standing == Standing::Succeeded {
+                Doubt::OtherKeySucceeded(other.clone())
+            } else {
+                Doubt::OtherKeyOpen(other.clone())
+            });
+        } else if line_fits(case, other) {
+            doubts.push(Doubt::LineFitsOtherKey(other.clone()));
+        }
+    }
+    if let Some(evidence) = &case.evidence {
+        doubts.extend(too_old_to_resolve(case.record, evidence));
+    }
+    doubts.extend(cannot_check(case));
+    doubts
+}
+
+/// Whether `other` stands for the same operation as the key in question. One order can be paid under
+/// two rules, by card and by wallet, so the rule only matters if the operator says so.
+fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
+    let is_limited_to_rule = case.evidence.is_some_and(|evidence| evidence.is_limited_to_rule);
+    other.shares == NamedBy::Label
+        && !case.record.terms.label_repeats
+        && other.is_same_namespace
+        && other.is_same_client
+        && (other.is_same_rule || !is_limited_to_rule)
+}
+
+/// Whether the same client has sent `other` under the same rule, as with two instalments.
+const fn is_same_series(other: &OtherKey) -> bool {
+    other.is_same_namespace && other.is_same_client && other.is_same_rule
+}
+
+/// Whether the line could be about `other`.
+///
+/// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that labels
+/// repeat, a line that is dated in June is about instalment 2. A line without a date fits both.
+fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
+    let Some(evidence) = &case.evidence else { return false };
+    let is_named = other.shares == evidence.names_key_by
+        && (other.is_same_client || !evidence.is_limited_to_client)
+        && (other.is_same_rule || !evidence.is_limited_to_rule);
+    let first_claim = case.record.created_at;
+    let has_ended_before = matches!(other.standing, Standing::Succeeded | Standing::Declined)
+        && other.at.plus(CLOCKS_DIFFER_US) < first_claim;
+    let is_line_later = evidence.line_time.is_some_and(|line| {
+        line.latest >= first_claim && line.earliest > other.at.plus(CLOCKS_DIFFER_US)
+    });
+    let is_earlier_instalment = case.record.terms.label_repeats
+        && is_same_series(other)
+        && has_ended_before
+        && is_line_later;
+    is_named && !is_earlier_instalment
+}
+
+fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
+    let line_fits_others =
+        case.evidence.is_some_and(|evidence| evidence.names_key_by != NamedBy::UpstreamKey);
+    let others_matter = line_fits_others || !case.record.terms.label_repeats;
+    case.others.gap.filter(|_| others_matter).map(Doubt::CannotCheck)
+}
+
+fn still_working(record: &Record, now: StoreTime) -> Option<Doubt> {
+    let until = works_until(record, now).filter(|until| *until > now)?;
+    Some(Doubt::StillWorking { until })
+}
+
+/// Until when the service may work on an attempt whose end nobody has seen.
+fn works_until(record: &Record, now: StoreTime) -> Option<StoreTime> {
+    let is_gateway_lost = match record.state {
+        State::InProgress { lease_until, .. } => lease_until <= now,
+        State::Held { lost_lease, .. } => lost_lease,
+        State::Retryable { .. } | State::Completed { .. } => false,
+    };
+    let after_loss = is_gateway_lost.then(|| last_claim(record).plus(SERVICE_WORKS_US));
+    let after_timeout = record.timed_out_at.map(|at| at.plus(SERVICE_WORKS_US));
+    let while_listening = record.listening.calls().iter().map(|call| call.until).max();
+    after_loss.max(after_timeout).max(while_listening)
+}
+
+/// When the last attempt began. A fence is the time of its claim, or a little later.
+#[must_use]
+pub const fn last_claim(record: &Record) -> StoreTime {
+    StoreTime(record.fence.0)
+}
+
+/// "Not paid" must be news about the last attempt.
+///
+/// A line that was written after that attempt began is about it, unless the order has other attempts.
+/// Otherwise the file must be from after the attempt's end: then it would have a paid line too.
+fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> Option<Doubt> {
+    let began = last_claim(case.record);
+    let ended = works_until(case.record, now).unwrap_or_default().max(case.record.changed_at);
+    let ended = ended.max(began);
+    if let Some(line) = evidence.line_time {
+        if line.latest < began {
+            return Some(Doubt::EvidenceTooOld { evidence_at: line.latest, needed_at: began });
+        }
+        let has_other_attempts =
+            case.record.attempt > 1 || case.others.keys.iter().any(|other| line_fits(case, other));
+        let needed_at = if has_other_attempts { ended } else { began };
+        let is_contradicted = evidence.exported_at.is_some_and(|at| at < began);
+        if line.earliest >= needed_at && !is_contradicted {
+            return None;
+        }
+    }
+    match evidence.exported_at {
+        Some(exported_at) if exported_at >= ended => None,
+        Some(evidence_at) => Some(Doubt::EvidenceTooOld { evidence_at, needed_at: ended }),
+        None => Some(Doubt::EvidenceUndated { needed_at: ended }),
+    }
+}
+
+/// A payment from before the key's first attempt belongs to another request.
+fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option<Doubt> {
+    let line_at = evidence.line_time.map(|line| line.latest);
+    let evidence_at = line_at.into_iter().chain(evidence.exported_at).min()?;
+    // A restored record was created later than its attempt began.
+    let needed_at = record.created_at.min(last_claim(record));
+    let is_too_old = evidence_at.plus(CLOCKS_DIFFER_US) < needed_at;
+    is_too_old.then_some(Doubt::EvidenceTooOld { evidence_at, needed_at })
+}

@@ -1,0 +1,113 @@
+//! Remembers for a long time that a label has succeeded.
+//!
+//! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's history. On Friday its
+//! refund gets stuck, and a file has the line "1001, paid". To keep every history for a month would make
+//! the store several times as large. So a success leaves one item of 37 bytes in the [index](super::index).
+//! Like all of the index, it is lost if its server crashes within a second.
+
+use latchkey_core::identity::{Identity, framed_digest};
+use latchkey_core::label::{self, Standing};
+use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
+
+use super::Driver;
+use crate::StoreError;
+
+/// A success of a key that may have expired. Names are kept as the start of their digests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PastSuccess {
+    identity: [u8; 8],
+    client: [u8; 8],
+    rule: [u8; 8],
+    /// When the key was completed.
+    pub at: StoreTime,
+}
+
+impl PastSuccess {
+    /// Whether the key had this `identity`.
+    #[must_use]
+    pub fn has_identity(&self, identity: &Identity) -> bool {
+        identity.0.starts_with(&self.identity)
+    }
+
+    /// Whether the key had this `client`.
+    #[must_use]
+    pub fn has_client(&self, client: &str) -> bool {
+        self.client == short_digest(client)
+    }
+
+    /// Whether the key had this `rule`.
+    #[must_use]
+    pub fn has_rule(&self, rule: &str) -> bool {
+        self.rule == short_digest(rule)
+    }
+
+    /// The index keeps these bytes in the place of an identity.
+    fn to_bytes(self) -> [u8; 32] {
+        let mut bytes = [0; 32];
+        let parts = [self.identity, self.client, self.rule, self.at.0.to_be_bytes()];
+        bytes.copy_from_slice(parts.as_flattened());
+        bytes
+    }
+
+    fn from_bytes(bytes: &[u8; 32]) -> Self {
+        let parts = bytes.as_chunks::<8>().0;
+        let at = StoreTime(u64::from_be_bytes(parts[3]));
+        Self { identity: parts[0], client: parts[1], rule: parts[2], at }
+    }
+}
+
+/// What the index keeps of a success.
+pub(super) struct IndexedSuccess {
+    pub(super) name: String,
+    pub(super) bytes: [u8; 32],
+    pub(super) until: StoreTime,
+}
+
+impl IndexedSuccess {
+    /// `None` unless the key has a label and has succeeded.
+    pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
+        let name = index_name(&record.subject)?;
+        if Standing::of(record) != Standing::Succeeded {
+            return None;
+        }
+        let success = PastSuccess {
+            identity: *identity.first_chunk()?,
+            client: short_digest(&record.subject.client),
+            rule: short_digest(&record.subject.rule),
+            at: record.changed_at,
+        };
+        let until = record.changed_at.plus(record.terms.held_ttl_us);
+        Some(Self { name, bytes: success.to_bytes(), until })
+    }
+}
+
+/// No key, label or request id has a line break, so a search never finds this name.
+fn index_name(subject: &Subject) -> Option<String> {
+    Some(format!("succeeded\n{}", latchkey_core::hex::encode(&label::history_name(subject)?)))
+}
+
+fn short_digest(name: &str) -> [u8; 8] {
+    framed_digest([name.as_bytes()]).first_chunk().copied().unwrap_or_default()
+}
+
+impl Driver {
+    /// For each of `subjects`: the last `most` successes of its label within `held_ttl_s`.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn past_successes(
+        &self,
+        subjects: &[&Subject],
+        most: usize,
+    ) -> Result<Vec<Vec<PastSuccess>>, StoreError> {
+        let names: Vec<_> = subjects.iter().map(|it| index_name(it).unwrap_or_default()).collect();
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
+        let mut successes = Vec::with_capacity(names.len());
+        for found in self.indexed_by_name(&names, most).await? {
+            successes
+                .push(found.identities.iter().map(|it| PastSuccess::from_bytes(&it.0)).collect());
+        }
+        Ok(successes)
+    }
+}
