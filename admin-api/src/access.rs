@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use latchkey_api::problem::Code;
 use latchkey_core::hex;
@@ -16,8 +16,11 @@ use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 
 mod actor;
+pub(super) mod author;
 pub(super) mod manage;
+pub(super) mod names;
 pub(super) mod sessions;
+pub(super) mod signature;
 pub(super) mod tokens;
 
 pub use actor::Actor;
@@ -95,10 +98,17 @@ impl Access {
             let is_it = |it: &Token| bool::from(it.digest.as_bytes().ct_eq(presented.as_bytes()));
             tokens.into_iter().filter(is_it).reduce(|_, last| last)
         };
-        let mut found = find(self.tokens(driver).await?);
+        let mut found = find(self.all_tokens(driver).await?);
         if found.is_none() {
             self.look_again(driver).await;
-            found = find(self.tokens(driver).await?);
+            found = find(self.all_tokens(driver).await?);
+        }
+        if let Some(end_us) = found.as_ref().and_then(|it| it.expired_at_us(driver.moment().now)) {
+            let end = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_micros(end_us));
+            let why = format!(
+                "This token expired on {end}. Create a new one on the server with `latchkey token create`."
+            );
+            return Err(Refusal::new(Code::Unauthenticated, why));
         }
         if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
             let why = "The store has lost data, so this token may have been revoked. On the server, check \
@@ -147,20 +157,21 @@ impl Access {
         driver: &Driver,
         proof: Proof,
     ) -> Result<Option<Actor>, Refusal> {
-        Ok(match proof {
+        let actor = match &proof {
             // The link was only in this server's own output.
-            Proof::Link(server) => (server == self.server
+            Proof::Link(server) => (*server == self.server
                 && self.all_tokens(driver).await?.is_empty())
-            .then(|| Actor::without_token("local", "")),
+            .then(|| Actor::without_token(author::LOCAL_USER, "")),
             Proof::Sso { name, groups, .. } => {
-                let rights = self.rights(&groups);
-                (!rights.is_empty()).then(|| Actor::new(name, rights, true))
+                let rights = self.rights(groups);
+                (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, true))
             }
             Proof::Token(id) => {
                 let mut tokens = self.tokens(driver).await?.into_iter();
-                tokens.find(|it| it.info.id == id && !is_in_doubt(driver, it)).map(Actor::from)
+                tokens.find(|it| it.info.id == *id && !is_in_doubt(driver, it)).map(Actor::from)
             }
-        })
+        };
+        Ok(actor.map(|actor| actor.with_proof(proof)))
     }
 
     /// The rights of each of `groups` that has any.
@@ -204,8 +215,8 @@ impl Access {
     /// All tokens that have not expired.
     async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
         let mut tokens = self.all_tokens(driver).await?;
-        let now = driver.moment().now.0;
-        tokens.retain(|token| token.info.expires_at_us.is_none_or(|end| now < end));
+        let now = driver.moment().now;
+        tokens.retain(|token| token.expired_at_us(now).is_none());
         Ok(tokens)
     }
 
@@ -220,7 +231,8 @@ impl Access {
         self.read_tokens(driver).await.or_else(|error| kept.map(|(_, tokens)| tokens).ok_or(error))
     }
 
-    async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+    /// Replaces the copy of the tokens.
+    pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
         let tokens = tokens::all(driver, &self.secrets.signer().await).await?;
         *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
         Ok(tokens)

@@ -15,7 +15,7 @@ use latchkey_api::problem::Code;
 use latchkey_state::Driver;
 
 use super::Admin;
-use super::access::Actor;
+use super::access::{Actor, Proof};
 use super::extract::{QueryParams, Viewer};
 use super::find::DIGITS_MIN;
 use super::problem::{ApiResult, Refusal};
@@ -193,7 +193,8 @@ pub(super) async fn export(
     };
     // If the store is unavailable, the response should say so.
     let first = read(&admin, query.before, CHUNK).await?;
-    let export = Export { admin, query, scope: actor.sees(), left, next: Some(first), _slot: slot };
+    let (scope, proof) = (actor.sees(), actor.proof);
+    let export = Export { admin, query, scope, proof, left, next: Some(first), _slot: slot };
     let lines = Body::from_stream(try_unfold(export, Export::chunk));
     Ok(([(CONTENT_TYPE, "application/jsonl")], lines))
 }
@@ -203,6 +204,7 @@ struct Export {
     admin: Arc<Admin>,
     query: AuditQuery,
     scope: Scope,
+    proof: Option<Proof>,
     left: usize,
     next: Option<Vec<AuditEntry>>,
     _slot: Slot,
@@ -211,6 +213,13 @@ struct Export {
 impl Export {
     /// The next lines, unless there are no more.
     async fn chunk(mut self) -> io::Result<Option<(String, Self)>> {
+        // A slow reader can keep an export open for longer than their token lasts.
+        if let Some(proof) = self.proof.clone() {
+            let reader = self.admin.access.by_proof(&self.admin.driver, proof).await;
+            if !matches!(reader, Ok(Some(_))) {
+                return Err(io::Error::other("the reader's token has ended"));
+            }
+        }
         let entries = match self.next.take() {
             Some(first) => first,
             None => read(&self.admin, self.query.before, CHUNK)

@@ -1,4 +1,4 @@
-//! Changes that concern no key, between two entries of the audit log.
+//! Changes that leave keys as they are, between two entries of the audit log.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 
@@ -7,21 +7,30 @@ use super::{Actor, Admin, audit};
 
 /// Makes the `change` of `subject`. If that fails, the log has only its intent.
 pub(super) async fn audited<T, E: Into<Refusal>>(
-    Admin { driver, log, .. }: &Admin,
+    admin: &Admin,
     (actor, reason): (&Actor, &str),
     (action, subject, label): (Action, String, Option<String>),
     change: impl Future<Output = Result<T, E>>,
 ) -> ApiResult<T> {
-    let reason = audit::reason(reason)?;
-    let entry = || AuditEntry {
-        reason: reason.to_owned(),
-        subject: Some(subject.clone()),
-        label: label.clone(),
-        ..audit::entry(driver, actor, action)
+    let intent = AuditEntry {
+        reason: audit::reason(reason)?.to_owned(),
+        subject: Some(subject),
+        label,
+        ..audit::entry(&admin.driver, actor, action)
     };
-    let intent = log.append(&[entry()]).await?.pop();
+    audited_as(admin, intent, change).await
+}
+
+/// The same with an `entry` that the caller has filled in.
+pub(super) async fn audited_as<T, E: Into<Refusal>>(
+    Admin { driver, log, .. }: &Admin,
+    entry: AuditEntry,
+    change: impl Future<Output = Result<T, E>>,
+) -> ApiResult<T> {
+    let intent = log.append(std::slice::from_ref(&entry)).await?.pop();
     let changed = change.await.map_err(Into::into)?;
-    let outcome = AuditEntry { phase: Phase::Outcome, intent, ..entry() };
+    let at_us = driver.moment().now.0;
+    let outcome = AuditEntry { phase: Phase::Outcome, intent, at_us, ..entry };
     if let Err(error) = log.append(&[outcome]).await {
         tracing::error!(intent, %error, "an outcome may be missing in the audit log");
     }

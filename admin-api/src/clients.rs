@@ -2,6 +2,7 @@
 
 mod causes;
 mod document;
+pub(super) mod links;
 mod report;
 
 use std::sync::Arc;
@@ -10,38 +11,18 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::Html;
 use axum::{Extension, Json};
-use latchkey_api::audit::Action;
-use latchkey_api::clients::{ClientReport, ReportLink, ReportQuery, ShareReport};
+use latchkey_api::clients::{ClientReport, ReportQuery};
 use latchkey_api::problem::Code;
-use latchkey_core::time::StoreTime;
-use latchkey_state::{Collection, Kept, Name};
-use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
+use serde::Deserialize;
 
 use super::Admin;
-use super::access::tokens::random_hex;
-use super::audited::audited;
-use super::extract::{Operator, QueryParams, Viewer};
-use super::json::Body;
+use super::extract::{QueryParams, Viewer};
 use super::problem::{ApiResult, Refusal};
 use super::scope::Scope;
 use super::visitor::Visitor;
 
 /// Where links lead. Their secret is in the query, which the server does not log.
 pub(super) const PATH: &str = "/report";
-
-const LINK_LIVES_US: u64 = 7 * 24 * 60 * 60 * 1_000_000;
-
-/// The longest name that gateways accept, in bytes.
-const CLIENT_BYTES_MAX: usize = 512;
-
-/// A link as the store has it, under the digest of its secret.
-#[derive(Serialize, Deserialize)]
-struct Link {
-    query: ReportQuery,
-    scope: Scope,
-    expires_at_us: u64,
-}
 
 #[derive(Deserialize)]
 struct Secret {
@@ -64,37 +45,6 @@ pub(super) async fn show(
     read(&admin, &actor.sees(), &query).await.map(Json)
 }
 
-/// Create a link to a client's report
-///
-/// For a week, the link shows the current report without an account.
-#[utoipa::path(
-    post, path = "/report/links", operation_id = "share_report", tag = "operations", request_body = ShareReport,
-    responses((status = 200, body = ReportLink), Refusal),
-)]
-pub(super) async fn share(
-    State(admin): State<Arc<Admin>>,
-    Operator(actor): Operator,
-    Body(ShareReport { client, language, reason }, _room): Body<ShareReport>,
-) -> ApiResult<Json<ReportLink>> {
-    if client.chars().count() > CLIENT_BYTES_MAX {
-        let why = format!("client: a name has at most {CLIENT_BYTES_MAX} bytes.");
-        return Err(Refusal::new(Code::Unprocessable, why));
-    }
-    let (secret, expires_at_us) = (random_hex::<16>(), admin.driver.moment().now.0 + LINK_LIVES_US);
-    let link = Link {
-        query: ReportQuery { client: client.clone(), language },
-        scope: actor.changes(),
-        expires_at_us,
-    };
-    // Texts and numbers serialise.
-    let (text, kept) =
-        (serde_json::to_string(&link).unwrap_or_default(), Kept::Until(StoreTime(expires_at_us)));
-    let add = admin.driver.add(Collection::Links, name(&secret), text, kept);
-    audited(&admin, (&actor, &reason), (Action::ShareReport, client.clone(), Some(client)), add)
-        .await?;
-    Ok(Json(ReportLink { path: format!("{PATH}?link={secret}"), expires_at_us }))
-}
-
 /// The page behind a link.
 pub(super) async fn page(
     State(admin): State<Arc<Admin>>,
@@ -111,27 +61,38 @@ pub(super) async fn page(
     admin.rates.sessions.count(visitor.address);
     // Mail programs add parameters of their own.
     let secret = Query::<Secret>::try_from_uri(&address).map(|it| it.0.link).unwrap_or_default();
-    let text = admin.driver.text(Collection::Links, name(&secret)).await?;
-    let link = text.and_then(|text| serde_json::from_str::<Link>(&text).ok());
-    let Some(link) = link.filter(|it| it.expires_at_us > admin.driver.moment().now.0) else {
+    let Some(link) = links::open(&admin, &secret).await? else {
         let text = "<p>This link has ended or is incomplete. Ask its sender for a new one.</p>";
         return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
     };
+    let ClientReport { html, namespaces, .. } = read(&admin, &link.scope, &link.query).await?;
+    // A link of 0.3.0 has all namespaces of its author, and we cannot tell which one they meant.
+    if namespaces.len() > 1 {
+        let text =
+            "<p>This link does not say which client it is for. Ask its sender for a new one.</p>";
+        return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
+    }
     let ends = report::time(link.expires_at_us / 1_000_000);
-    let html = read(&admin, &link.scope, &link.query).await?.html;
     Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
 }
 
 async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<ClientReport> {
+    let namespaces = namespaces_of(admin, scope, &query.client).await?;
+    let is_wanted = |namespace: &str| {
+        namespaces.iter().any(|listed| listed == namespace)
+            && query.namespace.as_ref().is_none_or(|asked| asked == namespace)
+    };
     let rejections = admin.endpoint.statistics().rejections();
-    Ok(report::report(
-        query,
-        &rejections.of_client(&admin.driver, &query.client, |it| scope.has(it)).await?,
-    ))
+    let history = rejections.of_client(&admin.driver, &query.client, is_wanted).await?;
+    Ok(report::report(query, &history, namespaces))
 }
 
-fn name(secret: &str) -> Name {
-    Name(Sha256::digest(secret).into())
+/// The namespaces of `scope` that have a client with this name.
+async fn namespaces_of(admin: &Admin, scope: &Scope, client: &str) -> ApiResult<Vec<String>> {
+    let rejections = admin.endpoint.statistics().rejections();
+    let mut namespaces = rejections.namespaces_of_client(&admin.driver, client).await?;
+    namespaces.retain(|namespace| scope.has(namespace));
+    Ok(namespaces)
 }
 
 /// A page with the dashboard's style and icon, and without its code.

@@ -116,12 +116,17 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     let Some(path) = path.strip_prefix(PREFIX).map(str::to_owned) else { return Ok(()) };
     // Browsers open event streams again on their own.
     let is_idle = headers.contains_key(IDLE_HEADER) || path == "/events";
-    if let Some(actor) =
-        who(admin, headers, visitor, if is_idle { Use::Check } else { Use::Request }).await?
-    {
+    let is_public = PUBLIC.contains(&path.as_str());
+    let actor =
+        match who(admin, headers, visitor, if is_idle { Use::Check } else { Use::Request }).await {
+            // An expired token is no worse than none.
+            Err(refusal) if is_public && refusal.code == Code::Unauthenticated => None,
+            actor => actor?,
+        };
+    if let Some(actor) = actor {
         request.extensions().get::<Arc<Caller>>().inspect(|it| it.accept());
         request.extensions_mut().insert(actor);
-    } else if !PUBLIC.contains(&path.as_str()) {
+    } else if !is_public {
         let why = "Send a token as `Authorization: Bearer`, or sign in.";
         return Err(Refusal::new(Code::Unauthenticated, why));
     }

@@ -151,7 +151,11 @@ async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResu
 
 fn happening(entry: AuditEntry) -> Happening {
     let outcome = entry.outcome.map_or("done", |outcome| outcome.name());
-    let approved = entry.proposed_by.map(|it| format!(", as {it} proposed")).unwrap_or_default();
+    let approved = match entry.proposed_by {
+        Some(author) if entry.action == Action::DeclineProposal => format!(", against {author}"),
+        Some(author) => format!(", as {author} proposed"),
+        None => String::new(),
+    };
     let despite: String = entry.despite.iter().map(|it| format!(" Despite: {}", it.fact)).collect();
     Happening {
         at_us: entry.at_us,

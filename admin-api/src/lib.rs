@@ -79,9 +79,11 @@ pub use access::Actor;
 pub use access::tokens::{TokenError, create as create_token, infos as token_infos};
 pub use access::tokens::{parse as parse_token, remove as remove_token, texts as token_texts};
 pub use audit::{AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, entry as audit_entry};
+pub use clients::links::id as report_link_id;
 pub use dashboard::Dashboard;
 pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
 pub use openapi::document;
+pub use operate::proposal::id as proposal_id;
 pub use secrets::{GatewaySecrets, Signer};
 pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
 pub use settle::encode_file;
@@ -182,6 +184,11 @@ impl AdminPlane {
     /// Carries out the settlements that are due. Never returns.
     pub async fn settle(self) {
         settle::work(self.0).await;
+    }
+
+    /// Signs tokens with the first of the gateways' secrets after a rotation. Never returns.
+    pub async fn sign_tokens(self) {
+        access::signature::keep_current(self.0).await;
     }
 
     /// The routes.

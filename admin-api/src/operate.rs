@@ -23,6 +23,7 @@ use super::extract::{Operator, identity};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 
+pub(super) mod end_proposal;
 mod grounds;
 mod outcome;
 mod prepare;

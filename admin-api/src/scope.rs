@@ -23,6 +23,16 @@ impl Scope {
         Self(Some(names))
     }
 
+    pub(crate) fn one(namespace: &str) -> Self {
+        Self(Some(BTreeSet::from([namespace.to_owned()])))
+    }
+
+    /// Its namespace, if it has exactly one.
+    pub(crate) fn single(&self) -> Option<&str> {
+        let names = self.0.as_ref().filter(|names| names.len() == 1)?;
+        names.first().map(String::as_str)
+    }
+
     pub(crate) fn has(&self, namespace: &str) -> bool {
         self.0.as_ref().is_none_or(|names| names.contains(namespace))
     }

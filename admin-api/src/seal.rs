@@ -44,7 +44,7 @@ impl GatewaySecrets {
         outcome: Outcome,
     ) -> ApiResult<Sealed> {
         let secrets = self.of(identity, record).await?;
-        check(actor)?;
+        actor.check_signed()?;
         let sealed = lock(identity, &record.subject.key, record).seal(&secrets, random(), outcome);
         sealed.ok_or_else(|| Refusal::new(Code::Internal, "The response cannot be encrypted."))
     }
@@ -59,21 +59,9 @@ impl GatewaySecrets {
         key: &str,
     ) -> ApiResult<Option<Outcome>> {
         let secrets = self.of(identity, record).await?;
-        check(actor)?;
+        actor.check_signed()?;
         Ok(lock(identity, key, record).open(&secrets, sealed))
     }
-}
-
-fn check(actor: &Actor) -> ApiResult<()> {
-    if actor.is_signed {
-        return Ok(());
-    }
-    let why = format!(
-        "The token {:?} was created without the gateways' secret. Set LATCHKEY_SECRET or secret_file, \
-         and create a new one.",
-        actor.name
-    );
-    Err(Refusal::new(Code::Forbidden, why))
 }
 
 fn lock<'a>(identity: &'a Identity, key: &'a str, record: &'a Record) -> Lock<'a> {

@@ -14,6 +14,7 @@ use latchkey_api::problem::Code;
 use serde::Deserialize;
 use tracing::info;
 
+use super::access::author::LOCAL_USER;
 use super::access::sessions::LIFE;
 use super::access::{Actor, Proof};
 use super::cookie::SESSION;
@@ -73,7 +74,7 @@ pub(super) async fn sign_in(
 ) -> ApiResult<Response> {
     let Some(token) = admin.access.by_token(&admin.driver, token.trim().as_bytes()).await? else {
         admin.rates.sign_ins.count(visitor.address);
-        let why = "Invalid, expired or revoked token. Create one with `latchkey token create`.";
+        let why = "Invalid or revoked token. Create one with `latchkey token create`.";
         return Err(Refusal::new(Code::Unauthenticated, why));
     };
     let proof = Proof::Token(token.info.id.clone());
@@ -125,7 +126,7 @@ pub(super) async fn login(
         // The page says why, unless you are signed in already.
         return Ok(redirect(&format!("{base}/?link=used"), []));
     }
-    let actor = Actor::without_token("local", "").at(&visitor);
+    let actor = Actor::without_token(LOCAL_USER, "").at(&visitor);
     let proof = admin.access.by_link();
     let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with the one-time link").await?;
     Ok(redirect(&format!("{base}/"), [cookie]))

@@ -25,6 +25,7 @@ use super::json::Body;
 use super::problem::{ApiResult, Refusal};
 use super::{Admin, audit, operate};
 
+mod actor;
 mod doubts;
 mod file;
 mod guess;
@@ -35,6 +36,7 @@ mod plan;
 mod preview;
 mod progress;
 mod response;
+mod room;
 mod template;
 mod verdict;
 mod worker;
@@ -149,13 +151,17 @@ async fn start(
             tally.text()
         )));
     }
-    // The worker has no token, so this is where the right to record responses is checked.
+    // Without the right to record responses, the settlement should not begin.
     if let Some(step) = steps().find(|step| step.paid.is_some()) {
         operate::check_secret(&admin, &actor, step.identity()?).await?;
     }
-    let progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    let mut progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    if let Some(first) = steps().next() {
+        let record = admin.driver.get(first.identity()?).await?;
+        progress.namespace = record.map(|record| record.subject.namespace);
+    }
     let saving = async {
-        progress::make_room(&admin, &progress).await?;
+        room::make(&admin, &progress).await?;
         for (number, part) in parts.iter().enumerate() {
             parts::add(&admin, &progress, number, part, actor.is_signed).await?;
         }
@@ -210,6 +216,8 @@ async fn stop(
 }
 
 /// Continue a stopped settlement
+///
+/// From now on, it changes keys in your name and with your rights. It stops if your token ends.
 #[utoipa::path(
     post, path = "/settlements/{id}/continue", operation_id = "continue_settlement",
     tag = "operations",
@@ -236,7 +244,12 @@ async fn switch(
         return Ok(Json(before.shown()));
     }
     let change = progress::update(admin, id, |it, _| {
-        applies(it).then(|| (it.state, it.problem) = (state, None))
+        applies(it).then(|| {
+            (it.state, it.problem) = (state, None);
+            if state == SettlementState::Running {
+                it.hand_over(actor);
+            }
+        })
     });
     Ok(Json(audited(admin, actor, &before, reason, change).await?.0.shown()))
 }

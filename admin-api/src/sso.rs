@@ -155,8 +155,7 @@ async fn sign_in(
         let why = format!("{name} is in no group of admin_oidc_groups.");
         return Err(Refusal::new(Code::Forbidden, why));
     }
-    // Users can change their names, and a token can have the same one.
-    let name = format!("{name} (SSO {id})");
+    let name = crate::access::names::of_sso_user(&name, &id);
     let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);
     // A user can be in hundreds of other groups.
     groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());

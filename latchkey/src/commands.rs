@@ -22,6 +22,8 @@ mod keys;
 mod look;
 mod maintain;
 mod outages;
+mod proposals;
+mod reports;
 mod sessions;
 mod settle;
 mod show;
@@ -62,11 +64,14 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Keys(KeysCommand::Resolve(arguments)) => change::resolve(arguments),
         OperatorCommand::Keys(KeysCommand::Delete(arguments)) => change::delete(arguments),
         OperatorCommand::Keys(KeysCommand::Approve(arguments)) => change::approve(arguments),
+        OperatorCommand::Keys(KeysCommand::Decline(arguments)) => proposals::decline(arguments),
+        OperatorCommand::Keys(KeysCommand::Withdraw(arguments)) => proposals::withdraw(arguments),
         OperatorCommand::Keys(KeysCommand::Settle(arguments)) => settle::run(arguments),
         OperatorCommand::Stats(arguments) => watch(&arguments.watched, || stats::stats(arguments)),
         OperatorCommand::Conflicts(it) => watch(&it.watched, || conflicts::list(it)),
         OperatorCommand::Outages(it) => watch(&it.watched, || outages::list(it)),
-        OperatorCommand::Report(arguments) => conflicts::report(arguments),
+        OperatorCommand::Report(arguments) => reports::report(arguments),
+        OperatorCommand::ReportLink(command) => reports::links(command),
         OperatorCommand::Budgets(it) => watch(&it.watched, || budgets::run(it)),
         OperatorCommand::Gateways(it) => watch(it, || look::gateways(&it.server)),
         OperatorCommand::Audit(arguments) => match &arguments.command {

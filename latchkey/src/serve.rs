@@ -287,6 +287,7 @@ impl Server {
         };
         let admin = config.admin.as_ref().map(plane);
         if let Some(plane) = admin.clone() {
+            tasks.spawn_on(plane.clone().sign_tokens(), others);
             tasks.spawn_on(plane.settle(), others);
         }
         Self { endpoint, health, driver, certificate, admin, tasks }

@@ -3,23 +3,13 @@
 use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
+use latchkey_api::text::is_unseen;
+pub(crate) use latchkey_api::text::shown;
+
 const SECOND_US: u64 = 1_000_000;
 
 /// The last time with four digits for the year.
 const LAST_US: u64 = 253_402_300_799 * SECOND_US;
-
-/// `text` without characters that move a terminal's cursor, or hide or reorder text.
-pub(crate) fn shown(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for character in text.chars() {
-        if is_unseen(character) {
-            shown.extend(character.escape_unicode());
-        } else {
-            shown.push(character);
-        }
-    }
-    shown
-}
 
 /// The same JSON, with its remaining control characters escaped.
 pub(crate) fn shown_json(text: &str) -> String {
@@ -33,16 +23,6 @@ pub(crate) fn shown_json(text: &str) -> String {
         }
     }
     shown
-}
-
-/// Control characters, and invisible ones that affect others.
-fn is_unseen(character: char) -> bool {
-    character.is_control()
-        || matches!(
-            character,
-            '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
-                | '\u{2060}'..='\u{2069}' | '\u{feff}'
-        )
 }
 
 /// `text`, cut to a maximum number of characters.

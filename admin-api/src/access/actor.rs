@@ -1,8 +1,10 @@
 //! The sender of a request, and what they may do where.
 
-use latchkey_api::access::{Role, TokenInfo};
+use latchkey_api::access::Role;
 use latchkey_api::problem::Code;
 
+use super::Proof;
+use super::signature::Signature;
 use super::tokens::Token;
 use crate::problem::{ApiResult, Refusal};
 use crate::scope::Scope;
@@ -17,6 +19,12 @@ pub struct Actor {
     rights: Vec<Rights>,
     /// Whether the token or session was made with the gateways' secret.
     pub(crate) is_signed: bool,
+    /// How they signed in. Commands that open the store have none.
+    pub(crate) proof: Option<Proof>,
+    /// The signature of their token, if they have one.
+    token_signature: Option<Signature>,
+    /// When their token expires, in µs since the Unix epoch.
+    pub(crate) expires_at_us: Option<u64>,
     /// The IP address.
     pub(crate) address: String,
     /// The request's id.
@@ -25,7 +33,20 @@ pub struct Actor {
 
 impl Actor {
     pub(crate) const fn new(name: String, rights: Vec<Rights>, is_signed: bool) -> Self {
-        Self { name, rights, is_signed, address: String::new(), request: String::new() }
+        Self {
+            name,
+            rights,
+            is_signed,
+            proof: None,
+            token_signature: None,
+            expires_at_us: None,
+            address: String::new(),
+            request: String::new(),
+        }
+    }
+
+    pub(super) fn with_proof(self, proof: Proof) -> Self {
+        Self { proof: Some(proof), ..self }
     }
 
     /// An operator who needs no token.
@@ -73,6 +94,31 @@ impl Actor {
         Err(Refusal::new(Code::Forbidden, why))
     }
 
+    /// Rejects those who can neither record nor open responses, and says why.
+    pub(crate) fn check_signed(&self) -> ApiResult<()> {
+        if self.is_signed {
+            return Ok(());
+        }
+        let name = &self.name;
+        let why = match self.token_signature {
+            Some(Signature::Missing) => format!(
+                "The token {name:?} was created without the gateways' secret. Set LATCHKEY_SECRET or \
+                 secret_file, and create a new one with `latchkey token create`."
+            ),
+            Some(Signature::UnknownSecret) => format!(
+                "The token {name:?} is signed with a secret that this server does not have. After a \
+                 rotation, give the server the old secret after the new one, and it signs the token \
+                 again. Or create a new one with `latchkey token create`."
+            ),
+            Some(Signature::FirstSecret | Signature::OlderSecret) | None => {
+                "Your session or settlement is not signed with a secret that this server has. Sign \
+                 in again, or settle the file again."
+                    .to_owned()
+            }
+        };
+        Err(Refusal::new(Code::Forbidden, why))
+    }
+
     fn scope(&self, counts: impl Fn(&&Rights) -> bool) -> Scope {
         Scope::of(self.rights.iter().filter(counts).map(|it| &it.namespaces))
     }
@@ -80,7 +126,12 @@ impl Actor {
 
 impl From<Token> for Actor {
     fn from(token: Token) -> Self {
-        let TokenInfo { name, role, may_see_bodies, namespaces, .. } = token.info;
-        Self::new(name, vec![Rights { role, may_see_bodies, namespaces }], token.is_signed)
+        let rights = vec![token.rights()];
+        Self {
+            proof: Some(Proof::Token(token.info.id)),
+            token_signature: Some(token.signature),
+            expires_at_us: token.info.expires_at_us,
+            ..Self::new(token.info.name, rights, token.signature.is_valid())
+        }
     }
 }

@@ -32,12 +32,17 @@ pub(crate) async fn tokens(
     OperatorRole(actor): OperatorRole,
 ) -> ApiResult<Json<TokenList>> {
     actor.check_everywhere()?;
-    Ok(Json(TokenList { tokens: tokens::infos(&admin.driver).await? }))
+    let signer = admin.settings.secrets.signer().await;
+    let stored = tokens::all(&admin.driver, &signer).await?;
+    let now = admin.driver.moment().now;
+    let tokens = stored.into_iter().map(|token| token.listed(&signer, now)).collect();
+    Ok(Json(TokenList { tokens }))
 }
 
 /// Revoke a token
 ///
-/// All servers reject it and its sessions within two seconds.
+/// All servers reject it and its sessions within two seconds. Its settlements stop, and its proposals and
+/// links to reports end.
 #[utoipa::path(
     post, path = "/tokens/{id}/revoke", tag = "access", request_body = EndAccess,
     params(("id" = String, Path)), responses((status = 200, body = TokenInfo), Refusal),

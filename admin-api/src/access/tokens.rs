@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use latchkey_api::access::TokenInfo;
+use latchkey_api::access::{Role, TokenInfo, TokenWarning};
 use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::names;
+use super::signature::Signature;
 use crate::secrets::Signer;
 use crate::settings::Rights;
 
@@ -18,8 +21,12 @@ const PREFIX: &str = "lk_";
 /// namespaces, so they must not understand it.
 const LIMITED: &str = "limited ";
 
-/// The most tokens that there may be: every request is compared with each of them.
+/// The most tokens that have not expired: every request is compared with each token.
 pub(crate) const TOKENS_MAX: usize = 256;
+
+/// How many expired tokens stay, so that their users learn why they are rejected. Servers read twice
+/// [`TOKENS_MAX`] entries, which must be enough for both kinds.
+pub(crate) const EXPIRED_MAX: usize = 128;
 
 /// How long an id is.
 const ID_BYTES: usize = 6;
@@ -36,16 +43,49 @@ pub struct Token {
     pub info: TokenInfo,
     /// SHA-256 over the token, in hexadecimal.
     pub(super) digest: String,
-    /// Whether it was created with the gateways' secret.
+    /// With which of the gateways' secrets it is signed.
     #[serde(skip)]
-    pub(super) is_signed: bool,
+    pub(super) signature: Signature,
+}
+
+impl Token {
+    /// When it expired, in µs since the Unix epoch, if it has.
+    pub(super) fn expired_at_us(&self, now: StoreTime) -> Option<u64> {
+        self.info.expires_at_us.filter(|end_us| *end_us <= now.0)
+    }
+
+    pub(super) fn rights(&self) -> Rights {
+        let TokenInfo { role, may_see_bodies, namespaces, .. } = self.info.clone();
+        Rights { role, may_see_bodies, namespaces }
+    }
+
+    /// What lists show, with a warning if it needs one. `signer` is the one that has read the token.
+    #[must_use]
+    pub fn listed(self, signer: &Signer, now: StoreTime) -> TokenInfo {
+        let needs_secret = self.info.role == Role::Operator || self.info.may_see_bodies;
+        let warning = if self.expired_at_us(now).is_some() {
+            Some(TokenWarning::Expired)
+        } else if needs_secret && signer.has_secret() {
+            match self.signature {
+                Signature::FirstSecret => None,
+                Signature::OlderSecret => Some(TokenWarning::OlderSecret),
+                Signature::UnknownSecret => Some(TokenWarning::UnknownSecret),
+                Signature::Missing => Some(TokenWarning::NoSecret),
+            }
+        } else {
+            None
+        };
+        TokenInfo { warning, ..self.info }
+    }
 }
 
 /// Why a token was not created.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
     /// The name is invalid.
-    #[error("a token's name must have 1 to {NAME_MAX} characters and no control characters")]
+    #[error(
+        "a token's name must have 1 to {NAME_MAX} characters, and no invisible ones, such as a tab or a zero-width space"
+    )]
     Name,
     /// The limit of tokens is reached.
     #[error("there are {TOKENS_MAX} tokens already; revoke unused ones")]
@@ -67,12 +107,10 @@ pub async fn create(
     life: Option<Duration>,
 ) -> Result<(TokenInfo, String), TokenError> {
     let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
-    if !is_name || name.chars().any(char::is_control) {
+    if !is_name || name.chars().any(names::is_invisible) {
         return Err(TokenError::Name);
     }
-    if texts(driver).await?.len() >= TOKENS_MAX {
-        return Err(TokenError::TooMany);
-    }
+    make_room(driver).await?;
     let secret = format!("{PREFIX}{}", random_hex::<32>());
     let now = driver.moment().now;
     let info = TokenInfo {
@@ -83,14 +121,37 @@ pub async fn create(
         namespaces,
         created_at_us: now.0,
         expires_at_us: life.map(|life| now.plus(life.as_secs() * 1_000_000).0),
+        warning: None,
     };
     let digest = hex::encode(&digest(secret.as_bytes()));
-    let token = Token { info, digest, is_signed: false };
+    let token = Token { info, digest, signature: Signature::Missing };
     let start = if token.info.namespaces.is_empty() { "" } else { LIMITED };
     // Texts and numbers always serialise.
     let text = signer.sign(start.to_owned() + &serde_json::to_string(&token).unwrap_or_default());
     driver.add(Collection::Tokens, name_of(&token.info.id), text, Kept::Listed).await?;
     Ok((token.info, secret))
+}
+
+/// Checks that one more token fits, and deletes those that expired first if there are many.
+async fn make_room(driver: &Driver) -> Result<(), TokenError> {
+    let stored = texts(driver).await?;
+    let now = driver.moment().now;
+    let mut expired = Vec::new();
+    for (id, text) in &stored {
+        // An unreadable token counts, because a newer version may have written it.
+        let token = parse(id, text, &Signer::default()).ok();
+        if let Some(end_us) = token.and_then(|token| token.expired_at_us(now)) {
+            expired.push((end_us, id));
+        }
+    }
+    if stored.len() - expired.len() >= TOKENS_MAX {
+        return Err(TokenError::TooMany);
+    }
+    expired.sort_unstable();
+    for (_, id) in expired.iter().take(expired.len().saturating_sub(EXPIRED_MAX)) {
+        driver.delete(Collection::Tokens, name_of(id)).await?;
+    }
+    Ok(())
 }
 
 /// All tokens. An unreadable one is logged and gives no access.
@@ -114,9 +175,9 @@ pub async fn infos(driver: &Driver) -> Result<Vec<TokenInfo>, StoreError> {
 
 /// The token of this id, from its text in the store.
 pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token> {
-    let (text, is_signed) = signer.verify(text);
+    let (text, signature) = Signature::split(text, signer);
     let mut token = serde_json::from_str::<Token>(text.strip_prefix(LIMITED).unwrap_or(text))?;
-    token.is_signed = is_signed;
+    token.signature = signature;
     id.clone_into(&mut token.info.id);
     Ok(token)
 }
@@ -144,7 +205,7 @@ pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
 }
 
 /// The id's bytes, and zeros. No token has a name that is all zeros, which other texts get.
-fn name_of(id: &str) -> Name {
+pub(super) fn name_of(id: &str) -> Name {
     let mut name = [0; 32];
     for (to, from) in name.iter_mut().zip(hex::decode(id).unwrap_or_default()) {
         *to = from;

@@ -1,5 +1,6 @@
 //! A text that is written as Markdown and as HTML at once.
 
+use latchkey_api::text::shown;
 use quick_xml::escape::escape;
 
 /// Both forms.
@@ -12,6 +13,7 @@ pub(super) struct Document {
 impl Document {
     /// A heading of level 2 or 3. Its text may come from a client.
     pub(super) fn heading(&mut self, level: usize, text: &str) {
+        let text = &visible(text);
         self.markdown += &format!("{} {}\n\n", "#".repeat(level), plain(text));
         self.html += &format!("<h{level}>{}</h{level}>", escape(text));
     }
@@ -37,10 +39,11 @@ impl Document {
         heads.iter().for_each(|head| self.html += &format!(r#"<th scope="col">{head}</th>"#));
         self.html += "</tr></thead><tbody>";
         for row in rows {
+            let row: Vec<_> = row.iter().map(|cell| visible(cell)).collect();
             let cells: Vec<_> = row.iter().map(|cell| plain(cell)).collect();
             self.markdown += &format!("| {} |\n", cells.join(" | "));
             self.html += "<tr>";
-            for (head, cell) in heads.iter().zip(row) {
+            for (head, cell) in heads.iter().zip(&row) {
                 self.html += &format!(r#"<td data-label="{head}">{}</td>"#, escape(cell));
             }
             self.html += "</tr>";
@@ -59,12 +62,17 @@ impl Document {
     }
 }
 
+/// `text` on one line, and without characters that hide or reorder its neighbours.
+fn visible(text: &str) -> String {
+    shown(&text.replace(char::is_control, " "))
+}
+
 /// `text` without a meaning in Markdown (`CommonMark` 0.31, "Backslash escapes").
 fn plain(text: &str) -> String {
     let mut plain = String::new();
     for letter in text.chars() {
         plain.extend("\\`*_[]<>|&~!@".contains(letter).then_some('\\'));
-        plain.push(if letter.is_control() { ' ' } else { letter });
+        plain.push(letter);
     }
     plain
 }

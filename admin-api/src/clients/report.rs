@@ -13,8 +13,9 @@ use super::causes::{CAUSES, Cause};
 use super::document::Document;
 
 pub(super) fn report(
-    ReportQuery { client, language }: &ReportQuery,
+    ReportQuery { client, language, .. }: &ReportQuery,
     history: &History,
+    namespaces: Vec<String>,
 ) -> ClientReport {
     let mut sums = Sums::default();
     for (position, n) in history.days.values().flatten() {
@@ -45,7 +46,7 @@ pub(super) fn report(
         requests,
     };
     let (rejected, Document { markdown, html }) = (causes.iter().map(rejected).collect(), text);
-    ClientReport { requests: sums.requests(), rejected, markdown, html }
+    ClientReport { requests: sums.requests(), rejected, markdown, html, namespaces }
 }
 
 fn overall(sums: &Sums) -> String {

@@ -15,7 +15,7 @@ use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
 use super::super::Admin;
-use super::super::access::Actor;
+use super::super::access::{Actor, Proof};
 use super::super::doubts::{Search, of_case, other_keys};
 use super::super::problem::{ApiResult, Refusal};
 use super::{What, outcome, proposal, supplied};
@@ -40,6 +40,8 @@ pub(crate) struct Change {
     /// Unless the operator cannot see the key.
     pub(super) namespace: Option<String>,
     pub(super) proposed_by: Option<String>,
+    /// How the operator signed in. A proposal ends with that.
+    pub(super) proof: Option<Proof>,
     pub(super) label: Option<String>,
     /// The label, or else the key. A completed record no longer has the key.
     pub(super) name: String,
@@ -93,6 +95,7 @@ pub(super) async fn prepare_with(
         response: what.outcome().and_then(supplied::recorded),
         namespace: None,
         proposed_by: None,
+        proof: actor.proof.clone(),
         label: None,
         name: String::new(),
     };
@@ -159,7 +162,8 @@ pub(super) async fn prepare_with(
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
     let response = what.outcome().and_then(supplied::as_supplied);
     let (status, despite) = (change.status, doubts::kinds(&change.despite));
-    let own = Proposal { actor, reason, action, seen, force, status, response, despite };
+    let id = String::new();
+    let own = Proposal { id, actor, reason, action, seen, force, status, response, despite };
     let first = proposal::read(admin, identity, &record).await?;
     change.step = match (first, refusal) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {
@@ -169,11 +173,11 @@ pub(super) async fn prepare_with(
         (Some(first), None) if proposal::is_same_author(&first, &own) => {
             Step::Propose(Box::new(first), outcome::REPEATED)
         }
-        (Some(first), None) => {
+        (Some(first), None) if proposal::begin_approval(admin, identity, &first).await? => {
             change.proposed_by = Some(first.actor);
             Step::Apply(Box::new(event))
         }
-        (None, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
+        (_, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
     };
     Ok(change)
 }

@@ -111,12 +111,14 @@ pub(crate) async fn commit(
 
 async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     let (mut operations, mut proposing) = (Vec::new(), Vec::new());
-    for Intent { change: Change { identity, step, .. }, .. } in &intents {
+    for Intent { change: Change { identity, step, proof, .. }, .. } in &intents {
         match step {
             Step::Apply(event) => {
                 operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
-            Step::Propose(it, _) => proposing.push(proposal::write(&admin, *identity, it)),
+            Step::Propose(it, _) => {
+                proposing.push(proposal::write(&admin, *identity, it, proof.as_ref()))
+            }
             Step::Doubted { .. } | Step::Skip(_) => {}
         }
     }

@@ -8,18 +8,13 @@ use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::parts;
 use super::verdict::{Tally, Verdict};
+use super::{parts, room};
 use crate::Admin;
-use crate::access::Actor;
 use crate::access::tokens::random_hex;
+use crate::access::{Actor, Proof};
 use crate::problem::{ApiResult, Refusal};
 use crate::scope::Scope;
-
-const SETTLEMENTS_MAX: usize = 20;
-
-/// The parts of all settlements, which is about 200 MB.
-const PARTS_MAX: usize = 1_024;
 
 const RETENTION_US: u64 = 7 * 86_400_000_000;
 
@@ -27,12 +22,18 @@ const RETENTION_US: u64 = 7 * 86_400_000_000;
 pub(super) struct Progress {
     pub(super) id: String,
     pub(super) name: String,
-    /// Who started it, from where, and with which request.
+    /// Who started it or continued it last, from where, and with which request.
     pub(super) actor: (String, String, String),
-    /// Where they could change keys.
+    /// How they signed in.
+    #[serde(default)]
+    pub(super) proof: Option<Proof>,
+    /// Where the operator who started it could change keys.
     pub(super) scope: Scope,
+    /// The namespace of its first key. It counts towards the limit of that namespace.
+    #[serde(default)]
+    pub(super) namespace: Option<String>,
     pub(super) reason: String,
-    started_at_us: u64,
+    pub(super) started_at_us: u64,
     pub(super) state: SettlementState,
     /// Why a server has stopped it.
     pub(super) problem: Option<String>,
@@ -62,7 +63,9 @@ impl Progress {
             id: random_hex::<8>(),
             name,
             actor: (actor.name.clone(), actor.address.clone(), actor.request.clone()),
+            proof: actor.proof.clone(),
             scope: actor.changes(),
+            namespace: None,
             reason: reason.to_owned(),
             started_at_us: admin.driver.moment().now.0,
             state: SettlementState::Running,
@@ -76,6 +79,12 @@ impl Progress {
             runner: String::new(),
             lease_until_us: 0,
         }
+    }
+
+    /// From now on, it changes keys in the name of `actor`, and with their rights.
+    pub(super) fn hand_over(&mut self, actor: &Actor) {
+        self.actor = (actor.name.clone(), actor.address.clone(), actor.request.clone());
+        self.proof.clone_from(&actor.proof);
     }
 
     pub(super) fn expires_at(&self) -> StoreTime {
@@ -112,14 +121,15 @@ pub(super) fn name(id: &str, part: Option<usize>) -> Name {
 }
 
 fn not_found() -> Refusal {
-    let why = "Settlement not found. The server keeps up to 20, for 7 days.";
+    let why = "Settlement not found. The server keeps up to 20 for each namespace, for 7 days.";
     Refusal::new(Code::NotFound, why)
 }
 
 /// All settlements, oldest first.
 pub(super) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
     // Servers that add one at the same moment can exceed the limit.
-    let texts = admin.driver.texts(Collection::Settlements, None, 4 * SETTLEMENTS_MAX).await?;
+    let limit = 2 * room::TOTAL_MAX.settlements;
+    let texts = admin.driver.texts(Collection::Settlements, None, limit).await?;
     let mut all: Vec<Progress> =
         texts.iter().filter_map(|(_, it)| serde_json::from_str(it).ok()).collect();
     all.sort_by_key(|it| it.started_at_us);
@@ -170,25 +180,5 @@ pub(super) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> 
     // delete it again.
     parts::delete(admin, progress).await?;
     admin.driver.delete(Collection::Settlements, name(&progress.id, None)).await?;
-    Ok(())
-}
-
-/// Deletes the oldest settlements until one more fits: finished ones first, then stopped ones.
-pub(super) async fn make_room(admin: &Admin, new: &Progress) -> ApiResult<()> {
-    let mut all = all(admin).await?;
-    all.sort_by_key(|it| {
-        (it.state == SettlementState::Running, it.state == SettlementState::Stopped)
-    });
-    for (at, oldest) in all.iter().enumerate() {
-        let parts = all[at..].iter().chain([new]).map(|it| it.parts).sum::<usize>();
-        if all.len() - at < SETTLEMENTS_MAX && parts <= PARTS_MAX {
-            break;
-        }
-        if oldest.state == SettlementState::Running {
-            let why = "Too many settlements are running. Wait until one ends.";
-            return Err(Refusal::new(Code::TooManyRequests, why));
-        }
-        delete(admin, oldest).await?;
-    }
     Ok(())
 }

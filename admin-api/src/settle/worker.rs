@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use latchkey_api::access::Role;
 use latchkey_api::operations::OperationOutcome;
 use latchkey_api::problem::Code;
 use latchkey_api::settle::SettlementState;
@@ -15,14 +14,15 @@ use latchkey_core::record::{CompletedBy, State};
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::actor;
 use super::parts::{self, Part, Step};
 use super::progress::{self, Progress};
 use super::verdict::Verdict;
+use crate::Admin;
 use crate::access::Actor;
 use crate::access::tokens::random_hex;
 use crate::operate::{self, Grounds, What, supplied};
 use crate::problem::{ApiResult, Refusal};
-use crate::{Admin, Rights};
 
 const LEASE_US: u64 = 5_000_000;
 
@@ -78,22 +78,16 @@ async fn next_part(admin: &Arc<Admin>, me: &str) -> ApiResult<bool> {
 
 async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
     let (mut part, is_signed) = match parts::read(admin, taken, taken.next).await {
-        Err(Refusal { code, detail }) if code != Code::StoreUnavailable => {
-            tracing::warn!(id = taken.id, detail, "a settlement has stopped");
-            let stop = |it: &mut Progress, _| {
-                (it.state, it.problem) = (SettlementState::Stopped, Some(detail.clone()));
-                Some(())
-            };
-            return progress::update(admin, &taken.id, stop).await.map(drop);
-        }
-        read => read?,
+        Ok(read) => read,
+        Err(refusal) => return stop(admin, taken, refusal).await,
     };
     if part.steps().next().is_some() {
-        let (name, address, request) = taken.actor.clone();
-        // The plan has only keys that its operator could change.
-        let mut actor =
-            Actor::new(name, vec![Rights::everywhere(Role::Operator, false)], is_signed);
-        (actor.address, actor.request) = (address, request);
+        let mut actor = match actor::for_part(admin, taken, &part).await {
+            Ok(actor) => actor,
+            Err(refusal) => return stop(admin, taken, refusal).await,
+        };
+        // The store's administrators can write a part, but cannot sign it.
+        actor.is_signed &= is_signed;
         change(admin, &actor, taken, &mut part).await?;
         parts::write(admin, taken, taken.next, &part, is_signed).await?;
         // Another server may have written its results first.
@@ -111,6 +105,25 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
         })
     };
     progress::update(admin, &taken.id, advance).await.map(drop)
+}
+
+/// Stops the settlement before it has begun its part, unless waiting for the store is enough.
+async fn stop(admin: &Admin, taken: &Progress, refusal: Refusal) -> ApiResult<()> {
+    if refusal.code == Code::StoreUnavailable {
+        return Err(refusal);
+    }
+    let stop = |progress: &mut Progress, _| {
+        // Another operator may have continued it in the meantime, with rights of their own.
+        (progress.actor == taken.actor && progress.next == taken.next).then(|| {
+            progress.state = SettlementState::Stopped;
+            progress.problem = Some(refusal.detail.clone());
+            progress.tries = progress.tries.saturating_sub(1);
+        })
+    };
+    if let (_, true) = progress::update(admin, &taken.id, stop).await? {
+        tracing::warn!(id = taken.id, detail = refusal.detail, "a settlement has stopped");
+    }
+    Ok(())
 }
 
 /// Replaces the steps of `part` with their results.

@@ -21,13 +21,13 @@ pub(super) async fn hold(world: &World, name: &str) -> World {
     world.for_user("ben", Rights::everywhere(Role::Operator, false)).await
 }
 
-async fn change(user: &World, action: &str, mut body: Value) -> Value {
+pub(super) async fn change(user: &World, action: &str, mut body: Value) -> Value {
     (body["seen"], body["reason"]) = (user.seen("a").await, json!("a test"));
     user.post(&format!("/keys/{}/{action}", identity("a").to_hex()), &body).await.json()["outcome"]
         .take()
 }
 
-async fn key(user: &World) -> Value {
+pub(super) async fn key(user: &World) -> Value {
     user.get(&format!("/keys/{}", identity("a").to_hex())).await
 }
 

@@ -22,7 +22,7 @@ async fn again(world: &World, name: &str, times: u8, digest: Option<u8>) {
     world.endpoint.flush(true).await.unwrap();
 }
 
-async fn visit(world: &World, path: &str) -> Response {
+pub(super) async fn visit(world: &World, path: &str) -> Response {
     world.send(Request::get(path).header("host", "localhost").body(Body::empty()).unwrap()).await
 }
 

@@ -47,6 +47,10 @@ fn body(path: &str) -> Option<Value> {
             json!({ "rule": "payments", "per_s": 5, "minutes": 1, "reason": "a test" })
         }
         "/report/links" => json!({ "client": "acme", "reason": "a test" }),
+        "/keys/{identity}/proposal/withdraw" | "/keys/{identity}/proposal/decline" => {
+            json!({ "proposal": "0", "reason": "a test" })
+        }
+        "/report/links/{id}/revoke" => json!({ "reason": "a test" }),
         "/tokens/{id}/revoke" | "/sessions/{id}/end" => json!({ "reason": "a test" }),
         "/session" => json!({ "token": "lk_none" }),
         _ => return super::settle::body(path),
@@ -158,9 +162,14 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
                 request.headers_mut().insert("authorization", viewer.parse().unwrap());
             })
             .await;
-        let for_operators =
-            ["/tokens", "/sessions", "/keys/{identity}/response", "/settlements/{id}/result"]
-                .contains(&operation.path.as_str());
+        let for_operators = [
+            "/tokens",
+            "/sessions",
+            "/keys/{identity}/response",
+            "/settlements/{id}/result",
+            "/report/links",
+        ]
+        .contains(&operation.path.as_str());
         if operation.changes() || for_operators {
             reply.check(403, "forbidden");
         } else {
@@ -309,7 +318,9 @@ async fn texts_that_the_document_allows_are_accepted() {
 #[tokio::test]
 async fn every_change_is_in_the_audit_log_before_and_after() {
     // These need something that exists, and have their own tests.
-    let has_own_test = |it: &Operation| it.path.contains("/settle") || it.path.contains("{id}");
+    let has_own_test = |it: &Operation| {
+        ["/settle", "{id}", "/proposal/"].iter().any(|part| it.path.contains(part))
+    };
     for operation in operations().iter().filter(|it| it.changes() && !has_own_test(it)) {
         let world = world().await;
         operation.send(&world, |_| {}).await;

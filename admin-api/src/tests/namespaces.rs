@@ -12,18 +12,19 @@ use latchkey_state::endpoint::{BATCH_PATH, OBSERVATIONS_PATH, PROTOBUF};
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 
-use super::world::{World, claim, fail};
+use super::world::{World, claim, fail, secret};
 use crate::{Actor, Rights};
 
-fn only(namespace: &str, role: Role) -> Rights {
+pub(super) fn only(namespace: &str, role: Role) -> Rights {
     Rights { role, may_see_bodies: false, namespaces: vec![namespace.to_owned()] }
 }
 
 /// Holds a key in `namespace`, rejects a retry, and returns its identity.
-async fn hold(world: &World, namespace: &str, key: &str) -> String {
+pub(super) async fn hold(world: &World, namespace: &str, key: &str) -> String {
     let [first, retry] = [1, 2].map(|execution| {
         let mut claim = claim(key, OnAmbiguous::Hold, execution);
         namespace.clone_into(&mut claim.subject.namespace);
+        claim.candidates[0].derived_key = secret().derived_key(&Identity::of(&claim.subject));
         claim
     });
     let claims = [&first, &retry].map(|it| FilterEvent::Claim(it.clone()));

@@ -257,7 +257,8 @@ fn responses_to_any_request_match_the_document() {
         let own = |status: &u16| operation["responses"].get(status.to_string()).is_some();
         let good = answered.iter().any(|((it, status), _)| *it == name && own(status));
         // These need the response to an earlier request.
-        let is_later = ["session", "/settlements", "{id}"].iter().any(|it| path.contains(it));
+        let later = ["session", "/settlements", "/proposal/", "{id}"];
+        let is_later = later.iter().any(|it| path.contains(it));
         assert!(good || is_later, "{name} never succeeds: {answered:#?}");
     }
 }

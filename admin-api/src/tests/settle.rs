@@ -11,6 +11,7 @@ use super::world::{Response, World, claim, fail, identity};
 use crate::encode_file;
 
 mod files;
+mod rights;
 mod running;
 
 /// Valid bodies for the contract, by path.

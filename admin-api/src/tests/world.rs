@@ -197,6 +197,26 @@ impl World {
         Self { operator, ..self.clone() }
     }
 
+    /// The same for an operator of all namespaces whose token expires after `life_s` seconds.
+    pub(super) async fn for_visitor(&self, name: &str, life_s: u64) -> Self {
+        let signer = GatewaySecrets::Text(SECRET.to_owned()).signer().await;
+        let rights = crate::Rights::everywhere(Role::Operator, false);
+        let life = Some(std::time::Duration::from_secs(life_s));
+        let (_, operator) = create(&self.driver, &signer, name, rights, life).await.unwrap();
+        Self { operator, ..self.clone() }
+    }
+
+    /// Revokes a token with this name.
+    pub(super) async fn revoke(&self, name: &str) {
+        let tokens = self.get("/tokens").await["tokens"].take();
+        let token = tokens.as_array().unwrap().iter().find(|it| it["name"] == name).unwrap();
+        let path = format!("/tokens/{}/revoke", token["id"].as_str().unwrap());
+        assert_eq!(
+            self.post(&path, &serde_json::json!({ "reason": "has left" })).await.status,
+            200
+        );
+    }
+
     pub(super) async fn audit(&self) -> Vec<AuditEntry> {
         let mut entries: Vec<AuditEntry> = self
             .driver
@@ -314,7 +334,7 @@ pub(super) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
     }
 }
 
-fn secret() -> Secret {
+pub(super) fn secret() -> Secret {
     Secret::new("1".to_owned(), SECRET.as_bytes())
 }
 

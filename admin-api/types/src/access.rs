@@ -79,6 +79,37 @@ pub struct TokenInfo {
     /// When it expires, in µs since the Unix epoch. Without it, the token never expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at_us: Option<u64>,
+    /// In lists: why the token cannot do all that its role allows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<TokenWarning>,
+}
+
+/// Why a token cannot do all that its role allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum TokenWarning {
+    /// It has expired, and servers reject it.
+    Expired,
+    /// It was created without the gateways' secret, so it cannot resolve keys or open responses.
+    NoSecret,
+    /// It is signed with a secret that the server does not have, so it cannot resolve keys or open responses.
+    UnknownSecret,
+    /// It is signed with an older secret. It works, and a server that has both secrets signs it again.
+    OlderSecret,
+}
+
+impl TokenWarning {
+    /// The words that people see.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Expired => "Expired",
+            Self::NoSecret => "Created without the secret",
+            Self::UnknownSecret => "Signed with an unknown secret",
+            Self::OlderSecret => "Signed with an older secret",
+        }
+    }
 }
 
 /// All tokens.
@@ -113,7 +144,7 @@ pub struct SessionList {
     pub sessions: Vec<SessionInfo>,
 }
 
-/// Revokes a token, or ends a session.
+/// Revokes a token or a report's link, or ends a session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]

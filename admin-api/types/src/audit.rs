@@ -42,6 +42,12 @@ pub enum Action {
     EndSession,
     /// The tokens were confirmed after a loss of data.
     ConfirmTokens,
+    /// The author of a proposal withdrew it.
+    WithdrawProposal,
+    /// Another operator declined a proposal.
+    DeclineProposal,
+    /// A link to a client's report was revoked.
+    RevokeReportLink,
 }
 
 /// Whether an entry was written before or after the action.
@@ -73,7 +79,7 @@ pub struct AuditEntry {
     pub action: Action,
     /// The name of the token that was used.
     pub actor: String,
-    /// Who proposed the change, if `actor` approved it as the second person.
+    /// Who proposed the change, if `actor` approved or declined it as the second person.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed_by: Option<String>,
     /// The key's namespace, or else those that the actor is limited to.
@@ -118,11 +124,14 @@ pub struct AuditEntry {
 }
 
 impl AuditEntry {
-    /// The actor, and whose change they approved.
+    /// The actor, and whose change they approved or declined.
     #[must_use]
     pub fn who(&self) -> String {
-        let approved = self.proposed_by.as_ref().map(|it| format!(", approving {it}"));
-        format!("{}{}", self.actor, approved.unwrap_or_default())
+        let verb = if self.action == Action::DeclineProposal { "declining" } else { "approving" };
+        match &self.proposed_by {
+            Some(author) => format!("{}, {verb} {author}", self.actor),
+            None => self.actor.clone(),
+        }
     }
 }
 

@@ -33,6 +33,9 @@ pub struct ReportQuery {
     /// The client's name. Empty for anonymous clients, which is the default.
     #[serde(default)]
     pub client: String,
+    /// Only its requests in this namespace. By default, those in all namespaces that you can see.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
     /// The language of the example; `python` by default.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -51,6 +54,9 @@ pub struct ClientReport {
     pub markdown: String,
     /// The same as a part of a page. What clients wrote is escaped.
     pub html: String,
+    /// Your namespaces that have a client with this name, even if you asked for only one of them.
+    #[serde(default)]
+    pub namespaces: Vec<String>,
 }
 
 /// The requests that were rejected for one reason.
@@ -71,6 +77,9 @@ pub struct ShareReport {
     /// The client's name.
     #[cfg_attr(feature = "openapi", schema(max_length = 512))]
     pub client: String,
+    /// The client's namespace. You need it if several of your namespaces have a client with this name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
     /// The language of the example; `python` by default.
     #[serde(default)]
     pub language: Language,
@@ -83,8 +92,38 @@ pub struct ShareReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReportLink {
+    /// The id. Use it to revoke the link.
+    #[serde(default)]
+    pub id: String,
     /// Path and query, below the base path.
     pub path: String,
     /// When it ends, in µs since the Unix epoch.
     pub expires_at_us: u64,
+}
+
+/// A link to a report, without its secret. `POST /report/links/{id}/revoke` with a reason ends it, and
+/// returns this.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ReportLinkInfo {
+    /// The id. Use it to revoke the link.
+    pub id: String,
+    /// The client's name. Empty for anonymous clients.
+    pub client: String,
+    /// The namespace that the link shows. None if it is from 0.3.0, or from before the first gateway connected.
+    pub namespace: Option<String>,
+    /// Who created it.
+    pub actor: String,
+    /// Their reason.
+    pub reason: String,
+    /// When it ends, in µs since the Unix epoch.
+    pub expires_at_us: u64,
+}
+
+/// The links that work now, from `GET /report/links`. You need the role `operator` in their namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ReportLinkList {
+    /// Newest first.
+    pub links: Vec<ReportLinkInfo>,
 }

@@ -90,6 +90,9 @@ pub struct SuppliedResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Proposal {
+    /// Stands for all that the proposal says. Use it to approve, withdraw or decline exactly this one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub id: String,
     /// Who proposed it.
     pub actor: String,
     /// Their reason.
@@ -107,6 +110,21 @@ pub struct Proposal {
     /// The kinds of doubts that they have overridden. The second operator has to override them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub despite: Vec<DoubtKind>,
+}
+
+/// Ends a proposal without changing its key. The response is the [`Proposal`] that has ended.
+///
+/// Its author sends this to `POST /keys/{identity}/proposal/withdraw`, and another operator to
+/// `POST /keys/{identity}/proposal/decline`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EndProposal {
+    /// The `id` of the proposal that you saw. If a different one waits now, the response is 404.
+    pub proposal: String,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
 }
 
 /// Deletes a finished key. The next request with it runs as a new one.

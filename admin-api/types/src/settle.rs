@@ -311,7 +311,7 @@ pub struct Settlement {
     pub id: String,
     /// The file's name.
     pub name: String,
-    /// Who started it.
+    /// Who started it, or continued it last. It changes keys in their name, and stops if their token ends.
     pub actor: String,
     /// Why.
     pub reason: String,
@@ -331,7 +331,7 @@ pub struct Settlement {
     pub summary: String,
 }
 
-/// The latest settlements, up to 20.
+/// The latest settlements, up to 20 for each namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SettlementList {
@@ -371,6 +371,7 @@ impl SettlementState {
 pub fn csv_line(cells: &[&str], separator: char) -> String {
     let mut line = String::new();
     for cell in cells {
+        let cell = crate::text::in_reading_order(cell);
         let is_number = cell.bytes().skip(1).all(|it| it.is_ascii_digit() || b".,".contains(&it));
         let start = cell.trim_start();
         let is_formula =

@@ -1,4 +1,4 @@
-//! Numbers and times, for people.
+//! Numbers, times and clients' texts, for people.
 
 /// How long `us` microseconds are, in at most two units: `4 s`, `3 min 20 s`, `2 d 4 h`.
 #[must_use]
@@ -46,4 +46,42 @@ pub fn size(bytes: u64) -> String {
 pub fn many(number: u64, thing: &str) -> String {
     let number = count(number);
     if number == "1" { format!("1 {thing}") } else { format!("{number} {thing}s") }
+}
+
+/// `text` without characters that move a terminal's cursor, or hide or reorder text.
+#[must_use]
+pub fn shown(text: &str) -> String {
+    escaped(text, is_unseen)
+}
+
+/// `text` without characters that make the rest of a line read backwards. Line breaks stay.
+#[must_use]
+pub fn in_reading_order(text: &str) -> String {
+    escaped(
+        text,
+        |character| matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'),
+    )
+}
+
+fn escaped(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if needs_escape(character) {
+            escaped.extend(character.escape_unicode());
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
+
+/// Control characters, and invisible ones that affect others.
+#[must_use]
+pub fn is_unseen(character: char) -> bool {
+    character.is_control()
+        || matches!(
+            character,
+            '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
+                | '\u{2060}'..='\u{2069}' | '\u{feff}'
+        )
 }

@@ -40,7 +40,7 @@ pub(crate) fn address(client: &str) -> String {
 pub(crate) fn page(app: App) -> AnyView {
     let query = Memo::new(move |_| {
         let Address { client, language } = app.location.with(|it| read(&it.query));
-        client.map(|client| ReportQuery { client, language })
+        client.map(|client| ReportQuery { client, namespace: None, language })
     });
     let client = Memo::new(move |_| query.get().map(|it| it.client));
     live(move || match client.get() {
@@ -128,15 +128,15 @@ fn share(app: App, query: Memo<ReportQuery>) -> AnyView {
     let (reason, link) = (RwSignal::new(String::new()), RwSignal::new(None));
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        let ReportQuery { client, language } = query.get_untracked();
-        let body = ShareReport { client, language, reason: reason.get_untracked() };
+        let ReportQuery { client, namespace, language } = query.get_untracked();
+        let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
         leptos::task::spawn_local(async move {
             link.try_set(Some(fetch::post::<ReportLink>("/report/links", &body).await));
         });
     };
     let result = move |link: fetch::ApiResult<ReportLink>| {
         match link {
-        Ok(ReportLink { path, expires_at_us }) => view! {
+        Ok(ReportLink { path, expires_at_us, .. }) => view! {
             <div role="status" id="link">
                 {parts::shell_line(app, "Link", move || dom::root() + &path)}
                 <p class="faint">"It needs no account, but its reader must be able to reach this server. It ends on "{parts::utc(expires_at_us)}"."</p>

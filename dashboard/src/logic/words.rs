@@ -148,6 +148,9 @@ pub const fn action(action: Action) -> &'static str {
         Action::ShareReport => "Share report",
         Action::EndSession => "End session",
         Action::ConfirmTokens => "Confirm token",
+        Action::WithdrawProposal => "Withdraw proposal",
+        Action::DeclineProposal => "Decline proposal",
+        Action::RevokeReportLink => "Revoke report link",
     }
 }
 

@@ -52,6 +52,14 @@ pub enum KeysCommand {
     /// Rules with `second_person` need this. To approve many keys, repeat the other operator's command.
     #[command(after_long_help = AFTER)]
     Approve(ApproveArguments),
+
+    /// Decline the change that another operator has proposed for a key
+    #[command(after_long_help = AFTER)]
+    Decline(EndProposalArguments),
+
+    /// Withdraw the change that you have proposed for a key
+    #[command(after_long_help = AFTER)]
+    Withdraw(EndProposalArguments),
 }
 
 /// Which keys, by what they have in common.
@@ -282,6 +290,26 @@ pub struct ApproveArguments {
     /// Which doubts do not count.
     #[command(flatten)]
     pub overrides: Overrides,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+/// The arguments of `keys decline` and `keys withdraw`.
+#[derive(Args, Debug)]
+pub struct EndProposalArguments {
+    /// The key, by one of its names as in `keys show`
+    #[arg(value_name = "KEY")]
+    pub key: String,
+
+    /// Only a key of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Only this proposal, by its id in `keys show`
+    #[arg(long, value_name = "ID")]
+    pub proposal: Option<String>,
 
     /// Why, and where.
     #[command(flatten)]

@@ -82,11 +82,15 @@ pub struct ReportArguments {
     /// The client's name
     pub client: String,
 
+    /// Only its requests in this namespace. A link needs it if several have a client with this name
+    #[arg(long, value_name = "NAME")]
+    pub namespace: Option<String>,
+
     /// The language of the example
     #[arg(long, value_name = "NAME", default_value = "python", value_parser = named::<Language>())]
     pub language: Language,
 
-    /// Print a link instead, which needs no account and ends after a week
+    /// Print a link instead, which needs no account and ends after a week, or with your token
     #[arg(long, requires = "reason")]
     pub link: bool,
 
@@ -201,6 +205,30 @@ pub enum SessionCommand {
     },
 }
 
+/// The commands for links to clients' reports.
+#[derive(Debug, Subcommand)]
+pub enum ReportLinkCommand {
+    /// List the links that work now (their secrets are not shown)
+    #[command(after_long_help = AFTER)]
+    List(ServerArguments),
+
+    /// Revoke a link
+    #[command(after_long_help = AFTER)]
+    Revoke {
+        /// The link's id, or the link itself
+        #[arg(value_name = "ID_OR_LINK")]
+        which: String,
+
+        /// Why, for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+
+        /// The server.
+        #[command(flatten)]
+        server: ServerArguments,
+    },
+}
+
 /// The commands for operators.
 #[derive(Debug, Subcommand)]
 pub enum OperatorCommand {
@@ -227,6 +255,10 @@ pub enum OperatorCommand {
     /// Print what a client got in 90 days and why, as Markdown for its developer
     #[command(after_long_help = AFTER)]
     Report(ReportArguments),
+
+    /// List and revoke the links that `report --link` has created
+    #[command(subcommand, after_long_help = AFTER)]
+    ReportLink(ReportLinkCommand),
 
     /// Show how much of the retry budgets is used, or raise them for a while
     #[command(after_long_help = AFTER)]

@@ -1,8 +1,7 @@
-//! `conflicts` and `report`.
+//! `conflicts`.
 
 use std::cmp::Reverse;
 
-use latchkey_api::clients::{ClientReport, ReportLink, ReportQuery, ShareReport};
 use latchkey_api::statistics::{
     By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole,
 };
@@ -13,8 +12,8 @@ use super::http::Client;
 use super::key_table::short;
 use super::stats::NO_RULE;
 use super::table::Table;
-use super::{address, print, print_json, text};
-use crate::cli::operator::{ReportArguments, WindowArguments};
+use super::{print, print_json, text};
+use crate::cli::operator::WindowArguments;
 
 /// The most keys in the table. JSON has all.
 const KEYS_MAX: usize = 20;
@@ -82,25 +81,4 @@ fn by_client(clients: &[Whole]) -> Table {
         );
     }
     table
-}
-
-pub(super) fn report(arguments: &ReportArguments) -> Result<(), Failure> {
-    let ReportArguments { client, language, reason, server, .. } = arguments;
-    let (api, client, language) = (Client::new(server)?, client.clone(), *language);
-    let Some(reason) = reason.clone() else {
-        return api.show("/report", &ReportQuery { client, language }, |it: ClientReport| {
-            print(&it.markdown)
-        });
-    };
-    let link: ReportLink = api.post("/report/links", &ShareReport { client, language, reason })?;
-    if server.json {
-        print_json(&json!(link).to_string());
-    } else {
-        print(&format!("{}{}\n", address::base(&server.server)?, link.path));
-        crate::say_aside(&format!(
-            "The link needs no account. It ends at {}.\n",
-            text::time(link.expires_at_us)
-        ));
-    }
-    Ok(())
 }

@@ -77,7 +77,7 @@ impl Failure {
         let title = field("title").unwrap_or("Request failed");
         let request = field("request").unwrap_or_default();
         // The server names a command only if it knows a better remedy.
-        let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey token confirm`"));
+        let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey "));
         let remedy = remedy.map(|it| format!(" {it}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));

@@ -150,7 +150,10 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::RaiseBudget
             | Action::ShareReport
             | Action::EndSession
-            | Action::ConfirmTokens,
+            | Action::ConfirmTokens
+            | Action::WithdrawProposal
+            | Action::DeclineProposal
+            | Action::RevokeReportLink,
         ) => "done",
     }
 }

@@ -3,7 +3,6 @@
 use latchkey_api::Named as _;
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
 use latchkey_api::operations::Proposal;
-use sha2::{Digest as _, Sha256};
 
 use super::table::{Table, fields};
 use super::text;
@@ -42,11 +41,13 @@ pub(super) fn all(detail: &KeyDetail) -> String {
     output
 }
 
-/// Names all that a proposal says. It is long enough that its author cannot make two with one id.
+/// The proposal's id. Servers of 0.3.0 send none.
 pub(super) fn proposal_id(proposal: &Proposal) -> String {
-    // Texts and numbers serialise.
-    let digest = Sha256::digest(serde_json::to_vec(proposal).unwrap_or_default());
-    latchkey_core::hex::encode(&digest[..16])
+    if proposal.id.is_empty() {
+        latchkey_admin_api::proposal_id(proposal)
+    } else {
+        proposal.id.clone()
+    }
 }
 
 fn facts(detail: &KeyDetail) -> String {

@@ -4,7 +4,7 @@
 //! Creating and revoking leave an entry in the audit log.
 
 use latchkey_api::Named as _;
-use latchkey_api::access::{Role, TokenInfo, TokenList};
+use latchkey_api::access::{Role, TokenInfo, TokenList, TokenWarning};
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_state::{Driver, StoreError};
 use serde::Serialize;
@@ -22,6 +22,21 @@ use latchkey_admin_api::{
 /// What to do about tokens [in doubt](in_doubt).
 pub(super) const IN_DOUBT: &str = "The store may have lost that you revoked a token, so servers reject those from before \
     the loss. Revoke it again with `latchkey token revoke ID`, then run `latchkey token confirm`.";
+
+/// What to do about the warnings of `token list`.
+const ADVICE: [(TokenWarning, &str); 3] = [
+    (TokenWarning::NoSecret, "the token cannot resolve keys or open responses. Create a new one."),
+    (
+        TokenWarning::UnknownSecret,
+        "the token cannot resolve keys or open responses. Give a server the old secret after the new \
+         one, or create a new token.",
+    ),
+    (
+        TokenWarning::OlderSecret,
+        "keep that secret until this warning is gone. A server that has the new secret first signs the \
+         token again within ten seconds.",
+    ),
+];
 
 /// A new token, for programs.
 #[derive(Serialize)]
@@ -89,27 +104,42 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
 
 async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
     let (opened, location) = store::open(arguments, store::Absent::Tell).await?;
-    let tokens = all(&opened).await?;
+    // Without the secret, the list only lacks its warnings about signatures.
+    let secrets =
+        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables());
+    let signer = secrets.unwrap_or_default().signer().await;
+    let tokens = listed(&opened, &signer).await?;
     if arguments.json {
         print_json(&serde_json::to_string(&TokenList { tokens }).unwrap_or_default());
         return Ok(());
     }
-    let mut table =
-        Table::new(&["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES", "NAMESPACES"]);
-    for token in tokens {
-        let (bodies, role) = (text::yes_no(token.may_see_bodies), token.role.name().to_owned());
-        let (created, expires) = (text::time(token.created_at_us), expiry(&token));
-        table.add([
-            token.id,
-            token.name,
-            role,
-            bodies,
-            created,
-            expires,
+    let mut head = vec!["ID", "NAME", "ROLE", "BODIES", "CREATED", "EXPIRES", "NAMESPACES"];
+    let has_warnings = tokens.iter().any(|token| token.warning.is_some());
+    if has_warnings {
+        head.push("WARNING");
+    }
+    let mut table = Table::new(&head);
+    for token in &tokens {
+        let mut cells = vec![
+            token.id.clone(),
+            token.name.clone(),
+            token.role.name().to_owned(),
+            text::yes_no(token.may_see_bodies),
+            text::time(token.created_at_us),
+            expiry(token),
             text::namespaces(&token.namespaces),
-        ]);
+        ];
+        if has_warnings {
+            cells.push(warning(token));
+        }
+        table.add(cells);
     }
     table.print(&format!("No tokens in {location}.\n"));
+    for (warning, advice) in ADVICE {
+        if tokens.iter().any(|token| token.warning == Some(warning)) {
+            crate::say_aside(&format!("{}: {advice}\n", warning.label()));
+        }
+    }
     if !in_doubt(&opened).await?.is_empty() {
         crate::say_aside(&format!("{IN_DOUBT}\n"));
     }
@@ -169,6 +199,7 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
         namespaces: Vec::new(),
         created_at_us: 0,
         expires_at_us: None,
+        warning: None,
     });
     audit(&opened, &log, Action::RevokeToken, &info).await.map_err(|error| {
         Failure::Unreachable(format!("Token {id} is revoked, but not in the audit log: {error}."))
@@ -185,10 +216,15 @@ async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
 
 /// All tokens that can be read.
 pub(super) async fn all(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
+    listed(driver, &Signer::default()).await
+}
+
+/// The same, with warnings about signatures if `signer` has a secret.
+async fn listed(driver: &Driver, signer: &Signer) -> Result<Vec<TokenInfo>, Failure> {
     let mut all = Vec::new();
     for (id, text) in token_texts(driver).await.map_err(unavailable)? {
-        match parse_token(&id, &text, &Signer::default()) {
-            Ok(token) => all.push(token.info),
+        match parse_token(&id, &text, signer) {
+            Ok(token) => all.push(token.listed(signer, driver.moment().now)),
             Err(error) => crate::say_aside(&format!(
                 "Token {} is damaged, and servers reject it: {error}.\n",
                 text::shown(&id)
@@ -215,6 +251,14 @@ async fn audit(
 
 fn expiry(token: &TokenInfo) -> String {
     token.expires_at_us.map_or_else(|| "never".to_owned(), text::time)
+}
+
+fn warning(token: &TokenInfo) -> String {
+    match token.warning {
+        Some(TokenWarning::Expired) => format!("Expired on {}", expiry(token)),
+        Some(warning) => warning.label().to_owned(),
+        None => String::new(),
+    }
 }
 
 /// What a token's bearer may do, in words.

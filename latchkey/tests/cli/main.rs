@@ -3,6 +3,7 @@
 mod deprecated;
 mod night;
 mod refusals;
+mod rights;
 mod settle;
 mod tokens;
 mod world;

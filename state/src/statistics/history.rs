@@ -72,6 +72,10 @@ impl Histories {
         all
     }
 
+    pub(super) fn namespaces(self) -> Vec<String> {
+        self.0.into_keys().collect()
+    }
+
     fn of(&mut self, namespace: &str) -> Option<&mut History> {
         if !self.0.contains_key(namespace) && self.0.len() < NAMESPACES_MAX {
             self.0.insert(namespace.to_owned(), History::default());

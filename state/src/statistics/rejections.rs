@@ -93,6 +93,18 @@ impl Rejections {
         self.keys.read(driver, &key.0).await
     }
 
+    /// The namespaces that have a client with this name, sorted.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn namespaces_of_client(
+        &self,
+        driver: &Driver,
+        client: &str,
+    ) -> Result<Vec<String>, StoreError> {
+        Ok(self.clients.read(driver, client.as_bytes()).await?.namespaces())
+    }
+
     /// What a client got in the namespaces that are `wanted`.
     ///
     /// # Errors

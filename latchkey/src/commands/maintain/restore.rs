@@ -101,7 +101,7 @@ pub(super) async fn restore(
     report.revoked_tokens =
         removed.into_iter().filter(|it| it.action == Action::RevokeToken).collect();
     report.restored_tokens = tokens::all(&driver).await?;
-    report.restored_tokens.retain(|it| !tokens_before.contains(it));
+    report.restored_tokens.retain(|it| tokens_before.iter().all(|before| before.id != it.id));
     report.tokens_need_confirmation = !tokens::in_doubt(&driver).await?.is_empty();
     super::report(arguments.json, &json!(report), &(text + &report.text()));
     Ok(())

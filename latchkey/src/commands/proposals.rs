@@ -1,0 +1,52 @@
+//! `keys withdraw` and `keys decline`.
+
+use latchkey_api::operations::{EndProposal, Proposal};
+use serde_json::json;
+
+use super::failure::Failure;
+use super::http::Client;
+use super::{find, print, print_json, show, terminal};
+use crate::cli::keys::{EndProposalArguments, Filters, Which};
+
+pub(super) fn withdraw(arguments: &EndProposalArguments) -> Result<(), Failure> {
+    end(arguments, "withdraw", "Withdrawn")
+}
+
+pub(super) fn decline(arguments: &EndProposalArguments) -> Result<(), Failure> {
+    end(arguments, "decline", "Declined")
+}
+
+/// `verb` is the last part of the API's path, and `done` is what the command prints afterwards.
+fn end(arguments: &EndProposalArguments, verb: &str, done: &str) -> Result<(), Failure> {
+    let EndProposalArguments { key, client, proposal: wanted_id, change } = arguments;
+    terminal::check(change)?;
+    let api = Client::new(&change.server)?;
+    let filters = Filters { client: client.clone(), ..Filters::default() };
+    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
+    let (mut keys, _) = find::selected(&api, &which)?;
+    let identity = keys.pop().map(|key| key.identity).unwrap_or_default();
+    let detail = find::detail(&api, &identity, None)?.body;
+    let Some(waiting) = &detail.proposal else {
+        let why = "No change of this key waits for approval. It may have been approved: check `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    };
+    let id = show::proposal_id(waiting);
+    if wanted_id.as_ref().is_some_and(|wanted_id| *wanted_id != id) {
+        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    }
+    crate::say_aside(&format!(
+        "{}\nYou {verb} this proposal. The key stays as it is.\n",
+        show::all(&detail)
+    ));
+    let reason = terminal::reason(change)?;
+    terminal::confirm(change)?;
+    let path = format!("/keys/{identity}/proposal/{verb}");
+    let ended: Proposal = api.post(&path, &EndProposal { proposal: id, reason })?;
+    if change.server.json {
+        print_json(&json!(ended).to_string());
+    } else {
+        print(&format!("{done}. The key was not changed.\n"));
+    }
+    Ok(())
+}
