@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{Identity, framed_digest};
+use crate::operation::Seen;
 use crate::record::{CompletedBy, Record, State, Subject};
 use crate::time::StoreTime;
 
@@ -100,6 +101,9 @@ pub struct LabelledKey {
     pub revision: u64,
     /// Until when the key needs the history, in µs.
     pub until_us: u64,
+    /// Whether the key is a [stranger's](crate::strangers), and leaves the history if it is dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_dropped: bool,
 }
 
 impl LabelledKey {
@@ -126,6 +130,7 @@ impl LabelledKey {
             fence: record.fence.0,
             revision: record.revision,
             until_us: until.0,
+            may_be_dropped: record.may_be_dropped(),
         }
     }
 }
@@ -138,6 +143,9 @@ pub struct LabelHistory {
     /// Set if the label has had more keys than that: until when any of them needs the history, in µs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflows_until_us: Option<u64>,
+    /// Whether all notes that the full history has left out were about keys that may be dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overflows_by_strangers: bool,
 }
 
 impl LabelHistory {
@@ -151,7 +159,9 @@ impl LabelHistory {
             if is_too_short {
                 *until_us = note.until_us.saturating_add(MARGIN_US);
             }
-            return is_too_short;
+            let becomes_lasting = self.overflows_by_strangers && !note.may_be_dropped;
+            self.overflows_by_strangers &= note.may_be_dropped;
+            return is_too_short || becomes_lasting;
         }
         if let Some(known) = self.keys.iter_mut().find(|key| key.identity == note.identity) {
             let is_later = (note.fence, note.revision) > (known.fence, known.revision);
@@ -160,10 +170,37 @@ impl LabelHistory {
             }
             return is_later;
         }
+        // The claim has added the key, so the key was dropped while this note waited.
+        if note.may_be_dropped && note.standing != Standing::Running {
+            return false;
+        }
         if self.keys.len() < KEYS_MAX {
             self.keys.push(note.clone());
         } else {
             self.overflows_until_us = Some(note.until_us.saturating_add(MARGIN_US));
+            self.overflows_by_strangers = note.may_be_dropped;
+        }
+        true
+    }
+
+    /// Takes out a stranger's key that is gone, unless the history knows of it after `last_seen`. Returns
+    /// whether the history has changed.
+    pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
+        // Such a history may have left out that this key has succeeded.
+        if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
+            return false;
+        }
+        let (identity, count_before) = (identity.to_hex(), self.keys.len());
+        self.keys.retain(|key| {
+            let is_later = (key.fence, key.revision) > (last_seen.fence.0, last_seen.revision);
+            key.identity != identity || is_later
+        });
+        if self.keys.len() == count_before {
+            return false;
+        }
+        if !self.keys.iter().any(|key| key.may_be_dropped) {
+            self.overflows_until_us = None;
+            self.overflows_by_strangers = false;
         }
         true
     }

@@ -9,6 +9,7 @@
 //!   [`seal`] encrypts its outcome.
 //! * [`doubt`] says what speaks against an operator's decision, and [`label`] remembers an order's keys for it.
 //! * [`budget`] limits retries, and [`stamp`] shows whether a store has lost data.
+//! * [`strangers`] limits what requests without authentication leave in the store.
 //! * [`observe`] says what a rule that only observes would have done.
 //! * [`classify`] finds the outcome in an upstream's response, and [`headers`] what of it is
 //!   stored.
@@ -45,6 +46,7 @@ pub mod record;
 pub mod redirect;
 pub mod retry_after;
 pub mod stamp;
+pub mod strangers;
 pub mod time;
 pub mod transition;
 pub mod wire;

@@ -16,6 +16,7 @@
 use crate::fingerprint::Candidate;
 use crate::identity::{Identity, framed_digest};
 use crate::listening::Listening;
+use crate::strangers::Strangers;
 use crate::time::StoreTime;
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
@@ -62,6 +63,8 @@ pub struct Terms {
     pub ttl_us: u64,
     /// The same for a record that is held, or lost under hold, in µs.
     pub held_ttl_us: u64,
+    /// `None` if the client is authenticated. One claim without it is enough.
+    pub strangers: Option<Strangers>,
     /// Whether the upstream gets the derived key. The record keeps the first claim's. Older ones have none.
     pub derives_key: Option<bool>,
     /// Whether two operators have to agree on a change. One claim that asks for it is enough.
@@ -373,6 +376,9 @@ impl Record {
     /// When retention ends and the key is absent again.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
+        if let Some(early) = self.refusal_expires_at() {
+            return early.min(self.changed_at.plus(self.terms.ttl_us));
+        }
         match &self.state {
             State::InProgress { lease_until, .. } => match self.terms.on_ambiguous {
                 OnAmbiguous::Reexecute => lease_until.plus(self.terms.ttl_us),

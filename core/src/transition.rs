@@ -30,6 +30,7 @@
 //! The store checks `void_after`. Budgets are in [`crate::budget`].
 
 mod claim;
+mod forgery;
 mod handover;
 mod late;
 pub mod names;

@@ -43,6 +43,7 @@ mod keeper;
 mod losses;
 mod metrics;
 mod routes;
+mod strangers;
 mod timeouts;
 
 #[cfg(test)]
@@ -278,6 +279,7 @@ impl Server {
             tasks.spawn_on(files::tokens(file, endpoint.clone()), others);
         }
         tasks.spawn_on(keeper::sweep(driver.clone(), config.audit_retention), others);
+        tasks.spawn_on(strangers::trim(driver.clone()), others);
         tasks.spawn_on(keeper::revoked(driver.clone()), others);
         tasks.spawn_on(keeper::deposit(endpoint.clone()), others);
         tasks.spawn_on(keeper::flush(endpoint.clone()), others);

@@ -452,12 +452,13 @@ impl Plan {
         let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes, rule));
         let delivery = self.with_parts(&body, Delivery::of);
         let has_payment = self.headers.iter().any(|(name, _)| is_payment(name));
+        let terms = rule.terms_for(&subject.client);
         let claim = Claim {
             execution,
             deliveries: secrets.iter().map(|secret| delivery.signed(secret)).collect(),
             candidates: digests.candidates(&identity, secrets),
             previous: subjects.collect(),
-            terms: rule.terms,
+            terms,
             subject,
             gateway: gateway.to_owned(),
             budget: rule.retry.budget,

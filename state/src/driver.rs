@@ -26,6 +26,7 @@ mod revoked;
 mod space;
 mod stamps;
 mod stored;
+mod strangers;
 mod successes;
 mod sweep;
 
@@ -44,6 +45,7 @@ pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
 pub use index::Indexed;
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
+pub use strangers::DroppedKeys;
 pub use successes::PastSuccess;
 pub use sweep::Swept;
 pub(crate) use {entries::value as text_value, log::name as log_name, stored::kept};
@@ -73,6 +75,7 @@ pub struct Driver {
     accounts: accounts::Accounts,
     index: index::Index,
     label_notes: labels::UnwrittenNotes,
+    leftovers: strangers::Leftovers,
     proven: space::Proven,
     revoked: revoked::Revoked,
 }
@@ -132,6 +135,7 @@ impl Driver {
             accounts: accounts::Accounts::default(),
             index: index::Index::default(),
             label_notes: labels::UnwrittenNotes::default(),
+            leftovers: strangers::Leftovers::default(),
             proven: space::Proven::default(),
             revoked: revoked::Revoked::default(),
         }

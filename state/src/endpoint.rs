@@ -206,12 +206,13 @@ impl Endpoint {
         let flushed = tokio::join!(
             driver.flush_index(),
             driver.flush_labels(),
+            driver.flush_strangers(),
             statistics.flush(driver),
             statistics.rejections().flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.exchange(),
         );
-        <[_; 6]>::from(flushed).into_iter().collect()
+        <[_; 7]>::from(flushed).into_iter().collect()
     }
 
     fn tokens(&self) -> Tokens {

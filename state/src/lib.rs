@@ -8,6 +8,7 @@
 // They panic when the output is closed or its disk is full. Use `tracing`.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
+mod allowances;
 pub mod budgets;
 pub mod clock;
 pub mod driver;

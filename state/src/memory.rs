@@ -33,6 +33,12 @@ impl MemoryStore {
         Self { clock, inner: Mutex::default() }
     }
 
+    /// How many entries `collection` has, also expired ones.
+    #[must_use]
+    pub fn entry_count(&self, collection: Collection) -> usize {
+        self.inner().entries.keys().filter(|(of, _)| *of == collection).count()
+    }
+
     fn inner(&self) -> MutexGuard<'_, Inner> {
         // Nothing panics between two changes of one write, so a poisoned lock does no harm.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)

@@ -11,12 +11,14 @@ use latchkey_core::identity::Identity;
 use latchkey_core::mark::Stored;
 use latchkey_core::observe::{Comparison, PastRun, by_content, compare, kept_us, mark};
 use latchkey_core::record::Record;
+use latchkey_core::strangers::observed_runs_max;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 use sha2::{Digest as _, Sha256};
 
 pub use list::{LISTED_MAX, Listed, What};
 
+use crate::allowances::{Allowances, Share};
 use crate::driver::Text;
 use crate::pending::Pending;
 use crate::statistics::{Statistic, Statistics, seconds};
@@ -24,7 +26,10 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// What rules would have done.
 #[derive(Debug, Default)]
-pub struct Observations(Pending<list::List>);
+pub struct Observations {
+    findings: Pending<list::List>,
+    strangers_runs: Allowances,
+}
 
 /// The reports of a gateway.
 #[derive(Debug)]
@@ -42,11 +47,18 @@ impl Observations {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
-        Ok(self.0.read(driver, &[]).await?.list())
+        Ok(self.findings.read(driver, &[]).await?.list())
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
-        self.0.flush(driver, is_last).await
+        self.findings.flush(driver, is_last).await
+    }
+
+    /// Whether the store may keep `run`. Unconfirmed runs of strangers have a limit.
+    fn may_store(&self, namespace: &str, run: &Observation, now: StoreTime) -> bool {
+        let share = Share { namespace, rule: &run.rule, lifetime_us: kept_us(run) };
+        observed_runs_max(run)
+            .is_none_or(|most| self.strangers_runs.admit(share, &run.name, most, now))
     }
 
     pub(crate) async fn note(
@@ -59,7 +71,7 @@ impl Observations {
         let now = driver.moment().now;
         let found = |it: &Observation, what: What, ids: [&str; 2]| {
             statistics.add(seconds(now), [&namespace, &it.rule, &it.client], what.statistic(), 1);
-            self.0.add(&[], now, |list| list.add(now, what, (&namespace, it), ids));
+            self.findings.add(&[], now, |list| list.add(now, what, (&namespace, it), ids));
         };
         let mut requests = BTreeMap::<Name, Vec<Observation>>::new();
         for it in observations {
@@ -72,7 +84,7 @@ impl Observations {
             if !it.rejected.is_empty() {
                 found(&it, What::Rejected, ["", &it.request_id]);
             }
-            if it.ran && !it.name.is_empty() {
+            if it.ran && !it.name.is_empty() && self.may_store(&namespace, &it, now) {
                 for it in by_content(&it).into_iter().chain([it]) {
                     requests.entry(name(&namespace, &it.name)).or_default().push(it);
                 }

@@ -187,6 +187,8 @@ pub enum Collection {
     Proposals,
     /// The keys that have had each label.
     Labels,
+    /// The order in which the keys of strangers are dropped.
+    Strangers,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -293,7 +295,7 @@ impl StoreError {
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -314,6 +316,7 @@ impl Collection {
         Self::Chain,
         Self::Proposals,
         Self::Labels,
+        Self::Strangers,
     ];
 
     /// The name in stores.
@@ -340,6 +343,7 @@ impl Collection {
             Self::Chain => "chain",
             Self::Proposals => "proposals",
             Self::Labels => "labels",
+            Self::Strangers => "strangers",
         }
     }
 

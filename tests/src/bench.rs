@@ -14,6 +14,7 @@ mod report;
 mod scale;
 mod site;
 mod store;
+mod strangers;
 
 use std::path::Path;
 use std::time::Duration;
@@ -27,6 +28,7 @@ pub use report::Report;
 pub use scale::{ScalePlan, scale};
 use site::Site;
 pub use store::{Filler, StorePlan, StoreReport, store};
+pub use strangers::{StrangersPlan, strangers};
 
 /// The longest warm-up of a load, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);

@@ -297,6 +297,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             lease_us: LEASE_US,
             ttl_us: 3_600 * SECOND_US,
             held_ttl_us: 7_200 * SECOND_US,
+            strangers: None,
             derives_key: None,
             second_person: false,
             label_repeats: false,

@@ -29,6 +29,10 @@ pub struct Rule {
     pub label: Vec<Part>,
     /// How the client is named.
     pub client: ClientRule,
+    /// Whether anyone can send its requests. `None` if [`Self::terms_for`] judges by `client`.
+    pub open_to_strangers: Option<bool>,
+    /// How many unconfirmed keys of strangers it keeps, of each kind.
+    pub stranger_keys_max: u32,
     /// How requests are compared: the preferred recipe, then others that are still recognised.
     pub fingerprints: Vec<Recipe>,
     /// Headers that select an account. They count in addition to those of each recipe, except for
@@ -38,7 +42,7 @@ pub struct Rule {
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
-    /// The terms of its records.
+    /// The terms of its records. [`Self::terms_for`] adds those for strangers.
     pub terms: Terms,
     /// What a duplicate of a running request gets.
     pub on_conflict: OnConflict,

@@ -9,6 +9,7 @@ use crate::listening::Listening;
 use crate::mark::MarkKind;
 use crate::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use crate::record::{ExecutionId, Fence, History, Record, State, Subject, Terms, Trail};
+use crate::strangers::Strangers;
 use crate::time::StoreTime;
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
@@ -40,10 +41,22 @@ fn different(record: Record, claim: &Claim, env: &Env) -> Step {
             return step;
         }
         step.reply
+    } else if refusal == Reply::Refused(Verdict::Mismatch) && record.may_be_forgery_of(claim) {
+        // The event waits for a running forgery, like a duplicate.
+        return decide_for_other_delivery(record, env);
     } else {
         refusal
     };
     Step::unchanged(Some(record), reply)
+}
+
+/// The reply to an event whose key has another fingerprint, and cannot pass to it now.
+fn decide_for_other_delivery(record: Record, env: &Env) -> Step {
+    let is_running = matches!(record.state, State::InProgress { .. });
+    if is_running && lease_left_us(&record, env) == 0 && record.holds_on_ambiguous() {
+        return hold(record, None, true, env);
+    }
+    refused(record, env)
 }
 
 /// Different fingerprints prove a different request only if they were made in the same way.
@@ -236,6 +249,9 @@ fn again(
     record.sent = record.sent.saturating_add(1);
     // The record keeps its strictness. The latest claim sets the durations.
     record.terms.lease_us = claim.terms.lease_us;
+    if let (Some(stored), Some(claimed)) = (&mut record.terms.strangers, claim.terms.strangers) {
+        stored.keys_max = claimed.keys_max;
+    }
     // Another rule must not shorten the retention of a redirect.
     let least_us = if record.hops().is_empty() { 0 } else { record.terms.ttl_us };
     record.terms.ttl_us = claim.terms.ttl_us.max(least_us);
@@ -252,6 +268,12 @@ fn payers(record: &Record, budget: Budget) -> Budget {
         // Each release allows one attempt, so operators limit these and not the budget.
         State::Retryable { released: true, .. } => Budget::default(),
         _ if record.invites() => Budget::default(),
+        // If only forgeries were refused so far, this is the real event's first delivery.
+        State::Retryable { last_status: Some(_), unknown: false, .. }
+            if record.terms.allows_forged_events() && !record.may_have_acted() =>
+        {
+            Budget::default()
+        }
         // The last attempt was never sent, which is not the client's fault. The rule's budget still
         // protects a service that has just come back.
         State::Retryable { last_status: None, unknown: false, .. } => {
@@ -282,6 +304,7 @@ fn tighten(record: &mut Record, terms: &Terms, env: &Env) -> bool {
     let strictest = Terms {
         on_ambiguous: record.terms.on_ambiguous.max(terms.on_ambiguous),
         attempts_max: record.terms.attempts_max.min(terms.attempts_max),
+        strangers: Strangers::strictest(record.terms.strangers, terms.strangers),
         second_person: record.terms.second_person || terms.second_person,
         ..record.terms
     };

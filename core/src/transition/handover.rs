@@ -1,6 +1,6 @@
 //! When a key passes to a different request: it is free, or the request follows its redirect.
 
-use super::{Env, Safeguard};
+use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{Claim, Verdict};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
@@ -13,6 +13,7 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     let trail = record.trail.as_ref()?;
     let has_claimed = record.execution == claim.execution || record.history.has(&claim.execution);
     let may_pass = match &record.state {
+        _ if record.may_be_forgery_of(claim) => forgery::gives_way(record, env),
         State::Retryable { unknown: false, .. } => {
             !record.may_have_acted() || !env.holds(Safeguard::EffectsRemembered)
         }
@@ -91,7 +92,7 @@ impl Record {
     }
 
     /// Whether an attempt may have had an effect, apart from what the state says.
-    pub(super) fn may_have_acted(&self) -> bool {
+    pub(crate) fn may_have_acted(&self) -> bool {
         self.trail.as_ref().is_none_or(|trail| trail.may_have_acted)
             || self.history.iter().any(|past| past.suspected)
     }

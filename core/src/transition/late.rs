@@ -5,7 +5,7 @@
 //! counts: "declined" for attempt 1 says nothing about attempt 2, but "paid" is true in any case.
 
 use super::settle::{self, fenced, owns};
-use super::{Env, Safeguard, Step};
+use super::{Env, Safeguard, Step, forgery};
 use crate::counter::Counts;
 use crate::operation::{Fail, FailKind, Reply, Ticket};
 use crate::record::{Record, Sealed, State};
@@ -20,6 +20,9 @@ pub(super) fn complete(
     let was_listening = record.listening.end(ticket.fence);
     let is_latest = owns(&record, ticket.execution, Some(ticket.fence));
     let is_success = (200..300).contains(&outcome.status);
+    if is_success {
+        forgery::give_back(&mut record, ticket);
+    }
     let mut step = if is_latest || is_success {
         settle::complete(Some(record), ticket, outcome, env)
     } else {

@@ -12,6 +12,13 @@ use crate::time::StoreTime;
 /// Retention begins when the execution ends.
 const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 
+/// How long claims of strangers rely on a mark without writing it again. So a server may delete a mark
+/// that has stayed the same for [`STRANGERS_MARK_REST_US`] and has no record: no claim is under way.
+const STRANGERS_SPARE_US: u64 = 1_000_000;
+
+/// See [`reserve_for_stranger`]. A claim is void before it has rested.
+pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + super::REST_US;
+
 /// Where a claim belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
@@ -37,6 +44,19 @@ pub fn reserve(
     };
     // Longer than needed, so that most retries write nothing.
     Some(Mark { until: needed.plus(EXECUTION_US), kind: MarkKind::Moved(to) })
+}
+
+/// Like [`reserve`], for a key that may be dropped early. Nearly every claim writes the mark again,
+/// which keeps a server from deleting it just before the claim creates its record.
+#[must_use]
+pub fn reserve_for_stranger(
+    found: Option<&Stored>,
+    home: Identity,
+    ttl_us: u64,
+    now: StoreTime,
+) -> Option<Mark> {
+    let until = now.plus(ttl_us).plus(EXECUTION_US).plus(STRANGERS_SPARE_US);
+    reserve(found, home, ttl_us, now).map(|mark| Mark { until, ..mark })
 }
 
 /// Chooses among a claim's names, its own first. All orders of the names lead to the same record.

@@ -17,6 +17,7 @@ use crate::operation::{
     Verdict,
 };
 use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Subject, Terms};
+use crate::strangers::{KEYS_MAX_LIMIT, Strangers};
 use crate::time::StoreTime;
 
 // === operations ===
@@ -249,9 +250,22 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         lease_us: terms.lease_us,
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
+        strangers: terms.strangers.map(Into::into),
         derives_key: terms.derives_key,
         second_person: terms.second_person,
         label_repeats: terms.label_repeats,
+    }
+}
+
+impl From<Strangers> for wire::Strangers {
+    fn from(Strangers { keys_max, is_certain, are_events }: Strangers) -> Self {
+        Self { keys_max, is_certain, are_events }
+    }
+}
+
+impl From<wire::Strangers> for Strangers {
+    fn from(wire::Strangers { keys_max, is_certain, are_events }: wire::Strangers) -> Self {
+        Self { keys_max: keys_max.clamp(1, KEYS_MAX_LIMIT), is_certain, are_events }
     }
 }
 
@@ -286,6 +300,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
         lease_us: terms.lease_us,
         ttl_us: terms.ttl_us,
         held_ttl_us: terms.held_ttl_us,
+        strangers: terms.strangers.map(Into::into),
         derives_key: terms.derives_key,
         second_person: terms.second_person,
         label_repeats: terms.label_repeats,

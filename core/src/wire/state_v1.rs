@@ -113,6 +113,9 @@ pub struct Observation {
     /// The id that the sender of a refused event shows. Empty if it is unknown.
     #[prost(string, tag = "15")]
     pub event_id: ::prost::alloc::string::String,
+    /// As in `Terms`.
+    #[prost(message, optional, tag = "16")]
+    pub strangers: ::core::option::Option<Strangers>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
@@ -273,6 +276,22 @@ pub struct Terms {
     /// Whether different operations have the same label on purpose.
     #[prost(bool, tag = "8")]
     pub label_repeats: bool,
+    /// Absent if the client is authenticated. Older servers drop it, and keep such keys like others.
+    #[prost(message, optional, tag = "9")]
+    pub strangers: ::core::option::Option<Strangers>,
+}
+/// The terms for requests that may come from anyone.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Strangers {
+    /// How many unconfirmed keys of each kind the rule keeps.
+    #[prost(uint32, tag = "1")]
+    pub keys_max: u32,
+    /// Whether the rule surely has no authentication.
+    #[prost(bool, tag = "2")]
+    pub is_certain: bool,
+    /// Whether the requests are events.
+    #[prost(bool, tag = "3")]
+    pub are_events: bool,
 }
 /// How operators identify a key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

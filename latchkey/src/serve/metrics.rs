@@ -99,6 +99,12 @@ const DUPLICATES: Family =
 const HELD_KEYS: Family =
     Family("latchkey_held_keys", "gauge", "Keys that need a decision, by rule.");
 
+const DROPPED_KEYS: Family = Family(
+    "latchkey_stranger_keys_dropped_total",
+    "counter",
+    "Keys that this server dropped at `stranger_keys_max`, by rule and kind: `refused`, `failed` or `held`.",
+);
+
 const REFUSED_EVENTS: Family = Family(
     "latchkey_refused_events_total",
     "counter",
@@ -216,6 +222,11 @@ impl Metrics {
         text.family(&DUPLICATES);
         for (rule, counts) in &rules {
             text.sample(&DUPLICATES, &[("rule", rule)], counts.duplicates);
+        }
+        text.family(&DROPPED_KEYS);
+        for dropped in self.driver.dropped_stranger_keys() {
+            let labels = [("rule", dropped.rule.as_str()), ("kind", dropped.leftover.name())];
+            text.sample(&DROPPED_KEYS, &labels, dropped.count);
         }
     }
 }

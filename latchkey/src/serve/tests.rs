@@ -161,6 +161,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_claims_total counter
     # TYPE latchkey_unknown_results_total counter
     # TYPE latchkey_duplicates_total counter
+    # TYPE latchkey_stranger_keys_dropped_total counter
     # TYPE latchkey_expiry_timestamp_seconds gauge
     # TYPE latchkey_restored_total counter
     # TYPE latchkey_suspected_duplicates_total counter

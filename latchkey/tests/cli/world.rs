@@ -137,6 +137,7 @@ fn claim(key: &str) -> Claim {
             lease_us: HOUR_US,
             ttl_us: HOUR_US,
             held_ttl_us: HOUR_US,
+            strangers: None,
             derives_key: None,
             second_person: false,
             label_repeats: false,

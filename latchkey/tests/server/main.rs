@@ -43,6 +43,7 @@ fn claim(execution: u8) -> Vec<u8> {
             lease_us: 3_600_000_000,
             ttl_us: 3_600_000_000,
             held_ttl_us: 3_600_000_000,
+            strangers: None,
             derives_key: None,
             second_person: false,
             label_repeats: false,

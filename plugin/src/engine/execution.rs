@@ -350,6 +350,9 @@ impl Execution {
 
     fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
         let ticket = self.ticket.as_ref();
+        // A forgery must not make the real event wait. Its own sender still gets `Retry-After`.
+        let retry_after_us =
+            if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
         Fail {
             execution: self.claim.execution,
             fence: ticket.map(|ticket| ticket.fence),

@@ -82,6 +82,7 @@ impl Execution {
             }
         };
         let meaning = meaning(origin, &classified, on_ambiguous, &rule.statuses);
+        let meaning = self.claim.terms.meaning(meaning, classified.status);
         let (status, headers, body) = match answer {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),

@@ -104,13 +104,13 @@ impl Engine {
                     return self.forged(id, now_us, out);
                 };
                 if let Stage::Waiting { .. } = execution.stage {
-                    self.tell_all(id, verdict, out);
+                    self.tell_all(id, verdict, now_us, out);
                 } else {
                     execution.tell_verdict(verdict, rule, out);
                 }
             }
             Reply::Unpaid(_) if !execution.is_unpaid => execution.is_unpaid = true,
-            Reply::ClaimAgain(detour) => self.claim_again(id, detour, out),
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
             Reply::Void | Reply::Unpaid(_) => self.voided(id, now_us),
             // This is not a reply to the claim, so its result is still unknown.
             Reply::Claimed(_)
@@ -126,7 +126,7 @@ impl Engine {
     }
 
     /// The next call has the changed claim. The client's patience limits how often.
-    fn claim_again(&mut self, id: u64, detour: Detour, out: &mut Vec<Command>) {
+    fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         match &mut execution.stage {
@@ -144,8 +144,13 @@ impl Engine {
                     None => execution.tell_verdict(Verdict::RuleChanged, rule, out),
                 }
             }
+            Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
+                self.claim_anew(id, now_us);
+            }
             // The record that they wait for is no longer there.
-            Stage::Waiting { .. } => self.tell_all(id, Verdict::RetryLater { after_us: 0 }, out),
+            Stage::Waiting { .. } => {
+                self.tell_all(id, Verdict::RetryLater { after_us: 0 }, now_us, out);
+            }
             Stage::Executing
             | Stage::Settling { .. }
             | Stage::Listening

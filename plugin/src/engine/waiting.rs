@@ -13,6 +13,10 @@
 //!
 //! A duplicate only waits if its fingerprint is the same: the store has compared it, or it was
 //! compared with one that the store has compared.
+//!
+//! Events that anyone can forge are the exception to both rules. A failure may be a forgery's, so the
+//! leader claims the key and runs. And deliveries with different fingerprints wait in one line, but
+//! each gets only the response for its own fingerprint.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -90,7 +94,9 @@ impl Engine {
             return self.pause(id, now_us);
         }
         let mismatched = self.waits.by_key.get(&execution.identity).is_some_and(|wait| {
-            wait.rule != execution.rule || Some(&wait.fingerprint) != execution.fingerprint()
+            let may_differ = execution.claim.terms.allows_forged_events();
+            wait.rule != execution.rule
+                || !may_differ && Some(&wait.fingerprint) != execution.fingerprint()
         });
         let print = execution.fingerprint().cloned();
         let (false, false, Some(fingerprint)) = (full, mismatched, print) else {
@@ -146,6 +152,23 @@ impl Engine {
         }
     }
 
+    /// An event stops waiting and claims like a new request, because a forgery has changed the record.
+    pub(super) fn claim_anew(&mut self, id: u64, now_us: u64) {
+        self.leave(id, now_us);
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        execution.stage = match std::mem::replace(&mut execution.stage, Stage::Gone) {
+            Stage::Waiting { until_us, request, .. } => {
+                Stage::Claiming { give_up_us: until_us, request }
+            }
+            stage @ (Stage::Claiming { .. }
+            | Stage::Executing
+            | Stage::Settling { .. }
+            | Stage::Listening
+            | Stage::Abandoning
+            | Stage::Gone) => stage,
+        };
+    }
+
     /// The client of a waiter has gone.
     pub(super) fn waiter_gone(&mut self, id: u64, now_us: u64) {
         self.leave(id, now_us);
@@ -194,7 +217,7 @@ impl Engine {
         let same = same.is_some_and(|(ticket, it)| it.claim.is_request_of(&ticket.candidate));
         let rule = self.config.rules.get(execution.rule);
         match rule.filter(|_| same).and_then(|rule| execution.answer_for_waiters(rule)) {
-            Some((answer, metric)) => self.answer_all(leader, answer, metric, out),
+            Some((answer, metric)) => self.answer_all(leader, answer, metric, now_us, out),
             None => {
                 if let Some(execution) = self.executions.get(&leader)
                     && let Op::Waiting { .. } = execution.op
@@ -210,12 +233,13 @@ impl Engine {
         &mut self,
         leader: u64,
         verdict: Verdict<Outcome>,
+        now_us: u64,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get(&leader) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         let (answer, metric) = HttpResponse::verdict(verdict, rule);
-        self.answer_all(leader, answer, metric, out);
+        self.answer_all(leader, answer, metric, now_us, out);
     }
 
     fn answer_all(
@@ -223,13 +247,26 @@ impl Engine {
         leader: u64,
         answer: HttpResponse,
         metric: Metric,
+        now_us: u64,
         out: &mut Vec<Command>,
     ) {
         let Some(execution) = self.executions.get(&leader) else { return };
-        let Some(wait) = self.waits.by_key.remove(&execution.identity) else { return };
+        let identity = execution.identity;
+        let Some(mut wait) = self.waits.by_key.remove(&identity) else { return };
+        let is_same_request = |id: &u64| {
+            let member = self.executions.get(id);
+            member.is_none_or(|member| member.fingerprint() == execution.fingerprint())
+        };
+        let (answered, others): (VecDeque<u64>, _) =
+            wait.members.iter().copied().partition(is_same_request);
+        wait.members = others;
+        if let Some(next) = wait.members.front().copied() {
+            self.waits.by_key.insert(identity, wait);
+            self.lead(next, now_us);
+        }
         let mut streams = Vec::new();
-        self.waits.waiters = self.waits.waiters.saturating_sub(wait.members.len());
-        for id in wait.members {
+        self.waits.waiters = self.waits.waiters.saturating_sub(answered.len());
+        for id in answered {
             if let Some(execution) = self.executions.get_mut(&id) {
                 if let Some(stream) = execution.stream.take() {
                     streams.push(stream);
@@ -256,7 +293,7 @@ impl Execution {
             | Stage::Gone => stage,
         };
         self.tries = 0;
-        self.claim.waited = true;
+        self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
     /// Ends without sending anything. If a claim may still arrive, the report of the end waits for
@@ -276,6 +313,7 @@ impl Execution {
             (Settlement::Complete(outcome), _) => {
                 Some(HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule))
             }
+            (Settlement::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
             (Settlement::Fail { .. }, Some(Fresh::Tell { answer, .. })) => {
                 Some((answer.clone().shared(rule), Metric::RetryLater))
             }

@@ -75,6 +75,7 @@ impl Plan {
     ) -> Observation {
         let mut observation = about(rule, &self.headers);
         self.client().clone_into(&mut observation.client);
+        observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
         let is_known = self.client.is_ok();
         let subject = self.names(config, rule, body).map(|names| names.into_iter().next());
         let digest =

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use latchkey_core::identity::Identity;
 use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey};
+use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
 
 use super::{Driver, ROUNDS_MAX, Text, busy};
@@ -36,6 +37,14 @@ impl LabelNote {
         let history = Name(label::history_name(&record.subject)?);
         Some(Self { history, key: LabelledKey::of(Identity(identity.0), record) })
     }
+}
+
+/// A stranger's key that has left the store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct DroppedKey {
+    pub(super) history: Name,
+    pub(super) identity: Identity,
+    pub(super) last_seen: Seen,
 }
 
 /// The notes that no request waits for.
@@ -98,6 +107,25 @@ impl Driver {
             }
         }
         result
+    }
+
+    /// Takes `keys` out of their histories, and deletes the histories that have no other key.
+    pub(super) async fn remove_from_labels(&self, keys: &[DroppedKey]) -> Result<(), StoreError> {
+        let mut by_history = BTreeMap::<Name, Vec<&DroppedKey>>::new();
+        for key in keys {
+            by_history.entry(key.history).or_default().push(key);
+        }
+        let names: Vec<_> = by_history.keys().copied().collect();
+        let updating = self.update_all(Collection::Labels, &names, |at, text, _| {
+            (reduced(text, &by_history[&names[at]]), ())
+        });
+        for updated in updating.await {
+            match updated {
+                Ok(()) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Adds `notes` to their histories, and answers in their order.
@@ -175,4 +203,20 @@ fn extended(text: Option<&str>, keys: &[&LabelledKey]) -> Option<Text> {
     }
     let text = serde_json::to_string(&history).ok().filter(|_| has_changed)?;
     Some(Text::Put(text, Kept::Until(history.expires_at())))
+}
+
+/// The history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
+fn reduced(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
+    let mut history = parse(text).ok()?;
+    let mut has_changed = false;
+    for key in keys {
+        has_changed |= history.remove_dropped(key.identity, key.last_seen);
+    }
+    if !has_changed {
+        return None;
+    }
+    if history.keys.is_empty() {
+        return Some(Text::Delete);
+    }
+    Some(Text::Put(serde_json::to_string(&history).ok()?, Kept::Until(history.expires_at())))
 }

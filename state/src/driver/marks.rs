@@ -3,20 +3,24 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::identity::Identity;
-use latchkey_core::mark::{Mark, Stored};
+use latchkey_core::mark::{Mark, MarkKind, Stored};
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::{Home, locate, reserve};
+use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
 use latchkey_core::wire::encode_mark;
 
 use super::{Driver, ROUNDS_MAX, WRITE_LIVES_US, busy, stored};
-use crate::{Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Write};
+use crate::{
+    Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
+};
 
 /// What a name held, and the mark that it holds now instead.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
     after: Option<Stored>,
+    /// The version of the new mark.
+    version: Option<Version>,
     now: StoreTime,
 }
 
@@ -30,12 +34,14 @@ impl Driver {
         let next = |identity: Identity, expected, before: Option<Stored>, now: StoreTime| {
             let mut write = Write::check(Name(identity.0), expected);
             let mark = decide(&names[&identity], before.as_ref(), now);
+            let mut version = None;
             if let Some(mark) = &mark {
-                write.change =
-                    Change::Put(Value::new(encode_mark(mark.clone())), Kept::Until(mark.until));
+                let value = Value::new(encode_mark(mark.clone()));
+                version = Some(value.version);
+                write.change = Change::Put(value, Kept::Until(mark.until));
                 write.void_after = now.plus(WRITE_LIVES_US);
             }
-            ((identity, Marked { before, after: mark.map(Stored::Mark), now }), write)
+            ((identity, Marked { before, after: mark.map(Stored::Mark), version, now }), write)
         };
         let first = |it: &Identity| next(*it, None, None, self.clocks.estimate(&Name(it.0)).now);
         let mut open: Vec<_> = names.keys().map(first).collect();
@@ -83,17 +89,27 @@ impl Driver {
         for (_, home, claim) in &claims {
             names.entry(*home).or_insert(None);
             for it in &claim.previous {
-                names.insert(
-                    Identity::of(it),
-                    Some((*home, claim.terms.ttl_us, it.namespace.clone())),
-                );
+                names.insert(Identity::of(it), Some((*home, *claim, it.namespace.clone())));
             }
         }
         let marking = self.mark(&names, |reserved, found, now| {
-            let (home, ttl_us, namespace) = reserved.as_ref()?;
-            reserve(found.filter(|it| it.counts(namespace, now)), *home, *ttl_us, now)
+            let (home, claim, namespace) = reserved.as_ref()?;
+            let found = found.filter(|it| it.counts(namespace, now));
+            match claim.terms.strangers {
+                Some(_) => reserve_for_stranger(found, *home, claim.terms.ttl_us, now),
+                None => reserve(found, *home, claim.terms.ttl_us, now),
+            }
         });
         let marked = marking.await;
+        for (identity, reserved) in &names {
+            if let Some((_, claim, _)) = reserved
+                && let Some(Ok(Marked { after, version: Some(version), now, .. })) =
+                    marked.get(identity)
+                && let Some(Stored::Mark(Mark { kind: MarkKind::Moved(to), .. })) = after
+            {
+                self.leftovers.note_mark(claim, Name(identity.0), *version, *to, *now);
+            }
+        }
         let home = |claim: &Claim| {
             let mut found = Vec::new();
             for subject in [&claim.subject].into_iter().chain(&claim.previous) {

@@ -37,6 +37,8 @@ pub(super) struct Written {
     fence: Fence,
     /// After this, a retry may run.
     expires_at: StoreTime,
+    /// After this, a server may have dropped the key of a stranger, so its absence proves no loss.
+    droppable_from: Option<StoreTime>,
     is_final: bool,
 }
 
@@ -71,12 +73,17 @@ impl Written {
         let is_claim = replies.iter().any(|it| matches!(it, Reply::Claimed(_)));
         let (execution, fence) = (record.execution, record.fence);
         let expires_at = record.changed_at.plus(record.terms.ttl_us);
+        // A running key may be refused, also if its rule keeps all other keys.
+        let is_unconfirmed = record.unresolved() || record.leftover().is_some();
+        let droppable_from =
+            record.terms.strangers.filter(|_| is_unconfirmed).map(|_| record.droppable_from());
         (is_final || is_claim).then_some(Self {
             name,
             version,
             execution,
             fence,
             expires_at,
+            droppable_from,
             is_final,
         })
     }
@@ -156,6 +163,10 @@ impl Driver {
         let answers =
             self.swap_records(asked.iter().map(|(.., written)| written.check()).collect()).await;
         for ((place, at, written), answer) in asked.into_iter().zip(answers) {
+            let may_be_dropped = |now| written.droppable_from.is_some_and(|from| from <= now);
+            if answer.as_ref().is_ok_and(|answer| may_be_dropped(answer.now)) {
+                continue;
+            }
             match answer.map(|answer| written.trace(answer)) {
                 Ok((Trace::Kept, None)) => {}
                 Ok((Trace::Kept, Some((_, it)))) if !(written.is_final && it.unresolved()) => {}
@@ -218,7 +229,10 @@ impl Driver {
         incidents
     }
 
-    async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
+    pub(super) async fn swap_records(
+        &self,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
         if writes.is_empty() {
             Vec::new()
         } else {

@@ -308,7 +308,7 @@ impl<'o> Turn<'o> {
         let (record, changed, counts) = self.decide(record, moment);
         match swap::next(changed, evidence, &moment.into()) {
             Next::Write => {
-                let change = self.change(record);
+                let change = self.change(record, driver);
                 let void_after = self.void_after().min(moment.now.plus(WRITE_LIVES_US));
                 Some(Write { name: self.name, expected, change, void_after, counts })
             }
@@ -328,13 +328,15 @@ impl<'o> Turn<'o> {
     }
 
     /// The change that stores `record`. Remembers what [`Self::done`] needs.
-    fn change(&mut self, record: Option<Record>) -> Change {
+    fn change(&mut self, record: Option<Record>, driver: &Driver) -> Change {
         let version = Version::random();
         self.written =
             record.as_ref().and_then(|it| Written::of(self.name, version, it, &self.replies));
         let (owned, change) = match record {
             Some(record) => {
                 let kept = kept(&record);
+                driver.leftovers.note_record(self.name, version, &record);
+                self.names.take_if(|_| !driver.leftovers.may_index(self.name, &record));
                 // Its owner will renew it or end it.
                 let owned =
                     matches!(record.state, State::InProgress { .. }).then(|| record.clone());

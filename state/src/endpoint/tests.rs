@@ -130,6 +130,7 @@ fn terms() -> Terms {
         lease_us: 15_000_000,
         ttl_us: 60_000_000,
         held_ttl_us: 60_000_000,
+        strangers: None,
         derives_key: None,
         second_person: false,
         label_repeats: false,

@@ -5,6 +5,7 @@ use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
 use latchkey_core::record::Subject;
+use latchkey_core::strangers::Strangers;
 
 use super::history::key_start;
 use super::{Names, Statistic};
@@ -38,6 +39,7 @@ pub(crate) struct Who {
     pub(super) request_id: String,
     pub(super) ttl_us: u64,
     pub(super) held_ttl_us: u64,
+    pub(super) strangers: Option<Strangers>,
 }
 
 /// An operation and its result.
@@ -65,6 +67,7 @@ impl CountedOperation {
                         request_id: request_id.clone(),
                         ttl_us: claim.terms.ttl_us,
                         held_ttl_us: claim.terms.held_ttl_us,
+                        strangers: claim.terms.strangers,
                         ..Who::of(operation.identity, &claim.subject)
                     })
                 }
@@ -124,6 +127,7 @@ impl Who {
             request_id: String::new(),
             ttl_us: 0,
             held_ttl_us: 0,
+            strangers: None,
         }
     }
 

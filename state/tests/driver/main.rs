@@ -16,6 +16,7 @@ mod losses;
 mod names;
 mod operators;
 mod settling;
+mod strangers;
 mod support;
 mod time;
 mod unreadable;

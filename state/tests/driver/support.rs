@@ -200,6 +200,7 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         lease_us: LEASE_US,
         ttl_us: TTL_US,
         held_ttl_us: HELD_TTL_US,
+        strangers: None,
         derives_key: None,
         second_person: false,
         label_repeats: false,

@@ -71,6 +71,8 @@ enum Other {
     Hostile(Hostile),
     /// Pays over long, shaky and slow links. Fails if a payment gets an error.
     Network(bench::NetworkPlan),
+    /// Sends unsigned events while payments and real events pass. Fails unless the store stays bounded.
+    Strangers(bench::StrangersPlan),
     /// Measures what many gateways cost servers and their store.
     Scale(Scale),
     /// Measures how long operators wait for the admin API, with few and with many keys, and what
@@ -162,6 +164,10 @@ async fn main() -> ExitCode {
             Some(Other::Network(plan)) => {
                 let errors = bench::network(&plan, |row| println!("{row}")).await?;
                 Ok(if errors == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
+            Some(Other::Strangers(plan)) => {
+                bench::strangers(&plan, |row| println!("{row}")).await?;
+                Ok(ExitCode::SUCCESS)
             }
             Some(Other::Scale(arguments)) => scale(arguments).await,
             Some(Other::Store(arguments)) => store(arguments).await,

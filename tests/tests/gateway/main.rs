@@ -51,6 +51,7 @@ mod slow_store;
 mod state_streams;
 mod state_tls;
 mod still_running;
+mod strangers;
 mod streams;
 mod traces;
 mod upstream_keys;

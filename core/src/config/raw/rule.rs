@@ -55,6 +55,15 @@ pub(in crate::config) struct Rule {
     /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
     /// 512 bytes of UTF-8 without control characters.
     pub(in crate::config) client: Client,
+    /// Whether anyone can send requests under this rule. `true` limits all keys that your service does not
+    /// confirm, and `false` limits none. By default, Latchkey judges by `client`, `profile` and `source`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) open_to_strangers: Option<bool>,
+    /// How many refused, how many failed and how many held keys of strangers the rule keeps, 1 to 100,000.
+    /// 10,000 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::strangers::KEYS_MAX_LIMIT)))]
+    pub(in crate::config) stranger_keys_max: Option<u32>,
     /// What has to be the same in a retry.
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,

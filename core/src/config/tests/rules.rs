@@ -168,3 +168,31 @@ fn a_lease_of_four_seconds_is_raised_to_five() {
     }
     assert!(changed("/rules/0/lease_ms", json!(3_999)).is_err());
 }
+
+#[test]
+fn the_client_and_the_profile_say_whether_requests_may_come_from_strangers() {
+    let strangers = |fields: Value, client: &str| {
+        let mut config = example();
+        config["rules"][0] = json!({
+            "name": "rule", "match": {"path_exact": "/x"},
+            "execute": {"direct": true}, "on_ambiguous": "reexecute",
+        });
+        for (name, value) in fields.as_object().unwrap() {
+            config["rules"][0][name] = value.clone();
+        }
+        let config = read(&config).unwrap();
+        config.rules[0].terms_for(client).strangers.map(|it| (it.is_certain, it.are_events))
+    };
+    let (fixed, header) = (json!({"fixed": "a"}), json!({"header": "x-account"}));
+    let anonymous = json!({"header": "x-account", "missing": "anonymous"});
+    assert_eq!(strangers(json!({"client": fixed, "source": "sns"}), "a"), Some((true, true)));
+    assert_eq!(strangers(json!({"client": header, "source": "sns"}), "a"), Some((false, true)));
+    assert_eq!(strangers(json!({"client": fixed}), "a"), Some((false, false)));
+    assert_eq!(strangers(json!({"client": anonymous}), ""), Some((false, false)));
+    assert_eq!(strangers(json!({"client": anonymous}), "a"), None);
+    assert_eq!(strangers(json!({"client": header}), "a"), None);
+    let open = json!({"client": header, "open_to_strangers": true});
+    assert_eq!(strangers(open, "a"), Some((true, false)));
+    let closed = json!({"client": fixed, "source": "sns", "open_to_strangers": false});
+    assert_eq!(strangers(closed, "a"), None);
+}

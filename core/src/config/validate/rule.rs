@@ -19,6 +19,7 @@ use crate::config::{
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::record::Terms;
+use crate::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use key::{key, label};
 use matching::matches;
 use retry::retry;
@@ -55,6 +56,8 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         let reason = "`reject` has no effect, because on_state_failure `pass` lets these requests through. Remove one of them";
         return error(path("on_store_loss"), reason);
     }
+    let stranger_keys_max = raw.stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
+    range(&path("stranger_keys_max"), stranger_keys_max, 1, KEYS_MAX_LIMIT)?;
     // The keys of an earlier profile are only recognised with its headers.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
@@ -67,6 +70,8 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         key,
         label: raw.label.map_or(Ok(Vec::new()), |it| label(&path("label"), &it))?,
         client: client(&path, raw.client)?,
+        open_to_strangers: raw.open_to_strangers,
+        stranger_keys_max,
         fingerprints,
         previous: previous(&path, raw.previous, namespace)?,
         execute: execute(&path, raw.execute)?,
@@ -124,6 +129,7 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
         // A key must not expire before its raised lease.
         ttl_us: lease_us.max(raw.ttl_s * 1_000_000),
         held_ttl_us: lease_us.max(raw.held_ttl_s * 1_000_000),
+        strangers: None,
         derives_key: Some(raw.key.upstream != UpstreamKey::Client),
         second_person: raw.second_person,
         label_repeats: raw.label_repeats,

@@ -51,6 +51,7 @@ pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         lease_us: LEASE,
         ttl_us: TTL,
         held_ttl_us: HELD_TTL,
+        strangers: None,
         derives_key: None,
         second_person: false,
         label_repeats: false,

@@ -69,6 +69,7 @@ fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Optio
         lease_us: number(lease)?,
         ttl_us: number(ttl)?,
         held_ttl_us: number(held_ttl)?,
+        strangers: None,
         derives_key: None,
         second_person: false,
         label_repeats: false,

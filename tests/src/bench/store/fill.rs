@@ -244,6 +244,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
             lease_us: LEASE_US,
             ttl_us: DAY_US,
             held_ttl_us: DAY_US,
+            strangers: None,
             derives_key: None,
             second_person: false,
             label_repeats: false,

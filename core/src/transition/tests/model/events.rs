@@ -58,6 +58,7 @@ impl Config {
             lease_us: u64::from(self.lease) * TICK_US,
             ttl_us: u64::from(RETENTION) * TICK_US,
             held_ttl_us: u64::from(RETENTION) * TICK_US,
+            strangers: None,
             derives_key: None,
             second_person: false,
             label_repeats: false,

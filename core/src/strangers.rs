@@ -1,0 +1,227 @@
+//! What requests without authentication may leave in the store.
+//!
+//! Anyone can post to a webhook's path, and only the service can tell a forged event from a real one.
+//! So Latchkey refuses none of them, and limits what stays if the service does not confirm them.
+//! Each such key is a [`Leftover`] of one kind. A rule keeps the latest [`Strangers::keys_max`] of
+//! each kind, so a flood of refused requests cannot push out a key that may have had an effect.
+//!
+//! A success, and whatever an operator has decided, is never a leftover.
+
+use crate::classify::Meaning;
+use crate::classify::status::may_hide_success;
+use crate::config::{ClientName, MissingClient, Rule};
+use crate::operation::{Claim, FailKind};
+use crate::record::{CompletedBy, OnAmbiguous, Record, State, Terms};
+use crate::time::StoreTime;
+use crate::transition::REST_US;
+use crate::wire::state_v1::Observation;
+
+/// The default of `stranger_keys_max`. With the longest keys, each kind then takes about 15 MB.
+pub const KEYS_MAX_DEFAULT: u32 = 10_000;
+
+/// The highest `stranger_keys_max`. A server reads a list of that many keys to find the oldest.
+pub const KEYS_MAX_LIMIT: u32 = 100_000;
+
+/// How long a request that did nothing is kept: long enough for an operator who is testing a webhook.
+pub const REFUSED_KEPT_US: u64 = 10 * 60 * 1_000_000;
+
+/// The terms for requests that may come from anyone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Strangers {
+    /// How many leftovers of each kind the rule keeps, at least 1.
+    pub keys_max: u32,
+    /// Whether the rule surely has no authentication. Otherwise it may guard payments behind an
+    /// authentication that the filter cannot see.
+    pub is_certain: bool,
+    /// Whether the requests are events. Then a failed delivery may be forged, so it must not keep the
+    /// next delivery from running.
+    pub are_events: bool,
+}
+
+/// A stranger's key that the service has not confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Leftover {
+    /// The request did nothing.
+    Refused,
+    /// The request may have had an effect, but a retry runs anyway.
+    Failed,
+    /// The request may have had an effect, and only its key keeps a retry from running.
+    Held,
+}
+
+impl Strangers {
+    /// Whether keys of this kind are limited. A payment that may have had an effect is never dropped on a guess.
+    const fn limits(self, leftover: Leftover) -> bool {
+        match leftover {
+            Leftover::Refused => true,
+            Leftover::Failed => self.is_certain || self.are_events,
+            Leftover::Held => self.is_certain,
+        }
+    }
+
+    /// The terms of a key that had claims with both. What protects the key more wins.
+    pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
+        let (stored, claimed) = (stored?, claimed?);
+        Some(Self {
+            keys_max: stored.keys_max,
+            is_certain: stored.is_certain && claimed.is_certain,
+            are_events: stored.are_events && claimed.are_events,
+        })
+    }
+}
+
+impl Leftover {
+    /// Its name in metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Refused => "refused",
+            Self::Failed => "failed",
+            Self::Held => "held",
+        }
+    }
+}
+
+impl Rule {
+    /// The terms for a request of `client`.
+    #[must_use]
+    pub fn terms_for(&self, client: &str) -> Terms {
+        Terms { strangers: self.strangers(client), ..self.terms }
+    }
+
+    fn strangers(&self, client: &str) -> Option<Strangers> {
+        let are_events = self.is_for_events();
+        let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
+        // Senders name their account in a header that anyone can set.
+        let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
+        let own_name = match &self.client.realm {
+            Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
+            None => Some(client),
+        };
+        let is_anonymous = self.client.missing == MissingClient::Anonymous && own_name == Some("");
+        let is_certain = match self.open_to_strangers {
+            Some(true) => true,
+            None if is_fixed || is_anonymous => are_events,
+            None if is_named_by_sender => false,
+            Some(false) | None => return None,
+        };
+        Some(Strangers { keys_max: self.stranger_keys_max, is_certain, are_events })
+    }
+}
+
+impl Terms {
+    /// Whether the requests are events that anyone can forge.
+    #[must_use]
+    pub fn allows_forged_events(&self) -> bool {
+        self.strangers.is_some_and(|strangers| strangers.are_events)
+    }
+
+    /// What a response with `status` means under these terms. A refusal is never an event's final
+    /// outcome, whatever the rule or the service says: the real event would get it as a replay.
+    #[must_use]
+    pub fn meaning(&self, meaning: Meaning, status: Option<u16>) -> Meaning {
+        let is_refusal =
+            status.is_some_and(|status| (300..500).contains(&status) && !may_hide_success(status));
+        if meaning == Meaning::Final && is_refusal && self.allows_forged_events() {
+            return Meaning::Failed(FailKind::Retryable);
+        }
+        meaning
+    }
+}
+
+impl Record {
+    /// Whether the key's earlier attempts may be forgeries of the event in `claim`.
+    pub(crate) fn may_be_forgery_of(&self, claim: &Claim) -> bool {
+        self.unresolved() && self.terms.allows_forged_events() && claim.terms.allows_forged_events()
+    }
+
+    /// The limit that this key counts towards. `None` if the key is never dropped as it is now.
+    #[must_use]
+    pub fn leftover(&self) -> Option<Leftover> {
+        let strangers = self.terms.strangers?;
+        let leftover = match &self.state {
+            State::InProgress { .. }
+            | State::Completed { by: CompletedBy::Operator, .. }
+            | State::Retryable { released: true, .. } => return None,
+            State::Held { .. } => Leftover::Held,
+            State::Completed { outcome, .. } if outcome.status < 400 => return None,
+            State::Completed { .. } if self.may_have_acted() => Leftover::Held,
+            State::Completed { outcome, .. } => of_final_error(outcome.status),
+            State::Retryable { unknown, .. } => {
+                let is_out_of_attempts = self.sent >= self.terms.attempts_max;
+                if !unknown && !self.may_have_acted() {
+                    Leftover::Refused
+                } else if self.terms.on_ambiguous == OnAmbiguous::Hold || is_out_of_attempts {
+                    Leftover::Held
+                } else {
+                    Leftover::Failed
+                }
+            }
+        };
+        strangers.limits(leftover).then_some(leftover)
+    }
+
+    /// Whether the key is a leftover, or is running and becomes one if it fails.
+    #[must_use]
+    pub fn may_be_dropped(&self) -> bool {
+        let is_running = matches!(self.state, State::InProgress { .. });
+        let limits_failures = self.terms.strangers.is_some_and(|it| it.limits(Leftover::Failed));
+        (is_running && limits_failures) || self.leftover().is_some()
+    }
+
+    /// When a stranger's request that did nothing expires, unless its rule's retention ends earlier.
+    pub(crate) fn refusal_expires_at(&self) -> Option<StoreTime> {
+        if self.leftover() != Some(Leftover::Refused) {
+            return None;
+        }
+        let from = match &self.state {
+            State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
+            // A stored error is a promise to its client, who may be a customer.
+            State::Completed { .. } if self.terms.strangers?.is_certain => self.changed_at,
+            State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => return None,
+        };
+        Some(from.plus(REFUSED_KEPT_US))
+    }
+
+    /// From when a leftover can be dropped. It must rest first, so that its fence never falls, and
+    /// no gateway may still listen for its late answer.
+    #[must_use]
+    pub fn droppable_from(&self) -> StoreTime {
+        let rested = self.changed_at.plus(REST_US);
+        self.listening.until(rested).unwrap_or(rested)
+    }
+
+    /// Whether operators must hear that this leftover was dropped, as if it had expired undecided.
+    /// A failed event is no loss, because its next delivery runs either way.
+    #[must_use]
+    pub fn is_missed_if_dropped(&self) -> bool {
+        match self.leftover() {
+            Some(Leftover::Held) => true,
+            Some(Leftover::Failed) => !self.terms.allows_forged_events(),
+            Some(Leftover::Refused) | None => false,
+        }
+    }
+}
+
+/// What a stored error is. After a decline (402) or a conflict (409), the same request can succeed
+/// later, when its customer has paid in another way.
+fn of_final_error(status: u16) -> Leftover {
+    if matches!(status, 402 | 409 | 500..) || may_hide_success(status) {
+        Leftover::Held
+    } else {
+        Leftover::Refused
+    }
+}
+
+/// How many runs like `run` a rule that only observes may store. `None` if there is no limit.
+#[must_use]
+pub fn observed_runs_max(run: &Observation) -> Option<u32> {
+    let strangers = Strangers::from(run.strangers?);
+    let leftover = match u16::try_from(run.status).unwrap_or(0) {
+        0 if run.may_rerun => Leftover::Failed,
+        0 => Leftover::Held,
+        1..400 => return None,
+        status => of_final_error(status),
+    };
+    strangers.limits(leftover).then_some(strangers.keys_max)
+}

@@ -1,0 +1,27 @@
+//! An event's unconfirmed attempts may be forgeries, so they must not keep the real event out.
+//!
+//! A stranger can send the id `evt_1` with another content type. The record then has the stranger's
+//! fingerprint, and the real `evt_1` would be a mismatch. Instead, the real event takes the key over
+//! wherever a retry of the stranger's request could run.
+
+use super::{Env, lease_left_us};
+use crate::operation::Ticket;
+use crate::record::{Record, State};
+
+/// Whether a delivery with another fingerprint may take the key of `record`.
+pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
+    let may_run_twice = !record.holds_on_ambiguous();
+    match &record.state {
+        State::Retryable { unknown, released, .. } => may_run_twice || !unknown || *released,
+        State::InProgress { .. } => may_run_twice && lease_left_us(record, env) == 0,
+        State::Completed { .. } | State::Held { .. } => false,
+    }
+}
+
+/// A late success proves which delivery was real. It gets the key back from a forgery that took it.
+pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
+    if record.unresolved() && record.terms.allows_forged_events() {
+        record.candidate = ticket.candidate.clone();
+        record.subject.host.clone_from(&ticket.subject.host);
+    }
+}

@@ -1,0 +1,79 @@
+//! Limits the entries that strangers cause besides their keys, such as names in the index.
+//!
+//! These entries only help operators, and nothing leads from a dropped key to them. So a server writes
+//! them for the first keys of a period, and leaves them out for the others. A period lasts as long as
+//! its entries, so the store holds at most two periods' entries for each start of a server.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::{BuildHasher as _, Hash, RandomState};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::time::StoreTime;
+
+/// The most periods at once: four for each rule that a configuration can have.
+const PERIODS_MAX: usize = 1024;
+
+/// Whose entries count together.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(crate) struct Share<'a> {
+    pub(crate) namespace: &'a str,
+    pub(crate) rule: &'a str,
+    /// How long the store keeps each entry, in µs.
+    pub(crate) lifetime_us: u64,
+}
+
+/// The allowances for one kind of entry.
+#[derive(Debug, Default)]
+pub(crate) struct Allowances {
+    hasher: RandomState,
+    periods: Mutex<HashMap<u64, Period>>,
+}
+
+#[derive(Debug)]
+struct Period {
+    ends_at: StoreTime,
+    /// The hashes of the subjects that have an entry.
+    subjects: HashSet<u64>,
+}
+
+impl Allowances {
+    /// Whether `subject` may have an entry, as one of `most` in its share.
+    pub(crate) fn admit(
+        &self,
+        share: Share<'_>,
+        subject: &[u8],
+        most: u32,
+        now: StoreTime,
+    ) -> bool {
+        let (share_hash, subject_hash) =
+            (self.hasher.hash_one(share), self.hasher.hash_one(subject));
+        let mut periods = self.lock();
+        if periods.get(&share_hash).is_none_or(|period| period.ends_at < now) {
+            periods.retain(|_, period| period.ends_at >= now);
+            if periods.len() >= PERIODS_MAX {
+                return false;
+            }
+        }
+        let period = periods.entry(share_hash).or_insert_with(|| Period {
+            ends_at: now.plus(share.lifetime_us),
+            subjects: HashSet::new(),
+        });
+        if period.subjects.len() < most as usize {
+            period.subjects.insert(subject_hash);
+        }
+        period.subjects.contains(&subject_hash)
+    }
+
+    /// Whether `most` other subjects have used up the share.
+    pub(crate) fn excludes(&self, share: Share<'_>, subject: &[u8], most: u32) -> bool {
+        self.lock().get(&self.hasher.hash_one(share)).is_some_and(|period| {
+            period.subjects.len() >= most as usize
+                && !period.subjects.contains(&self.hasher.hash_one(subject))
+        })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Period>> {
+        // Periods are independent, so a poisoned lock is safe to use.
+        self.periods.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,221 @@
+//! Keeps each rule's [leftovers](latchkey_core::strangers) within its limit.
+//!
+//! A server notes each leftover that it writes, and adds its notes to a [`queue`] in the store every
+//! second. All servers share the queues, and a restart keeps them. If a queue is too long, any server
+//! drops the keys of its oldest items. An item has the version of its record, so a key that has changed
+//! since, for example because the real event was confirmed, is never dropped for that item.
+//!
+//! A dropped key also leaves the history of its label.
+//!
+//! A claim can also write marks under the key's other names. They have a queue of their own, and are
+//! deleted once their key is gone.
+
+mod queue;
+mod trim;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::identity::Identity;
+use latchkey_core::label;
+use latchkey_core::operation::Claim;
+use latchkey_core::record::Record;
+use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
+
+use super::Driver;
+use crate::allowances::{Allowances, Share};
+use crate::statistics::{NO_RULE, RULES_MAX};
+use crate::store::KEPT_LONGER_US;
+use crate::{Name, StoreError, Version};
+use queue::{Batch, Item, ItemLabel, Queue, QueueId};
+
+/// The most items that wait for the store. While it fails, it takes no new keys either.
+const UNWRITTEN_MAX: usize = 200_000;
+
+/// A server reads a queue again once it has added this fraction of the limit.
+const GROWTH_DIVISOR: usize = 20;
+
+/// How long after a key's expiry its record has surely left the store, in µs.
+const GONE_US: u64 = 2 * KEPT_LONGER_US;
+
+/// How many keys this server has dropped to keep one rule within one limit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DroppedKeys {
+    /// The rule, or [`NO_RULE`] for those beyond [`RULES_MAX`].
+    pub rule: String,
+    /// The limit.
+    pub leftover: Leftover,
+    /// How many.
+    pub count: u64,
+}
+
+/// What this server knows of the queues.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    notes: Mutex<Notes>,
+    indexed: Allowances,
+}
+
+#[derive(Debug, Default)]
+struct Notes {
+    unwritten: BTreeMap<QueueId, Batch>,
+    /// How many items this server has written to each queue since it last read the queue.
+    growth: BTreeMap<QueueId, usize>,
+    /// The queues that may be too long.
+    due: BTreeSet<QueueId>,
+    dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
+}
+
+impl Leftovers {
+    /// Notes a record that is being written. If the write fails, the item matches no record.
+    pub(super) fn note_record(&self, name: Name, version: Version, record: &Record) {
+        let (Some(leftover), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
+            return;
+        };
+        let label = label::history_name(&record.subject).map(|history| ItemLabel {
+            history: history.to_vec(),
+            fence: record.fence.0,
+            revision: record.revision,
+            outlives_key: leftover != Leftover::Refused,
+        });
+        let item = Item {
+            label,
+            name: name.0.to_vec(),
+            version: version.0,
+            droppable_from_us: record.droppable_from().0,
+            due_at_us: record.expires_at().0,
+            keys: Vec::new(),
+        };
+        let id = QueueId::of(&record.subject, Queue::Keys(leftover));
+        let mut notes = self.lock();
+        notes.add(id, strangers.keys_max, item);
+        // Prometheus misses the events with which a series begins.
+        notes.count_dropped(&record.subject.rule, leftover, 0);
+    }
+
+    /// Notes the mark that `claim` has written under `name`, and which leads to the key `moved_to`.
+    pub(super) fn note_mark(
+        &self,
+        claim: &Claim,
+        name: Name,
+        version: Version,
+        moved_to: Identity,
+        now: StoreTime,
+    ) {
+        let Some(strangers) = claim.terms.strangers else { return };
+        let keys = BTreeSet::from([Identity::of(&claim.subject), moved_to]);
+        let item = Item {
+            name: name.0.to_vec(),
+            version: version.0,
+            droppable_from_us: now.plus(STRANGERS_MARK_REST_US).0,
+            due_at_us: now.plus(REFUSED_KEPT_US + GONE_US).0,
+            keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
+            label: None,
+        };
+        // Room for the marks of all three kinds of leftovers.
+        self.lock().add(QueueId::of(&claim.subject, Queue::Marks), 3 * strangers.keys_max, item);
+    }
+
+    /// Whether the index may get the names of a completed key.
+    pub(super) fn may_index(&self, name: Name, record: &Record) -> bool {
+        let (Some(_), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
+            return true;
+        };
+        let share = Share {
+            namespace: &record.subject.namespace,
+            rule: &record.subject.rule,
+            lifetime_us: record.expires_at().since(record.changed_at),
+        };
+        self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Notes> {
+        // Notes are independent, so a poisoned lock is safe to use.
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Notes {
+    fn add(&mut self, id: QueueId, items_max: u32, item: Item) {
+        let waiting: usize = self.unwritten.values().map(|batch| batch.items.len()).sum();
+        if waiting < UNWRITTEN_MAX {
+            let batch = self.unwritten.entry(id).or_default();
+            batch.items_max = items_max;
+            batch.items.push(item);
+        }
+    }
+
+    fn count_dropped(&mut self, rule: &str, leftover: Leftover, count: u64) {
+        let has_room = self.dropped.len() < RULES_MAX || self.dropped.contains_key(rule);
+        let rule = if has_room { rule } else { NO_RULE };
+        *self.dropped.entry(rule.to_owned()).or_default().entry(leftover).or_default() += count;
+    }
+}
+
+impl Driver {
+    /// Adds what strangers have left since the last call to the queues in the store.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call writes the rest.
+    pub async fn flush_strangers(&self) -> Result<(), StoreError> {
+        let unwritten = std::mem::take(&mut self.leftovers.lock().unwritten);
+        let mut result = Ok(());
+        for (id, mut batch) in unwritten {
+            let count = batch.items.len();
+            let written = self.append_to_queue(id, &mut batch).await;
+            let mut notes = self.leftovers.lock();
+            let growth = notes.growth.entry(id).or_default();
+            *growth += count - batch.items.len();
+            if *growth > batch.items_max as usize / GROWTH_DIVISOR {
+                notes.growth.remove(&id);
+                notes.due.insert(id);
+            }
+            for item in batch.items {
+                notes.add(id, batch.items_max, item);
+            }
+            result = result.and(written);
+        }
+        result
+    }
+
+    /// Trims the queues that this server has made longer. Without such queues, it does not ask the store.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call goes on.
+    pub async fn trim_grown_strangers(&self) -> Result<(), StoreError> {
+        let due = std::mem::take(&mut self.leftovers.lock().due);
+        let mut result = Ok(());
+        for id in due {
+            let trimmed = self.trim_queue(id).await;
+            if trimmed != Ok(trim::Length::WithinLimit) {
+                self.leftovers.lock().due.insert(id);
+            }
+            result = result.and(trimmed.map(drop));
+        }
+        result
+    }
+
+    /// Trims all queues, also those of servers that have stopped, and removes their expired items.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn trim_all_strangers(&self) -> Result<(), StoreError> {
+        let all = self.queue_ids().await?;
+        self.leftovers.lock().due.extend(all);
+        self.trim_grown_strangers().await
+    }
+
+    /// The keys that this server has dropped since its start.
+    #[must_use]
+    pub fn dropped_stranger_keys(&self) -> Vec<DroppedKeys> {
+        let mut all = Vec::new();
+        for (rule, counts) in &self.leftovers.lock().dropped {
+            for (leftover, count) in counts {
+                all.push(DroppedKeys { rule: rule.clone(), leftover: *leftover, count: *count });
+            }
+        }
+        all
+    }
+}

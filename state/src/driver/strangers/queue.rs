@@ -1,0 +1,205 @@
+//! The queues of leftovers in the store.
+//!
+//! An entry holds a batch of items. Its name is the queue's id, the time and a random number, so a
+//! list returns one queue's entries in the order in which they were written.
+
+use latchkey_core::identity::framed_digest;
+use latchkey_core::record::Subject;
+use latchkey_core::strangers::Leftover;
+use latchkey_core::time::StoreTime;
+use prost::Message as _;
+
+use crate::driver::{Driver, Text};
+use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
+
+/// The first byte of an entry. A server leaves entries with another one alone.
+const FORMAT: u8 = 1;
+
+/// The most items in an entry, which then stays below [`latchkey_core::link::LARGE_BYTES`].
+const BATCH_ITEMS_MAX: usize = 200;
+
+/// The most entries in one request to the store. Claims wait while it reads them.
+const PAGE_ENTRIES: usize = 100;
+
+const ID_BYTES: usize = 16;
+
+/// What a rule has queues for.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Queue {
+    Keys(Leftover),
+    Marks,
+}
+
+/// How the names of a queue's entries begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct QueueId([u8; ID_BYTES]);
+
+/// What an entry holds.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Batch {
+    /// The queue's limit. That of the latest batch counts.
+    #[prost(uint32, tag = "1")]
+    pub(super) items_max: u32,
+    /// Oldest first.
+    #[prost(message, repeated, tag = "2")]
+    pub(super) items: Vec<Item>,
+}
+
+/// One version of a record or a mark.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Item {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) name: Vec<u8>,
+    #[prost(fixed64, tag = "2")]
+    pub(super) version: u64,
+    /// Before this time it stays, however long the queue is.
+    #[prost(uint64, tag = "3")]
+    pub(super) droppable_from_us: u64,
+    /// After this time it leaves the queue, however short the queue is.
+    #[prost(uint64, tag = "4")]
+    pub(super) due_at_us: u64,
+    /// The identities of the keys that a mark protects. Empty for a record.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub(super) keys: Vec<Vec<u8>>,
+    /// Absent for a mark, and for a record without a label.
+    #[prost(message, optional, tag = "6")]
+    pub(super) label: Option<ItemLabel>,
+}
+
+/// Where a label's history has the key of an item. The sweep may delete the record before its item is due.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct ItemLabel {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) history: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub(super) fence: u64,
+    #[prost(uint64, tag = "3")]
+    pub(super) revision: u64,
+    /// Whether the history keeps the key after a normal expiry, because it may have had an effect.
+    #[prost(bool, tag = "4")]
+    pub(super) outlives_key: bool,
+}
+
+/// An entry as it was read.
+#[derive(Debug)]
+pub(super) struct StoredBatch {
+    pub(super) name: Name,
+    pub(super) version: Version,
+    pub(super) batch: Batch,
+}
+
+impl QueueId {
+    pub(super) fn of(subject: &Subject, queue: Queue) -> Self {
+        let queue = match queue {
+            Queue::Keys(leftover) => leftover.name(),
+            Queue::Marks => "marks",
+        };
+        let parts = [subject.namespace.as_str(), subject.rule.as_str(), queue];
+        Self::of_entry(Name(framed_digest(parts.map(str::as_bytes))))
+    }
+
+    fn of_entry(Name(name): Name) -> Self {
+        Self(name.first_chunk().copied().unwrap_or_default())
+    }
+
+    fn entry(self, written_at: StoreTime, number: u64) -> Name {
+        let mut name = [0; 32];
+        name[..ID_BYTES].copy_from_slice(&self.0);
+        name[ID_BYTES..24].copy_from_slice(&written_at.0.to_be_bytes());
+        name[24..].copy_from_slice(&number.to_be_bytes());
+        Name(name)
+    }
+}
+
+impl Batch {
+    /// The change that makes an entry hold this batch.
+    fn change(&self) -> Change {
+        if self.items.is_empty() {
+            return Change::Delete;
+        }
+        Change::Put(Value::new([vec![FORMAT], self.encode_to_vec()].concat()), Kept::Listed)
+    }
+
+    fn read(value: &Value) -> Option<Self> {
+        Self::decode(value.bytes.strip_prefix(&[FORMAT])?).ok()
+    }
+}
+
+impl Driver {
+    /// Writes the items of `batch`, and takes those out that the store has.
+    pub(super) async fn append_to_queue(
+        &self,
+        id: QueueId,
+        batch: &mut Batch,
+    ) -> Result<(), StoreError> {
+        let (written_at, mut number) = (self.moment().now, fastrand::u64(1..u64::MAX / 2));
+        while !batch.items.is_empty() {
+            let count = batch.items.len().min(BATCH_ITEMS_MAX);
+            let part = Batch { items_max: batch.items_max, items: batch.items[..count].to_vec() };
+            let write = self.queue_write(id.entry(written_at, number), None, &part);
+            if self.ask(Collection::Strangers, write).await?.1 == Swapped::Void {
+                return Err(too_late());
+            }
+            batch.items.drain(..count);
+            number += 1;
+        }
+        Ok(())
+    }
+
+    /// Replaces entries. Returns for each whether it did: another server may have been first.
+    pub(super) async fn replace_batches(
+        &self,
+        entries: &[StoredBatch],
+    ) -> Result<Vec<bool>, StoreError> {
+        let mut are_replaced = Vec::new();
+        for page in entries.chunks(PAGE_ENTRIES) {
+            let write = |entry: &StoredBatch| {
+                self.queue_write(entry.name, Some(entry.version), &entry.batch)
+            };
+            let writes = page.iter().map(write).collect();
+            for answer in self.store.swap(Collection::Strangers, writes).await {
+                are_replaced.push(answer?.result == Swapped::Done);
+            }
+        }
+        Ok(are_replaced)
+    }
+
+    /// All entries of a queue, oldest first.
+    pub(super) async fn read_queue(&self, id: QueueId) -> Result<Vec<StoredBatch>, StoreError> {
+        let (mut entries, mut after) = (Vec::new(), id.entry(StoreTime(0), 0));
+        loop {
+            let mut page =
+                self.store.list(Collection::Strangers, Some(after), PAGE_ENTRIES).await?;
+            page.retain(|(name, _)| QueueId::of_entry(*name) == id);
+            for (name, value) in &page {
+                after = *name;
+                if let Some(batch) = Batch::read(value) {
+                    entries.push(StoredBatch { name: *name, version: value.version, batch });
+                }
+            }
+            if page.len() < PAGE_ENTRIES {
+                return Ok(entries);
+            }
+        }
+    }
+
+    /// The queues that have entries.
+    pub(super) async fn queue_ids(&self) -> Result<Vec<QueueId>, StoreError> {
+        let (mut ids, mut after) = (Vec::new(), None);
+        while let Some((name, _)) = self.store.list(Collection::Strangers, after, 1).await?.pop() {
+            let id = QueueId::of_entry(name);
+            ids.push(id);
+            after = Some(id.entry(StoreTime(u64::MAX), u64::MAX));
+        }
+        Ok(ids)
+    }
+
+    fn queue_write(&self, name: Name, expected: Option<Version>, batch: &Batch) -> Write {
+        let write = Text::Delete.write(name, self.clocks.estimate(&name).now);
+        Write { expected, change: batch.change(), ..write }
+    }
+}
+
+pub(super) fn too_late() -> StoreError {
+    StoreError::Unavailable("it answered too late".to_owned())
+}

@@ -1,0 +1,292 @@
+//! What requests without authentication leave in the store.
+
+use std::ops::Range;
+
+use latchkey_core::identity::Identity;
+use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
+use latchkey_core::operation::{
+    Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
+};
+use latchkey_core::record::{OnAmbiguous, Subject, Terms};
+use latchkey_core::seal::Sealed;
+use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US, Strangers};
+use latchkey_state::Collection;
+use latchkey_state::faulty::Fault;
+
+use crate::support::{
+    SECOND_US, World, candidate, claim, claiming, fail, in_time, response, subject,
+};
+
+const LIMIT: u8 = 3;
+const DAY_US: u64 = 86_400 * SECOND_US;
+
+const EVENTS: Strangers = Strangers { keys_max: LIMIT as u32, is_certain: true, are_events: true };
+
+/// Payments with `client.fixed`, which may be authenticated.
+const FIXED_CLIENT: Strangers = Strangers { is_certain: false, are_events: false, ..EVENTS };
+
+/// Each key has its own label.
+fn request(key: u8, execution: u8, strangers: Option<Strangers>) -> Claim {
+    let claim = claim(execution);
+    let terms = Terms { strangers, ttl_us: 30 * DAY_US, held_ttl_us: 30 * DAY_US, ..claim.terms };
+    let subject = Subject { label: format!("order-{key}"), ..subject() };
+    Claim { terms, subject, deliveries: vec![[1; 32]], ..claim }
+}
+
+fn event(key: u8, execution: u8) -> Claim {
+    request(key, execution, Some(EVENTS))
+}
+
+fn under_hold(claim: Claim) -> Claim {
+    Claim { terms: Terms { on_ambiguous: OnAmbiguous::Hold, ..claim.terms }, ..claim }
+}
+
+fn labelled(claim: Claim, label: &str) -> Claim {
+    Claim { subject: Subject { label: label.to_owned(), ..claim.subject }, ..claim }
+}
+
+/// The request runs, and the service answers `status`.
+async fn run(world: &World, key: u8, claim: Claim, status: u16) -> Ticket {
+    let ticket = world.win_as(key, claim).await;
+    let kind = if status == 500 { FailKind::Ambiguous } else { FailKind::Retryable };
+    let reply = if status == 201 {
+        world.complete(key, &ticket, response(key)).await
+    } else {
+        let fail = Fail { status: Some(status), ..fail(&ticket, kind) };
+        world.filter(key, FilterEvent::Fail(fail)).await
+    };
+    assert_eq!(reply, Reply::Settled);
+    ticket
+}
+
+async fn forge(world: &World, keys: Range<u8>, status: u16) {
+    for key in keys {
+        run(world, key, event(key, 1), status).await;
+    }
+}
+
+/// What a server's background tasks do, once the keys have rested.
+async fn trim(world: &World) {
+    let driver = world.driver();
+    driver.flush_labels().await.unwrap();
+    driver.flush_strangers().await.unwrap();
+    world.pass(10 * SECOND_US).await;
+    driver.trim_all_strangers().await.unwrap();
+}
+
+async fn stored(world: &World, keys: Range<u8>) -> Vec<u8> {
+    let mut stored = Vec::new();
+    for key in keys {
+        stored.extend(world.record(key).await.map(|_| key));
+    }
+    stored
+}
+
+fn entries(world: &World, collection: Collection) -> usize {
+    world.store.store.entry_count(collection)
+}
+
+async fn history(world: &World, label: &str) -> LabelHistory {
+    let subject = Subject { label: label.to_owned(), ..subject() };
+    world.driver().label_histories(&[&subject]).await.remove(0).unwrap()
+}
+
+#[tokio::test]
+async fn the_oldest_keys_of_each_kind_go_with_their_labels() {
+    let world = World::start().await;
+    for key in 0..5 {
+        run(&world, key, under_hold(event(key, 1)), 500).await;
+    }
+    forge(&world, 10..16, 500).await;
+    forge(&world, 20..40, 400).await;
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..40).await, [2, 3, 4, 13, 14, 15, 37, 38, 39]);
+    assert_eq!(entries(&world, Collection::Labels), 9);
+    let dropped = world.driver().dropped_stranger_keys();
+    let dropped: Vec<_> = dropped.iter().map(|it| (it.leftover, it.count)).collect();
+    assert_eq!(dropped, [(Leftover::Refused, 17), (Leftover::Failed, 3), (Leftover::Held, 2)]);
+    assert_eq!(world.counts().await.expired_unresolved, 2, "only held keys are missed");
+}
+
+#[tokio::test]
+async fn each_rule_has_its_own_limit() {
+    let world = World::start().await;
+    let mut of_other_rule = event(0, 1);
+    "other".clone_into(&mut of_other_rule.subject.rule);
+    run(&world, 0, of_other_rule, 400).await;
+    forge(&world, 1..10, 400).await;
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..10).await, [0, 7, 8, 9]);
+}
+
+#[tokio::test]
+async fn confirmed_running_and_decided_events_stay() {
+    for status in [400, 500] {
+        let world = World::start().await;
+        forge(&world, 0..4, status).await;
+        run(&world, 0, event(0, 2), 201).await;
+        world.win_as(1, event(1, 2)).await;
+        world.operate(2, OperatorEvent::Resolve { outcome: response(2), force: false }).await;
+        world.operate(3, OperatorEvent::Release { force: false }).await;
+        forge(&world, 10..20, status).await;
+        trim(&world).await;
+        assert_eq!(stored(&world, 0..20).await, [0, 1, 2, 3, 17, 18, 19]);
+        assert_eq!(history(&world, "order-0").await.keys[0].standing, Standing::Succeeded);
+        assert_eq!(entries(&world, Collection::Labels), 7);
+    }
+}
+
+#[tokio::test]
+async fn payments_that_may_have_had_an_effect_stay_unless_their_rule_is_surely_open() {
+    for strangers in [None, Some(FIXED_CLIENT)] {
+        let world = World::start().await;
+        for key in 0..10 {
+            run(&world, key, request(key, 1, strangers), 500).await;
+            run(&world, 10 + key, under_hold(request(key, 1, strangers)), 500).await;
+            run(&world, 20 + key, request(key, 1, strangers), 503).await;
+            let ticket = world.win_as(30 + key, request(key, 1, strangers)).await;
+            world.complete(30 + key, &ticket, Sealed { status: 402, ..response(key) }).await;
+            run(&world, 40 + key, request(key, 1, strangers), 401).await;
+        }
+        trim(&world).await;
+        assert_eq!(stored(&world, 0..40).await.len(), 40);
+        assert_eq!(stored(&world, 40..50).await.len(), if strangers.is_some() { 3 } else { 10 });
+    }
+}
+
+#[tokio::test]
+async fn one_authenticated_claim_protects_a_key() {
+    let world = World::start().await;
+    forge(&world, 0..1, 400).await;
+    run(&world, 0, request(0, 2, None), 500).await;
+    run(&world, 0, event(0, 3), 500).await;
+    forge(&world, 1..10, 500).await;
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..10).await, [0, 7, 8, 9]);
+}
+
+#[tokio::test]
+async fn a_refusal_expires_after_minutes_unless_an_earlier_attempt_may_have_had_an_effect() {
+    let world = World::start().await;
+    forge(&world, 0..1, 400).await;
+    forge(&world, 1..2, 500).await;
+    run(&world, 1, event(1, 2), 400).await;
+    world.pass(REFUSED_KEPT_US).await;
+    assert_eq!(stored(&world, 0..2).await, [0, 1]);
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..2).await, [1]);
+    assert_eq!(entries(&world, Collection::Labels), 1);
+}
+
+#[tokio::test]
+async fn a_key_rests_before_it_is_dropped() {
+    let world = World::start().await;
+    forge(&world, 0..10, 400).await;
+    world.driver().flush_strangers().await.unwrap();
+    world.driver().trim_grown_strangers().await.unwrap();
+    assert_eq!(stored(&world, 0..10).await.len(), 10);
+    world.rest().await;
+    world.driver().trim_grown_strangers().await.unwrap();
+    assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
+}
+
+#[tokio::test]
+async fn other_servers_finish_a_trim_that_failed_at_any_step() {
+    for failing_swap in 1..=6 {
+        let world = World::start().await;
+        forge(&world, 0..10, 500).await;
+        world.driver().flush_strangers().await.unwrap();
+        world.rest().await;
+        world.store.fail_all(Fault::LosesAnswer);
+        let swaps = world.store.swaps.load(std::sync::atomic::Ordering::SeqCst);
+        world.store.fail(swaps + failing_swap, swaps + failing_swap);
+        let _may_fail = world.driver().trim_all_strangers().await;
+        world.store.fail_all(Fault::Yields);
+        let (a, b) = (world.another().await, world.another().await);
+        tokio::try_join!(a.trim_all_strangers(), b.trim_all_strangers()).unwrap();
+        // These notes come after their keys were dropped.
+        world.driver().flush_labels().await.unwrap();
+        assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
+        assert_eq!(entries(&world, Collection::Labels), 3);
+    }
+}
+
+#[tokio::test]
+async fn forgeries_that_overflow_a_label_leave_only_its_real_keys() {
+    let world = World::start().await;
+    run(&world, 0, labelled(request(0, 1, None), "paid"), 201).await;
+    world.driver().flush_labels().await.unwrap();
+    for (first, label) in [(10, "paid"), (40, "made up"), (70, "paid meanwhile")] {
+        for key in (first..).take(KEYS_MAX + 2) {
+            run(&world, key, labelled(event(key, 1), label), 500).await;
+        }
+        assert!(history(&world, label).await.overflows_until_us.is_some());
+    }
+    run(&world, 1, labelled(request(1, 1, None), "paid meanwhile"), 201).await;
+    forge(&world, 100..100 + LIMIT, 500).await;
+    trim(&world).await;
+    let paid = history(&world, "paid").await;
+    let standings: Vec<_> = paid.keys.iter().map(|key| key.standing).collect();
+    assert_eq!((standings, paid.overflows_until_us), (vec![Standing::Succeeded], None));
+    assert_eq!(history(&world, "made up").await, LabelHistory::default());
+    let incomplete = history(&world, "paid meanwhile").await;
+    assert!(incomplete.overflows_until_us.is_some(), "it has left out a payment");
+}
+
+#[tokio::test]
+async fn one_id_with_many_labels_leaves_no_more_histories_than_the_limit() {
+    let world = World::start().await;
+    for number in 1..20 {
+        let candidates = vec![candidate(number, "2026-12")];
+        run(&world, 0, Claim { candidates, ..event(number, number) }, 500).await;
+    }
+    trim(&world).await;
+    assert_eq!(entries(&world, Collection::Labels), usize::from(LIMIT));
+}
+
+#[tokio::test]
+async fn a_late_success_takes_its_key_back_from_a_forgery() {
+    let world = World::start().await;
+    let real = run(&world, 0, event(0, 1), 500).await;
+    let forged = || Claim { candidates: vec![candidate(2, "2026-12")], ..event(0, 2) };
+    run(&world, 0, forged(), 400).await;
+    world.complete(0, &Ticket { is_late: true, ..real }, response(7)).await;
+    assert_eq!(
+        world.claim_as(0, event(0, 3)).await,
+        Reply::Refused(Verdict::Completed(response(7)))
+    );
+    assert_eq!(world.claim_as(0, forged()).await, Reply::Refused(Verdict::Mismatch));
+}
+
+#[tokio::test]
+async fn a_mark_goes_only_after_its_key() {
+    let world = World::start().await;
+    let driver = world.driver();
+    let old_name = |key: u8| Subject { key: format!("old-{key}"), ..subject() };
+    for key in 0..40 {
+        let subject = Subject { key: format!("new-{key}"), ..subject() };
+        let claim = Claim { subject, previous: vec![old_name(key)], ..event(key, 1) };
+        let identity = Identity::of(&claim.subject);
+        let applied = driver.apply(vec![claiming(identity, claim.clone())]).await.unwrap();
+        let Ok(Reply::Claimed(claimed)) = applied.results[0].clone() else { panic!("{applied:?}") };
+        let ticket = claim.ticket(claimed);
+        let event = match key {
+            0 => FilterEvent::Complete { ticket, outcome: response(0) },
+            _ => {
+                FilterEvent::Fail(Fail { status: Some(400), ..fail(&ticket, FailKind::Retryable) })
+            }
+        };
+        let event = in_time(event);
+        driver.apply(vec![Operation { identity, event }]).await.unwrap();
+    }
+    trim(&world).await;
+    // Marks that were looked at before their keys went get a second look.
+    driver.flush_strangers().await.unwrap();
+    trim(&world).await;
+    // A full queue, and the marks that wait to join it again.
+    let (keys, marks_max) = (1 + LIMIT, 1 + 4 * LIMIT);
+    assert!(entries(&world, Collection::Records) <= usize::from(keys + marks_max));
+    let by_old_name = Claim { subject: old_name(0), ..event(0, 2) };
+    let applied = driver.apply(vec![claiming(Identity::of(&old_name(0)), by_old_name)]).await;
+    assert_eq!(applied.unwrap().results, [Ok(Reply::Refused(Verdict::RuleChanged))]);
+}
