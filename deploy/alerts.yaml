@@ -301,11 +301,36 @@ groups:
         lost, the upstream returned 500, 502, 503 or 504, or a gateway died. What to do: this can
         wait until morning. Check in the upstream, by the derived Idempotency-Key, whether each
         request went through. Then resolve or release its key with `latchkey keys` or in the
-        dashboard. Keys without a decision expire after `held_ttl_s`.
+        dashboard. Keys without a decision expire after `held_ttl_s`. If you need more time, run
+        `latchkey keys keep`.
       runbook: docs/dashboard.md#held-keys
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyKeysHeld'}" }}{{ end }}
+  # Like LatchkeyKeysHeld, for keys that have used all their attempts.
+  - alert: LatchkeyKeysOutOfAttempts
+    expr: |
+      max by (job, namespace, rule) (latchkey_exhausted_keys) > 0
+      or (
+        max by (job, namespace, rule) (last_over_time(latchkey_exhausted_keys[4d]))
+        and on (job, namespace, rule) ALERTS{alertname="LatchkeyKeysOutOfAttempts", alertstate="firing"}
+        unless on (job, namespace) latchkey_exhausted_keys
+      )
+    for: 5m
+    labels: { severity: ticket }
+    annotations:
+      summary: Keys are out of attempts
+      description: >-
+        Some requests ran `retry.attempts_max` times without a known result. Their retries get 409,
+        and nothing runs again. Why: each attempt timed out, got an error such as 500, or lost its
+        gateway. What to do: this can wait until morning. Find the keys with
+        `latchkey keys list --stuck`. Check in the upstream, by the derived Idempotency-Key, whether
+        each request went through. Then resolve or release its key. Keys without a decision expire
+        after `held_ttl_s`. If you need more time, run `latchkey keys keep`.
+      runbook: docs/dashboard.md#held-keys
+      runbook_url: >-
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
+        {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyKeysOutOfAttempts'}" }}{{ end }}
   # Any event, for 4 days, also while no server can be scraped.
   - alert: LatchkeyEventsRefused
     expr: |
@@ -335,15 +360,16 @@ groups:
     annotations:
       summary: Keys expired before their outcome was known
       description: >-
-        About {{ $value | printf "%.0f" }} keys expired in the last 4 days while their outcome was
-        unknown. If a client retries now, the request runs as a new one. Why: no operator made a
-        decision within `held_ttl_s`, or a gateway was lost and the client did not retry within
-        `ttl_s`. What to do: find the requests in the upstream by their time, and tell the clients
-        the results. Check whether LatchkeyKeysHeld is still firing. Raise `held_ttl_s` if it is too
-        short for your team. Then silence this alert.
-      runbook: docs/guarantees.md#what-is-not-promised
+        About {{ $value | printf "%.0f" }} keys expired in the last 4 days, and their requests may
+        have had an effect. If a client retries now, the request runs as a new one. Why: no operator
+        made a decision within `held_ttl_s`, or the client did not retry an unknown outcome within
+        `ttl_s`. What to do: `latchkey audit --action expire` lists the keys with their labels and
+        upstream keys. Find the requests in the upstream, and tell the clients the results. Then
+        look for warnings in `latchkey keys list --stuck`, and give those keys more time with
+        `latchkey keys keep`. A higher `held_ttl_s` helps only new keys. Then silence this alert.
+      runbook: docs/dashboard.md#when-a-stuck-key-expires
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-is-not-promised
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#when-a-stuck-key-expires
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyExpiredUnresolved'}" }}{{ end }}
 
 # The servers. A dead server has no metrics, so these alerts look for missing ones.
@@ -552,8 +578,9 @@ groups:
         a jump forward, keys expire early, and their retries run again. Why: the time was set, a
         virtual machine was paused, or the store failed over to a machine with another time. What to
         do: find the size of the jump in the server's log, and repair the time synchronisation of the
-        store's machine. If the jump is close to a rule's `ttl_s` or larger, check the upstream for
-        duplicates. Then silence this alert.
+        store's machine. After a jump of over an hour, you have six hours for that before stuck keys
+        and the audit log expire by the wrong time. If the jump is close to a rule's `ttl_s` or
+        larger, check the upstream for duplicates. Then silence this alert.
       runbook: docs/guarantees.md#stores-and-faults
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#stores-and-faults

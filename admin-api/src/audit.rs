@@ -64,6 +64,8 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         despite: Vec::new(),
         status: None,
         response: None,
+        keep_days: None,
+        expired_key: None,
         outcome: None,
         bulk: false,
         outcomes: Vec::new(),

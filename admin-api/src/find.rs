@@ -17,6 +17,7 @@ use super::deprecated::find::{FindRequest, FindResponse, one};
 use super::deprecated::unindexed;
 use super::extract::{TEXT_MAX, Viewer, read_key};
 use super::json::Body;
+use super::open::WaitingKeys;
 use super::problem::{ApiResult, Refusal};
 use super::scope::Scope;
 
@@ -68,17 +69,30 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
     }
     let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
     let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
-    let open = admin.open_keys().await?;
+    let found = search_among(admin, &wanted, WaitingKeys::Some).await?;
+    if found.keys.is_empty() && found.more {
+        return search_among(admin, &wanted, WaitingKeys::All).await;
+    }
+    Ok(found)
+}
+
+async fn search_among(
+    admin: &Admin,
+    wanted: &Wanted<'_>,
+    waiting: WaitingKeys,
+) -> ApiResult<FoundKeys> {
+    let Wanted { query, text, .. } = *wanted;
+    let open = admin.open_keys(waiting).await?;
     let within: Vec<_> = open.within(&wanted.scope).collect();
     let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
     let indexed = admin.driver.indexed(&names, admin.driver.moment().now, READ_MAX).await?;
     let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
     let mut more = open.more || indexed.more;
-    let mut read = summaries(admin, &wanted, identities).await?;
+    let mut read = summaries(admin, wanted, identities).await?;
     let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
     if !read.iter().any(is_whole) {
         let identities = unindexed::identities(admin, query, &wanted.keys, &within).await?;
-        read = summaries(admin, &wanted, identities).await?;
+        read = summaries(admin, wanted, identities).await?;
     }
     let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
     let all = within.into_iter().filter(|key| !known.contains(&key.identity)).chain(&read);

@@ -39,6 +39,7 @@ mod dashboard;
 mod deprecated;
 mod doubts;
 mod events;
+mod expiries;
 mod extract;
 mod find;
 mod gateways;
@@ -81,7 +82,8 @@ pub use access::tokens::{parse as parse_token, remove as remove_token, texts as 
 pub use audit::{AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, entry as audit_entry};
 pub use clients::links::id as report_link_id;
 pub use dashboard::Dashboard;
-pub use open::{OPEN_CHUNK, OPEN_READ_MAX};
+pub use expiries::audit_expiries;
+pub use open::OPEN_READ_MAX;
 pub use openapi::document;
 pub use operate::proposal::id as proposal_id;
 pub use secrets::{GatewaySecrets, Signer};

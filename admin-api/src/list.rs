@@ -7,13 +7,14 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use latchkey_api::Named as _;
-use latchkey_api::keys::{Cause, KeySummary};
+use latchkey_api::keys::{Cause, KeyState, KeySummary};
 use latchkey_api::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
 use latchkey_api::problem::Code;
 
 use super::Admin;
 use super::deprecated::cursor;
 use super::extract::{QueryParams, Viewer};
+use super::open::WaitingKeys;
 use super::problem::{ApiResult, Refusal};
 
 const LIMIT: usize = 50;
@@ -38,7 +39,7 @@ pub(super) async fn list(
 ) -> ApiResult<Json<KeyPage>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
-    let open = admin.open_keys().await?;
+    let open = admin.open_keys(waiting_keys(&query)).await?;
     let all: Vec<_> = open.within(&actor.sees()).collect();
     let mut keys: Vec<_> =
         all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
@@ -56,6 +57,16 @@ pub(super) async fn list(
         next: cursor::next(&keys, start + limit, &query),
         scanned: all.len(),
     }))
+}
+
+/// Only a list that asks for waiting keys takes the time to read all of them.
+const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
+    match (query.stuck, query.state) {
+        (Some(true), _) => WaitingKeys::Skipped,
+        (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
+        (_, Some(_)) => WaitingKeys::Skipped,
+        (None, None) => WaitingKeys::Some,
+    }
 }
 
 pub(super) fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::statistics::Open;
 use latchkey_state::StoreError;
+use latchkey_state::driver::ReadLimits;
 use tokio::time::timeout;
 
 use super::Admin;
@@ -24,11 +25,24 @@ const PATIENCE: Duration = Duration::from_millis(10);
 /// The most keys that lists and searches look at: about 40 MB.
 const KEYS_MAX: usize = 50_000;
 
-/// The most keys that are read for that. Reading more would slow down the store.
-pub const OPEN_READ_MAX: usize = 250_000;
+/// The most keys of each kind that are read for that. Reading more would slow down the store.
+pub const OPEN_READ_MAX: usize = ReadLimits::STUCK.stuck_or_running;
 
-/// How many are read from the store at once.
-pub const OPEN_CHUNK: usize = 1_000;
+/// How many waiting keys of each kind are read if stuck keys matter more: the largest page of a list.
+pub(super) const SOME_WAITING: usize = latchkey_api::list::PAGE_MAX;
+
+/// How many keys beyond [`KEYS_MAX`] are gathered before the least urgent ones make room.
+const SURPLUS: usize = 10_000;
+
+/// How many of the keys that wait for a retry are read. Stuck and running keys always are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WaitingKeys {
+    Skipped,
+    /// Few enough that nobody waits for stuck keys because of them.
+    Some,
+    /// As many as the store can bear, which can take seconds.
+    All,
+}
 
 /// The keys without a final result at one moment.
 pub(super) struct OpenKeys {
@@ -44,9 +58,17 @@ pub(super) struct OpenKeys {
     took: Duration,
 }
 
-/// The keys that were read last, and whose turn it is to read.
+/// The last read for each of [`WaitingKeys`], so that a quick read never waits behind a slow one.
 #[derive(Default)]
 pub(super) struct LastOpen {
+    skipped: LastRead,
+    some: LastRead,
+    all: LastRead,
+}
+
+/// The keys that were read last, and whose turn it is to read.
+#[derive(Default)]
+struct LastRead {
     last: Mutex<Option<Arc<OpenKeys>>>,
     turn: tokio::sync::Mutex<()>,
 }
@@ -74,6 +96,16 @@ impl OpenKeys {
 }
 
 impl LastOpen {
+    const fn with(&self, waiting: WaitingKeys) -> &LastRead {
+        match waiting {
+            WaitingKeys::Skipped => &self.skipped,
+            WaitingKeys::Some => &self.some,
+            WaitingKeys::All => &self.all,
+        }
+    }
+}
+
+impl LastRead {
     fn get(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> Option<Arc<OpenKeys>> {
         // The value is replaced as a whole, so a poisoned lock is safe to use.
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -83,18 +115,19 @@ impl LastOpen {
 
 impl Admin {
     /// The keys without a final result, as they are now.
-    pub(super) async fn open_keys(&self) -> ApiResult<Arc<OpenKeys>> {
+    pub(super) async fn open_keys(&self, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
         let now = Instant::now();
-        self.open_unless(|last| last.began >= now).await
+        self.open_unless(waiting, |last| last.began >= now).await
     }
 
     /// The same as they were a moment ago.
     pub(super) async fn recent_keys(self: &Arc<Self>) -> ApiResult<Arc<OpenKeys>> {
         let admin = Arc::clone(self);
         let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
-        let mut reading = tokio::spawn(async move { admin.open_unless(is_fresh).await });
+        let mut reading =
+            tokio::spawn(async move { admin.open_unless(WaitingKeys::All, is_fresh).await });
         let read = timeout(PATIENCE, &mut reading).await;
-        let read = match (read, self.open.get(|last| last.began.elapsed() < STALE)) {
+        let read = match (read, self.open.all.get(|last| last.began.elapsed() < STALE)) {
             (Ok(read), _) => read,
             (Err(_), Some(open)) => return Ok(open),
             (Err(_), None) => reading.await,
@@ -108,44 +141,63 @@ impl Admin {
     }
 
     /// Reads the keys, unless the last ones are fit.
-    async fn open_unless(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> ApiResult<Arc<OpenKeys>> {
-        let _turn = self.open.turn.lock().await;
-        if let Some(open) = self.open.get(is_fit) {
+    async fn open_unless(
+        &self,
+        waiting: WaitingKeys,
+        is_fit: impl Fn(&OpenKeys) -> bool,
+    ) -> ApiResult<Arc<OpenKeys>> {
+        let reads = self.open.with(waiting);
+        let _turn = reads.turn.lock().await;
+        if let Some(open) = reads.get(is_fit) {
             return Ok(open);
         }
-        let open = Arc::new(self.read_open().await?);
-        let mut last = self.open.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let open = Arc::new(self.read_open(waiting).await?);
+        let mut last = reads.last.lock().unwrap_or_else(PoisonError::into_inner);
         *last = Some(Arc::clone(&open));
         Ok(open)
     }
 
-    async fn read_open(&self) -> ApiResult<OpenKeys> {
+    async fn read_open(&self, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
-        let (mut read, mut after, mut more) = (0, None, false);
-        loop {
-            let (records, next) = self.driver.open(after, OPEN_CHUNK).await?;
-            let (view, is_last) =
-                (self.view(), next.is_none() || read + OPEN_CHUNK >= OPEN_READ_MAX);
-            let now_us = view.moment.now.0;
-            for (identity, record) in &records {
+        let mut records = self.driver.open_records(match waiting {
+            WaitingKeys::Skipped => ReadLimits::STUCK,
+            WaitingKeys::Some => ReadLimits::with_waiting(SOME_WAITING),
+            WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
+        });
+        let mut has_dropped_keys = false;
+        while let Some(page) = records.next().await? {
+            let view = self.view();
+            for (identity, record) in &page {
                 let key = view.summary(identity, record);
-                count(counted.entry(key.namespace.clone()).or_default(), &key, now_us);
+                count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
                 keys.push(key);
             }
-            if keys.len() > KEYS_MAX && (is_last || keys.len() > KEYS_MAX + 10 * OPEN_CHUNK) {
-                // The oldest stuck keys need you most, so the others make room.
-                keys.select_nth_unstable_by(KEYS_MAX, |a, b| urgency(a).cmp(&urgency(b)));
-                keys.truncate(KEYS_MAX);
-                more = true;
+            if keys.len() > KEYS_MAX + SURPLUS {
+                has_dropped_keys |= keep_most_urgent(&mut keys);
             }
-            if is_last {
-                let (more, counted, took) =
-                    (more || next.is_some(), (counted, next.is_some()), began.elapsed());
-                return Ok(OpenKeys { keys, more, now_us, counted, began, took });
-            }
-            (read, after) = (read + OPEN_CHUNK, next);
         }
+        has_dropped_keys |= keep_most_urgent(&mut keys);
+        let has_unread_keys = records.lacks_stuck_keys()
+            || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
+        Ok(OpenKeys {
+            keys,
+            more: has_dropped_keys || has_unread_keys,
+            now_us: self.driver.moment().now.0,
+            counted: (counted, has_unread_keys),
+            began,
+            took: began.elapsed(),
+        })
     }
+}
+
+/// The oldest stuck keys need you most, so the others make room. Returns whether any key had to.
+fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
+    if keys.len() <= KEYS_MAX {
+        return false;
+    }
+    keys.select_nth_unstable_by(KEYS_MAX, |a, b| urgency(a).cmp(&urgency(b)));
+    keys.truncate(KEYS_MAX);
+    true
 }
 
 fn count(open: &mut Open, key: &KeySummary, now_us: u64) {

@@ -69,6 +69,8 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(operate::forget))
         .routes(routes!(operate::end_proposal::withdraw))
         .routes(routes!(operate::end_proposal::decline))
+        .routes(routes!(operate::keep::keep))
+        .routes(routes!(operate::keep::bulk_keep))
         .merge(settle::routes())
         .routes(routes!(statistics::show))
         .routes(routes!(statistics::conflicts))

@@ -25,6 +25,7 @@ use super::problem::{ApiResult, Refusal};
 
 pub(super) mod end_proposal;
 mod grounds;
+pub(super) mod keep;
 mod outcome;
 mod prepare;
 pub(super) mod proposal;
@@ -50,6 +51,7 @@ pub(super) enum What {
     Release { force: bool, grounds: Grounds },
     Resolve { outcome: Outcome, force: bool, grounds: Grounds },
     Forget { grounds: Grounds },
+    Keep { days: u32 },
 }
 
 impl What {
@@ -59,6 +61,7 @@ impl What {
             Self::Release { force, .. } => (Action::Release, *force),
             Self::Resolve { force, .. } => (Action::Resolve, *force),
             Self::Forget { .. } => (Action::Forget, false),
+            Self::Keep { .. } => (Action::Keep, false),
         }
     }
 
@@ -66,15 +69,17 @@ impl What {
     const fn outcome(&self) -> Option<&Outcome> {
         match self {
             Self::Resolve { outcome, .. } => Some(outcome),
-            Self::Release { .. } | Self::Forget { .. } => None,
+            Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,
         }
     }
 
-    const fn grounds(&self) -> &Grounds {
+    /// `None` if the change decides nothing.
+    const fn grounds(&self) -> Option<&Grounds> {
         match self {
             Self::Release { grounds, .. }
             | Self::Resolve { grounds, .. }
-            | Self::Forget { grounds } => grounds,
+            | Self::Forget { grounds } => Some(grounds),
+            Self::Keep { .. } => None,
         }
     }
 

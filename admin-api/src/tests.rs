@@ -17,6 +17,7 @@ mod properties;
 mod proposals;
 mod reading;
 mod report_links;
+mod retention;
 mod revoked;
 mod sessions;
 mod settle;

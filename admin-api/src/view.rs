@@ -25,9 +25,7 @@ impl View {
             State::InProgress { .. } if self.lease_left_us(record) == Some(0) => KeyState::Lost,
             State::InProgress { .. } => KeyState::InProgress,
             State::Completed { .. } => KeyState::Completed,
-            State::Retryable { .. } if record.sent >= record.terms.attempts_max => {
-                KeyState::Exhausted
-            }
+            State::Retryable { .. } if record.has_used_all_attempts() => KeyState::Exhausted,
             State::Retryable { .. } => KeyState::Retryable,
             State::Held { .. } => KeyState::Held,
         }
@@ -93,6 +91,8 @@ impl View {
             last_status,
             created_at_us: record.created_at.0,
             changed_at_us: record.changed_at.0,
+            expires_at_us: record.expires_at().0,
+            resolved_retention_us: record.resolved_retention_us(),
             lease_left_us: self.lease_left_us(record),
             listening_until_us: record.listening.until(self.moment.now).map(|until| until.0),
             fence: record.fence.0,
@@ -120,7 +120,6 @@ impl View {
                 OnAmbiguous::Hold => "hold".to_owned(),
                 OnAmbiguous::Reexecute => "reexecute".to_owned(),
             },
-            expires_at_us: record.expires_at().0,
             timeline,
             rejected_retries: blocked.retries,
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),

@@ -164,7 +164,9 @@ impl LabelHistory {
             return is_too_short || becomes_lasting;
         }
         if let Some(known) = self.keys.iter_mut().find(|key| key.identity == note.identity) {
-            let is_later = (note.fence, note.revision) > (known.fence, known.revision);
+            // When an operator keeps a key longer, only `until_us` rises.
+            let is_later = (note.fence, note.revision, note.until_us)
+                > (known.fence, known.revision, known.until_us);
             if is_later {
                 known.clone_from(note);
             }

@@ -6,7 +6,7 @@
 //! * [`key`] reads the `Idempotency-Key` header, [`identity`] names a key across clients, and
 //!   [`fingerprint`] compares requests.
 //! * [`record`] is what is stored for a key, and [`transition`] everything that can happen to it.
-//!   [`seal`] encrypts its outcome.
+//!   [`seal`] encrypts its outcome, and [`retention`] says how long it stays.
 //! * [`doubt`] says what speaks against an operator's decision, and [`label`] remembers an order's keys for it.
 //! * [`budget`] limits retries, and [`stamp`] shows whether a store has lost data.
 //! * [`strangers`] limits what requests without authentication leave in the store.
@@ -44,6 +44,7 @@ pub mod operation;
 pub mod problem;
 pub mod record;
 pub mod redirect;
+pub mod retention;
 pub mod retry_after;
 pub mod stamp;
 pub mod strangers;

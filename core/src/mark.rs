@@ -52,9 +52,9 @@ impl Mark {
 impl Stored {
     /// Whether it counts for a key in `namespace`. Otherwise the name is free.
     #[must_use]
-    pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
+    pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {
-            Self::Record(record) => now <= record.expires_at(),
+            Self::Record(record) => !record.has_expired(now, is_clock_in_doubt),
             Self::Mark(mark) => mark.counts(namespace, now),
         }
     }

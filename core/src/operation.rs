@@ -243,6 +243,11 @@ pub enum OperatorEvent {
     },
     /// Deletes a finished record.
     Forget,
+    /// Keeps a key without a result from expiring.
+    Keep {
+        /// For at least this long from now, in µs.
+        for_us: u64,
+    },
 }
 
 /// The reply to an operation.
@@ -393,6 +398,8 @@ pub enum OperatorReply {
     AlreadyCompleted,
     /// The record is gone.
     Forgotten,
+    /// The record stays for at least as long as the operator asked.
+    Kept,
     /// An execution is running, and `force` was not given.
     Live,
     /// The record's state does not allow it.

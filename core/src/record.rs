@@ -61,7 +61,7 @@ pub struct Terms {
     pub lease_us: u64,
     /// How long a record is kept after its last transition, in µs.
     pub ttl_us: u64,
-    /// The same for a record that is held, or lost under hold, in µs.
+    /// The same for a record that is stuck or resolved, in µs. See [`crate::retention`].
     pub held_ttl_us: u64,
     /// `None` if the client is authenticated. One claim without it is enough.
     pub strangers: Option<Strangers>,
@@ -215,7 +215,7 @@ pub struct Record {
     pub attempt: u32,
     /// How many executions may have had an effect: those that failed without one do not count.
     pub sent: u32,
-    /// Starts at 1, and rises with every transition except a renewal. Operators compare fence and
+    /// Starts at 1, and rises with every transition except a renewal or a keep. Operators compare fence and
     /// revision. That pair never repeats: a new record has a higher fence, and a restored one takes
     /// its revision from the clock.
     pub revision: u64,
@@ -233,6 +233,8 @@ pub struct Record {
     pub listening: Listening,
     /// When an attempt last timed out, unless the upstream has since answered it.
     pub timed_out_at: Option<StoreTime>,
+    /// An operator has asked that the key stays at least until then. 0 if nobody has.
+    pub kept_until: StoreTime,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.
@@ -371,24 +373,6 @@ impl Record {
     #[must_use]
     pub fn lease_left_us(&self, now: StoreTime) -> u64 {
         self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
-    }
-
-    /// When retention ends and the key is absent again.
-    #[must_use]
-    pub fn expires_at(&self) -> StoreTime {
-        if let Some(early) = self.refusal_expires_at() {
-            return early.min(self.changed_at.plus(self.terms.ttl_us));
-        }
-        match &self.state {
-            State::InProgress { lease_until, .. } => match self.terms.on_ambiguous {
-                OnAmbiguous::Reexecute => lease_until.plus(self.terms.ttl_us),
-                OnAmbiguous::Hold => lease_until.plus(self.terms.held_ttl_us),
-            },
-            State::Completed { .. } | State::Retryable { .. } => {
-                self.changed_at.plus(self.terms.ttl_us)
-            }
-            State::Held { .. } => self.changed_at.plus(self.terms.held_ttl_us),
-        }
     }
 
     /// Whether it is held, or the next retry would find that its gateway is lost and hold it.

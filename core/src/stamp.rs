@@ -18,6 +18,13 @@ mod tests;
 /// How often the time is written, in µs.
 pub const INTERVAL_US: u64 = 1_000_000;
 
+/// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
+pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
+
+/// After a large jump, servers trust the clock once it has been steady for six hours. That gives operators
+/// time to correct it.
+pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
+
 /// How many of the latest gaps are kept: for longer than an idle gateway stays silent.
 const RECENT_GAPS: usize = 16;
 
@@ -46,6 +53,12 @@ pub struct Stamp {
     /// Operators' tokens from before this time may have been revoked in lost data.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
+    /// What the clock read at the last write, if that is less than `at_us`: the clock has gone back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clock_us: Option<u64>,
+    /// For how much longer the clock has to be steady after a large jump. A server that starts goes on from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_doubt_left_us: Option<u64>,
 }
 
 /// A time from which a store lacks data.
@@ -105,6 +118,8 @@ impl Stamp {
             loss: None,
             incomplete: false,
             doubts_tokens_before_us: 0,
+            clock_us: None,
+            clock_doubt_left_us: None,
         }
     }
 
@@ -112,6 +127,22 @@ impl Stamp {
     #[must_use]
     pub const fn sighting(&self) -> Sighting {
         Sighting { store: self.id, born_us: self.born_us, at_us: self.at_us }
+    }
+
+    /// When it was last written, for people. After a jump to 2028 and back, `at_us` stays in 2028.
+    #[must_use]
+    pub fn written_at_us(&self) -> u64 {
+        self.clock_us.unwrap_or(self.at_us)
+    }
+
+    /// For how long a server that starts at `now` doubts the store's clock, in µs. It cannot tell a long
+    /// stop of all servers from a clock that has jumped meanwhile.
+    #[must_use]
+    pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
+        if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
+            return Some(STEADY_US);
+        }
+        self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
     }
 
     /// Whether it is time to write, also after the clock has gone back.
@@ -126,6 +157,7 @@ impl Stamp {
         let next = now.0.max(last.saturating_add(1));
         self.gaps.insert(0, (self.at_us, next));
         self.at_us = next;
+        self.clock_us = (now.0 < next).then_some(now.0);
         let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
         let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
         self.gaps.extend(long.take(LONG_GAPS));

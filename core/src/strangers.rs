@@ -5,7 +5,7 @@
 //! Each such key is a [`Leftover`] of one kind. A rule keeps the latest [`Strangers::keys_max`] of
 //! each kind, so a flood of refused requests cannot push out a key that may have had an effect.
 //!
-//! A success, and whatever an operator has decided, is never a leftover.
+//! A success, and whatever an operator has decided or kept, is never a leftover.
 
 use crate::classify::Meaning;
 use crate::classify::status::may_hide_success;
@@ -138,7 +138,7 @@ impl Record {
     /// The limit that this key counts towards. `None` if the key is never dropped as it is now.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
-        let strangers = self.terms.strangers?;
+        let strangers = self.terms.strangers.filter(|_| !self.is_kept())?;
         let leftover = match &self.state {
             State::InProgress { .. }
             | State::Completed { by: CompletedBy::Operator, .. }
@@ -148,7 +148,7 @@ impl Record {
             State::Completed { .. } if self.may_have_acted() => Leftover::Held,
             State::Completed { outcome, .. } => of_final_error(outcome.status),
             State::Retryable { unknown, .. } => {
-                let is_out_of_attempts = self.sent >= self.terms.attempts_max;
+                let is_out_of_attempts = self.has_used_all_attempts();
                 if !unknown && !self.may_have_acted() {
                     Leftover::Refused
                 } else if self.terms.on_ambiguous == OnAmbiguous::Hold || is_out_of_attempts {

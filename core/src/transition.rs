@@ -57,6 +57,8 @@ pub struct Env {
     pub now: StoreTime,
     /// When the store's last outage ended, or 0.
     pub resumed_at: StoreTime,
+    /// Whether the store's clock has made a large jump lately, so that `now` may be wrong.
+    pub is_clock_in_doubt: bool,
     /// Whether the store has a loss that is not acknowledged.
     pub has_loss: bool,
     /// A mark that leads to this name does not count, since that one leads back.
@@ -104,7 +106,7 @@ pub struct Step {
 /// Applies `event` to `record`, which is `None` if it does not exist.
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
-    let expired = record.as_ref().and_then(|record| expired(record, env.now));
+    let expired = record.as_ref().and_then(|record| expired(record, env));
     let record = record.filter(|_| expired.is_none());
     let mut step = match event {
         Event::Filter { event: FilterEvent::Claim(claim), .. } => claim::claim(record, claim, env),
@@ -125,6 +127,11 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         Event::Filter { event: FilterEvent::Fail(fail), .. } => settle::fail(record, fail, env),
         Event::Operator { seen, event } => operator::apply(record, *seen, event, env),
     };
+    if step.changed
+        && let Some(record) = &mut step.record
+    {
+        record.raise_terms_for_older_servers();
+    }
     step.changed |= expired.is_some();
     step.counts.add_all(&expired.unwrap_or_default());
     step
@@ -157,13 +164,13 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
     }
 }
 
-/// What is counted if the record's retention is over at `now`; `None` while it is not. A record
+/// What is counted if the record's retention is over; `None` while it is not. A record
 /// whose retention is over counts as absent.
 #[must_use]
-pub fn expired(record: &Record, now: StoreTime) -> Option<Counts> {
-    (now > record.expires_at()).then(|| {
+pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
+    record.has_expired(env.now, env.is_clock_in_doubt).then(|| {
         let mut counts = Counts::default();
-        counts.add(Counter::ExpiredUnresolved, record.unresolved().into());
+        counts.add(Counter::ExpiredUnresolved, record.is_undecided().into());
         counts
     })
 }
@@ -184,6 +191,7 @@ impl Env {
         Self {
             now,
             resumed_at,
+            is_clock_in_doubt: false,
             has_loss: false,
             void_mark: None,
             #[cfg(test)]
@@ -227,7 +235,8 @@ impl Step {
 impl Record {
     /// Enters `state`: every transition but a renewal goes through here.
     fn enter(&mut self, state: State, env: &Env) {
-        if let State::Completed { .. } = state {
+        if let State::Completed { by, .. } = state {
+            self.protect_result(by);
             // The key decrypts the outcome, and is no longer needed.
             self.subject.key = String::new();
             self.listening = Listening::default();

@@ -17,6 +17,7 @@ mod deprecated;
 mod failure;
 mod find;
 mod http;
+mod keep;
 mod key_table;
 mod keys;
 mod look;
@@ -62,6 +63,7 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Keys(KeysCommand::Show(arguments)) => keys::show(arguments),
         OperatorCommand::Keys(KeysCommand::Release(arguments)) => change::release(arguments),
         OperatorCommand::Keys(KeysCommand::Resolve(arguments)) => change::resolve(arguments),
+        OperatorCommand::Keys(KeysCommand::Keep(arguments)) => keep::run(arguments),
         OperatorCommand::Keys(KeysCommand::Delete(arguments)) => change::delete(arguments),
         OperatorCommand::Keys(KeysCommand::Approve(arguments)) => change::approve(arguments),
         OperatorCommand::Keys(KeysCommand::Decline(arguments)) => proposals::decline(arguments),

@@ -28,7 +28,7 @@ use crate::cli::ServeArguments;
 use crate::config::{AdminConfig, Config, ConfigError, TlsFiles, process_variables, resolve};
 use crate::logs;
 use crate::store::open_to_serve;
-use latchkey_admin_api::{AdminPlane, GatewaySecrets, LOCAL_NAME};
+use latchkey_admin_api::{AdminPlane, AuditLog, GatewaySecrets, LOCAL_NAME};
 
 mod connection;
 mod connections;
@@ -44,6 +44,7 @@ mod losses;
 mod metrics;
 mod routes;
 mod strangers;
+mod sweep;
 mod timeouts;
 
 #[cfg(test)]
@@ -278,7 +279,8 @@ impl Server {
         if let Some(file) = config.token_file.clone() {
             tasks.spawn_on(files::tokens(file, endpoint.clone()), others);
         }
-        tasks.spawn_on(keeper::sweep(driver.clone(), config.audit_retention), others);
+        let log = AuditLog::new(driver.clone(), config.secrets.clone());
+        tasks.spawn_on(sweep::sweep(driver.clone(), log, config.audit_retention), others);
         tasks.spawn_on(strangers::trim(driver.clone()), others);
         tasks.spawn_on(keeper::revoked(driver.clone()), others);
         tasks.spawn_on(keeper::deposit(endpoint.clone()), others);

@@ -73,7 +73,13 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
         if let Some(stamp) = whole_stamp(&*store).await? {
             let (id, created) = (format!("{:016x}", stamp.id), time(stamp.born_us));
-            info!(store = location, id, created, last_written = time(stamp.at_us), "store opened");
+            info!(
+                store = location,
+                id,
+                created,
+                last_written = time(stamp.written_at_us()),
+                "store opened"
+            );
         } else if lists_any(&*store, &served).await? {
             info!(store = location, "store opened");
         } else {

@@ -13,12 +13,15 @@
 
 mod accounts;
 mod aliases;
+mod clock_doubt;
 mod clocks;
 mod entries;
+mod expiries;
 mod index;
 mod labels;
 mod log;
 mod marks;
+mod open_keys;
 mod owned;
 mod recent;
 mod records;
@@ -29,6 +32,7 @@ mod stored;
 mod strangers;
 mod successes;
 mod sweep;
+mod waiting;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +47,9 @@ use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
 
 pub use clocks::{Moment, SILENCE_US};
 pub use entries::Text;
+pub use expiries::Expiry;
 pub use index::Indexed;
+pub use open_keys::{OpenRecords, ReadLimits};
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use strangers::DroppedKeys;
 pub use successes::PastSuccess;

@@ -1,6 +1,6 @@
 //! A store that fails at some of its swaps: for tests.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -46,6 +46,10 @@ pub struct Faulty {
     pub swaps: AtomicUsize,
     /// How many values these swaps tried to write.
     pub puts: AtomicUsize,
+    /// How many entries lists and look-ups have read.
+    pub entries_read: AtomicUsize,
+    /// Whether lists fail while everything else works.
+    pub fails_lists: AtomicBool,
 }
 
 impl Faulty {
@@ -55,8 +59,17 @@ impl Faulty {
         clock: StoreClock,
         fault: Fault,
     ) -> (Arc<Self>, Arc<Driver>) {
-        let (first, last, swaps, puts) = Default::default();
-        let faulty = Arc::new(Self { store, fault: fault.into(), first, last, swaps, puts });
+        let (first, last, swaps, puts, entries_read, fails_lists) = Default::default();
+        let faulty = Arc::new(Self {
+            store,
+            fault: fault.into(),
+            first,
+            last,
+            swaps,
+            puts,
+            entries_read,
+            fails_lists,
+        });
         let driver = Arc::new(Driver::new(faulty.clone(), clock));
         driver.ping().await.unwrap();
         faulty.swaps.store(0, Ordering::SeqCst);
@@ -157,7 +170,22 @@ impl Store for Faulty {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         self.is_down()?;
-        self.store.list(collection, after, limit).await
+        if self.fails_lists.load(Ordering::SeqCst) {
+            return Err(reset());
+        }
+        let listed = self.store.list(collection, after, limit).await?;
+        self.entries_read.fetch_add(listed.len(), Ordering::SeqCst);
+        Ok(listed)
+    }
+
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        self.is_down()?;
+        self.entries_read.fetch_add(names.len(), Ordering::SeqCst);
+        self.store.look_up(collection, names).await
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {

@@ -91,6 +91,25 @@ impl Store for PostgresStore {
         Some(self.connections.time_limit())
     }
 
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        // `OFFSET 0` keeps the planner from reading the whole collection when its statistics are old.
+        let select = format!(
+            "SELECT found.* FROM unnest($2) AS wanted (name), LATERAL (
+                 SELECT name, version, value FROM {}.entries
+                 WHERE collection = $1 AND name = wanted.name OFFSET 0
+             ) AS found",
+            self.schema
+        );
+        let names: Vec<_> = names.iter().map(|name| name.0.to_vec()).collect();
+        let parameters =
+            vec![parameter(collection as i16, Type::INT2), parameter(names, Type::BYTEA_ARRAY)];
+        self.connections.query(select, parameters).await?.iter().map(named).collect()
+    }
+
     async fn counts(&self) -> Result<Counts, StoreError> {
         let select = format!("SELECT split_part(counter, '#', 1), n FROM {}.counts", self.schema);
         let mut counts = Counts::default();

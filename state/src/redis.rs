@@ -167,6 +167,15 @@ impl Store for RedisStore {
         }
     }
 
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let keys: Vec<_> = names.iter().map(|name| keys::entry(collection, name)).collect();
+        self.entries(&keys).await
+    }
+
     async fn counts(&self) -> Result<Counts, StoreError> {
         let read = |shard| {
             let mut command = redis::cmd("HMGET");

@@ -122,6 +122,27 @@ impl Store for SqliteStore {
         self.read(list).await
     }
 
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let look_up = move |connection: &Connection| {
+            // One transaction takes the file's lock once for all names.
+            let transaction = connection.unchecked_transaction()?;
+            let mut select = transaction.prepare_cached(
+                "SELECT version, value FROM entries WHERE collection = ?1 AND name = ?2",
+            )?;
+            let mut found = Vec::new();
+            for name in names {
+                let row = select.query_row(params![collection as u8, name.0], |row| value(row, 0));
+                found.extend(row.optional()?.map(|value| (name, value)));
+            }
+            Ok(found)
+        };
+        self.read(look_up).await
+    }
+
     async fn counts(&self) -> Result<Counts, StoreError> {
         let read = |connection: &Connection| {
             let mut counts = Counts::default();

@@ -47,6 +47,26 @@ pub trait Store: Debug + Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError>;
 
+    /// The entries with these `names` that exist, listed or not, in any order. `names` are sorted. Like
+    /// [`Self::list`], it does not wait for writes, so claims must not rest on it.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let mut found = Vec::new();
+        for (name, answer) in names.into_iter().zip(self.swap(collection, checks).await) {
+            if let Swapped::Changed(Some(value)) = answer?.result {
+                found.push((name, value));
+            }
+        }
+        Ok(found)
+    }
+
     /// The sum of all counts that writes have added.
     ///
     /// # Errors
@@ -189,6 +209,12 @@ pub enum Collection {
     Labels,
     /// The order in which the keys of strangers are dropped.
     Strangers,
+    /// Pointers to unlisted keys that wait for a retry, and did nothing.
+    Waiting,
+    /// Pointers to unlisted keys that wait for a retry, and may have had an effect.
+    Unconfirmed,
+    /// Keys that have expired undecided, on their way into the audit log.
+    Expired,
 }
 
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
@@ -295,7 +321,7 @@ impl StoreError {
 
 impl Collection {
     /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 24] = [
         Self::Records,
         Self::Accounts,
         Self::Statistics,
@@ -317,6 +343,9 @@ impl Collection {
         Self::Proposals,
         Self::Labels,
         Self::Strangers,
+        Self::Waiting,
+        Self::Unconfirmed,
+        Self::Expired,
     ];
 
     /// The name in stores.
@@ -344,6 +373,9 @@ impl Collection {
             Self::Proposals => "proposals",
             Self::Labels => "labels",
             Self::Strangers => "strangers",
+            Self::Waiting => "waiting",
+            Self::Unconfirmed => "unconfirmed",
+            Self::Expired => "expired",
         }
     }
 

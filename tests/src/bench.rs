@@ -15,6 +15,7 @@ mod scale;
 mod site;
 mod store;
 mod strangers;
+mod stuck;
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub use scale::{ScalePlan, scale};
 use site::Site;
 pub use store::{Filler, StorePlan, StoreReport, store};
 pub use strangers::{StrangersPlan, strangers};
+pub use stuck::{StuckPlan, stuck};
 
 /// The longest warm-up of a load, which opens connections and fills caches.
 const WARM_UP: Duration = Duration::from_secs(1);

@@ -1,8 +1,13 @@
 //! The outcome of an operation on one key, and what it means for the operator.
 
-use latchkey_api::operations::OperationOutcome;
+use std::time::{Duration, UNIX_EPOCH};
+
+use latchkey_api::operations::{Operated, OperationOutcome};
 use latchkey_core::operation::{OperatorReply, Reply};
 use latchkey_state::StoreError;
+
+/// The end of the year 9999. Later times cannot be written as dates.
+const LATEST_SHOWN_US: u64 = 253_402_300_799_000_000;
 
 pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
 
@@ -36,6 +41,21 @@ pub(super) fn of(
     }
 }
 
+/// Says until when a resolved or kept key blocks its request, if the key could be read after the change.
+pub(super) fn name_the_expiry(operated: &mut Operated) {
+    let Some(key) = &operated.key else { return };
+    let end = humantime::format_rfc3339_seconds(
+        UNIX_EPOCH + Duration::from_micros(key.expires_at_us.min(LATEST_SHOWN_US)),
+    );
+    if operated.outcome == OperationOutcome::Resolved {
+        operated.detail = format!(
+            "All retries get this result until {end}. After that, a retry runs as a new request."
+        );
+    } else if operated.outcome == OperationOutcome::Kept {
+        operated.detail = format!("The key stays until {end}. It still needs a decision.");
+    }
+}
+
 const fn of_reply(reply: &Reply) -> OperationOutcome {
     match reply {
         Reply::Operator(reply) => match reply {
@@ -44,6 +64,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
             OperatorReply::Resolved => OperationOutcome::Resolved,
             OperatorReply::AlreadyCompleted => OperationOutcome::AlreadyCompleted,
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
+            OperatorReply::Kept => OperationOutcome::Kept,
             OperatorReply::Live => OperationOutcome::Live,
             OperatorReply::Refused => OperationOutcome::Refused,
             OperatorReply::TooSoon => OperationOutcome::TooSoon,
@@ -75,13 +96,14 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
              too, the operation runs twice."
         }
         OperationOutcome::AlreadyReleased => "The key was already released. Nothing was changed.",
-        OperationOutcome::Resolved => "All retries get this result from now on.",
+        OperationOutcome::Resolved => "All retries get this result until the key expires.",
         OperationOutcome::AlreadyCompleted => {
             "The key already has a result, which all retries get. Nothing was changed."
         }
         OperationOutcome::Forgotten => {
             "The key is new again. The next request with it is sent to the upstream."
         }
+        OperationOutcome::Kept => "The key is kept longer. It still needs a decision.",
         OperationOutcome::Live => {
             "A request is still running. Nothing was changed. Wait until it ends, or use force: \
              the upstream may then process both."

@@ -6,6 +6,7 @@ use latchkey_api::audit::{Action, RecordedResponse};
 use latchkey_api::doubts::{self, Doubt};
 use latchkey_api::operations::{Proposal, SeenKey};
 use latchkey_api::problem::Code;
+use latchkey_api::retention::DAY_US;
 use latchkey_core::doubt::{Case, OtherKeys};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
@@ -37,6 +38,7 @@ pub(crate) struct Change {
     pub(super) despite: Vec<Doubt>,
     pub(super) status: Option<u16>,
     pub(super) response: Option<RecordedResponse>,
+    pub(super) keep_days: Option<u32>,
     /// Unless the operator cannot see the key.
     pub(super) namespace: Option<String>,
     pub(super) proposed_by: Option<String>,
@@ -93,6 +95,7 @@ pub(super) async fn prepare_with(
         despite: Vec::new(),
         status: what.outcome().map(Outcome::status),
         response: what.outcome().and_then(supplied::recorded),
+        keep_days: if let What::Keep { days } = what { Some(*days) } else { None },
         namespace: None,
         proposed_by: None,
         proof: actor.proof.clone(),
@@ -122,6 +125,7 @@ pub(super) async fn prepare_with(
     let event = match what {
         What::Release { .. } => OperatorEvent::Release { force },
         What::Forget { .. } => OperatorEvent::Forget,
+        What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
         What::Resolve { outcome, .. } => {
             let outcome =
                 admin.settings.secrets.seal(actor, &identity, &record, outcome.clone()).await?;
@@ -130,6 +134,10 @@ pub(super) async fn prepare_with(
     };
     let event =
         Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
+    let Some(grounds) = what.grounds() else {
+        // To keep a key raises no doubt, and must not replace the proposal that waits for the key.
+        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
+    };
     // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
     let refusal = refusal(admin, record.clone(), &event);
     if refusal.is_none() {
@@ -141,7 +149,7 @@ pub(super) async fn prepare_with(
                 found.into_iter().next().unwrap_or_default()
             }
         };
-        let (grounds, decision) = (what.grounds(), what.decision());
+        let decision = what.decision();
         let case =
             Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
         let weighed = grounds.weigh(of_case(admin, &case), force);
@@ -184,8 +192,7 @@ pub(super) async fn prepare_with(
 
 /// The reply if `event` would change nothing now.
 fn refusal(admin: &Admin, record: Record, event: &Event) -> Option<Reply> {
-    let moment = admin.driver.moment();
-    let env = Env { now: moment.now, resumed_at: moment.resumed_at, ..Env::default() };
+    let env = Env::from(admin.driver.moment());
     Some(transition::apply(Some(record), event, &env)).filter(|it| !it.changed).map(|it| it.reply)
 }
 

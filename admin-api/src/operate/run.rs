@@ -89,6 +89,7 @@ pub(crate) async fn commit(
         despite: change.despite.clone(),
         status: change.status,
         response: change.response.clone(),
+        keep_days: change.keep_days,
         bulk,
         proposed_by: change.proposed_by.clone(),
         namespaces: change.namespace.clone().map_or_else(|| actor.sees().list(), |it| vec![it]),
@@ -176,6 +177,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
         if is_listening && operated.outcome == OperationOutcome::Released {
             outcome::RELEASED_WHILE_LISTENING.clone_into(&mut operated.detail);
         }
+        outcome::name_the_expiry(&mut operated);
         operated
     });
     let reading = futures_util::stream::iter(reading).buffered(READ_AT_ONCE);

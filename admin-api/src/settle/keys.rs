@@ -4,13 +4,17 @@ use latchkey_api::keys::KeyState;
 use latchkey_api::operations::SeenKey;
 use latchkey_api::settle::MatchBy;
 use latchkey_core::time::StoreTime;
+use latchkey_state::driver::ReadLimits;
 
+use crate::open::SOME_WAITING;
 use crate::problem::ApiResult;
 use crate::scope::Scope;
 use crate::{Admin, OPEN_READ_MAX};
 
-/// How many are read from the store at once. Claims get their turn in between.
-const CHUNK: usize = 500;
+/// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting keys only
+/// explain why a line changes nothing.
+const LIMITS: ReadLimits =
+    ReadLimits { unconfirmed: OPEN_READ_MAX, without_effect: SOME_WAITING, ..ReadLimits::STUCK };
 
 pub(super) struct OpenKey {
     pub(super) identity: String,
@@ -32,9 +36,8 @@ pub(super) struct OpenKey {
 
 /// The open keys of `rule`, or of all rules if it is empty.
 pub(super) async fn open(admin: &Admin, scope: &Scope, rule: &str) -> ApiResult<Vec<OpenKey>> {
-    let (mut keys, mut after) = (Vec::new(), None);
-    loop {
-        let (records, next) = admin.driver.open(after, CHUNK).await?;
+    let (mut keys, mut open_records) = (Vec::new(), admin.driver.open_records(LIMITS));
+    while let Some(records) = open_records.next().await? {
         let view = admin.view();
         let wanted = records.into_iter().filter(|(_, it)| {
             scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
@@ -54,17 +57,14 @@ pub(super) async fn open(admin: &Admin, scope: &Scope, rule: &str) -> ApiResult<
             key: record.subject.key,
             upstream_key: record.candidate.derived_key,
         }));
-        after = next;
-        if after.is_none() {
-            return Ok(keys);
-        }
-        if keys.len() >= OPEN_READ_MAX {
-            let why = format!(
-                "More than {OPEN_READ_MAX} keys are open. Choose a rule, or decide some in the list."
-            );
-            return Err(super::invalid(why));
-        }
     }
+    if open_records.lacks_stuck_keys() {
+        let why = format!(
+            "More than {OPEN_READ_MAX} keys are stuck or running. Decide some in the list first."
+        );
+        return Err(super::invalid(why));
+    }
+    Ok(keys)
 }
 
 impl OpenKey {

@@ -42,9 +42,10 @@ impl Verdict {
             OperationOutcome::Changed | OperationOutcome::Live | OperationOutcome::NotFound => {
                 Self::Changed
             }
-            OperationOutcome::Forgotten | OperationOutcome::Refused | OperationOutcome::TooSoon => {
-                Self::Failed
-            }
+            OperationOutcome::Forgotten
+            | OperationOutcome::Kept
+            | OperationOutcome::Refused
+            | OperationOutcome::TooSoon => Self::Failed,
             OperationOutcome::NeedsApproval => Self::NeedsApproval,
             OperationOutcome::Unknown => Self::Unknown,
         }

@@ -41,6 +41,11 @@ fn body(path: &str) -> Option<Value> {
             json!({ "seen": seen, "reason": "a test" })
         }
         "/keys/{identity}/resolve" => json!({ "seen": seen, "reason": "a test", "status": 201 }),
+        "/keys/{identity}/keep" => json!({ "seen": seen, "reason": "a test", "days": 30 }),
+        "/keys/keep" => {
+            let keys = json!([{ "identity": identity, "seen": seen }]);
+            json!({ "keys": keys, "reason": "a test", "days": 30 })
+        }
         "/keys/{identity}/response" => json!({ "key": KEY }),
         "/store/acknowledge" => json!({ "until_us": 1, "reason": "a test" }),
         "/budgets/raise" => {

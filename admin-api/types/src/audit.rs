@@ -18,6 +18,10 @@ pub enum Action {
     Resolve,
     /// A key was deleted.
     Forget,
+    /// A stuck key was kept longer.
+    Keep,
+    /// A key expired, although its request may have had an effect and nobody had decided it.
+    Expire,
     /// A stored body was read.
     SeeBody,
     /// A token was created.
@@ -112,6 +116,12 @@ pub struct AuditEntry {
     /// The response that the operator recorded, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<RecordedResponse>,
+    /// For how many days the operator kept the key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_days: Option<u32>,
+    /// The names of the key, if it expired undecided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_key: Option<crate::retention::ExpiredKey>,
     /// The result of a change to a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OperationOutcome>,

@@ -84,6 +84,13 @@ pub struct KeySummary {
     pub created_at_us: u64,
     /// When the key last changed, in µs since the Unix epoch.
     pub changed_at_us: u64,
+    /// When the key expires, in µs since the Unix epoch. After that, a retry runs as a new request.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(required))]
+    pub expires_at_us: u64,
+    /// If you resolve the key, retries get your result for at least this long, in µs.
+    #[serde(default)]
+    pub resolved_retention_us: u64,
     /// The time left until the lease ends, in µs. None if no request is running.
     pub lease_left_us: Option<u64>,
     /// After a timeout: until when a gateway listens for the upstream's late answer, in µs since the
@@ -112,8 +119,6 @@ pub struct KeyDetail {
     pub fingerprint_prefix: String,
     /// What the rule does if the outcome is unknown: `hold` or `reexecute`.
     pub on_ambiguous: String,
-    /// When the key expires, in µs since the Unix epoch.
-    pub expires_at_us: u64,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
     /// How many retries were rejected. Other servers add theirs within seconds.

@@ -22,6 +22,7 @@ pub mod outages;
 pub mod overview;
 pub mod problem;
 pub mod refusals;
+pub mod retention;
 pub mod settle;
 pub mod statistics;
 pub mod store;

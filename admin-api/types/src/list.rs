@@ -94,7 +94,8 @@ pub struct KeyPage {
     pub total: usize,
     /// The numbers of matching keys by cause, rule, client and gateway.
     pub groups: Groups,
-    /// Whether the store has more than 50,000 open keys. The server then looks at the oldest stuck ones.
+    /// Whether the store has more open keys than the server looked at. Stuck keys come first, up to 50,000.
+    /// To see more keys that wait for a retry, ask for their `state`.
     pub more: bool,
     /// The store's time, in µs since the Unix epoch. Ages are counted from it.
     pub now_us: u64,

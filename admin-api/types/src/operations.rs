@@ -236,6 +236,8 @@ pub enum OperationOutcome {
     AlreadyCompleted,
     /// The key is deleted.
     Forgotten,
+    /// The key stays for at least the days that you asked for.
+    Kept,
     /// A request is running, and `force` was not given; nothing was changed.
     Live,
     /// A doubt speaks against it, the key's state does not allow it, or its record is damaged; nothing was changed.
@@ -351,7 +353,8 @@ impl OperationOutcome {
             | Self::AlreadyReleased
             | Self::Resolved
             | Self::AlreadyCompleted
-            | Self::Forgotten => 200,
+            | Self::Forgotten
+            | Self::Kept => 200,
             Self::Live | Self::Refused | Self::TooSoon | Self::Changed | Self::NeedsApproval => 409,
             Self::NotFound => 404,
             Self::Unknown => 504,

@@ -163,6 +163,7 @@ fn first(claim: &Claim, env: &Env) -> Step {
         trail: (!claim.is_of_older_filter()).then(Trail::default),
         listening: Listening::default(),
         timed_out_at: None,
+        kept_until: StoreTime(0),
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)
@@ -217,7 +218,7 @@ fn again(
     unknown: bool,
     env: &Env,
 ) -> Step {
-    if record.sent >= record.terms.attempts_max && env.holds(Safeguard::AttemptsLimited) {
+    if record.has_used_all_attempts() && env.holds(Safeguard::AttemptsLimited) {
         return Step::unchanged(Some(record), Reply::Refused(Verdict::Exhausted { last_status }));
     }
     // The attempt that succeeded may be what the store has lost.

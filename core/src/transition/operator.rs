@@ -1,4 +1,4 @@
-//! Release, Resolve and Forget: what operators do.
+//! Release, Resolve, Forget and Keep: what operators do.
 
 use super::{Env, Safeguard, Step, lease_left_us};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
@@ -17,6 +17,7 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Release { force } => release(record, seen, *force, env),
         OperatorEvent::Resolve { outcome, force } => resolve(record, seen, outcome, *force, env),
         OperatorEvent::Forget => forget(record, seen, env),
+        OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
     }
 }
 
@@ -73,6 +74,22 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
         }
         State::InProgress { .. } | State::Held { .. } => told(record, OperatorReply::Refused),
     }
+}
+
+/// The revision stays, so that a proposal or a preview of the key's decision remains valid.
+fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
+    if !record.unresolved() {
+        return told(record, OperatorReply::AlreadyCompleted);
+    }
+    if !fits(&record, seen, env) {
+        return told(record, OperatorReply::Changed);
+    }
+    let until = env.now.plus(for_us);
+    if until <= record.kept_until {
+        return told(record, OperatorReply::Kept);
+    }
+    record.kept_until = until;
+    Step::changed(Some(record), Reply::Operator(OperatorReply::Kept))
 }
 
 /// Whether the record is still what the operator saw.

@@ -7,6 +7,7 @@ use crate::fingerprint::Fingerprint;
 use crate::listening::{Listening, OpenCall};
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
 use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
+use crate::time::StoreTime;
 
 pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step {
     let Some(mut record) = record else {
@@ -222,5 +223,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         trail: None,
         listening: Listening::default(),
         timed_out_at: None,
+        kept_until: StoreTime(0),
     }
 }

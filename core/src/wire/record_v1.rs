@@ -35,6 +35,9 @@ pub struct Record {
     /// When an attempt last timed out without a later answer, or 0. Older servers drop it.
     #[prost(uint64, tag = "19")]
     pub timed_out_at_us: u64,
+    /// Until when an operator keeps the key. Older servers drop it, and honour the raised terms.
+    #[prost(uint64, tag = "21")]
+    pub kept_until_us: u64,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }

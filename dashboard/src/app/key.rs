@@ -115,7 +115,7 @@ fn known(it: Page, identity: &str) -> AnyView {
     // Renewed leases must not redraw a button that has the focus.
     let steady = Memo::new(move |_| {
         let mut detail = it.detail.get()?;
-        (detail.summary.lease_left_us, detail.expires_at_us) = (None, 0);
+        (detail.summary.lease_left_us, detail.summary.expires_at_us) = (None, 0);
         (detail.rejected_retries, detail.last_rejected_at_us) = (0, None);
         detail.mismatches = detail.mismatches.min(1);
         detail.timeline.clear();

@@ -63,6 +63,8 @@ mod tests {
             despite: Vec::new(),
             status: None,
             response: None,
+            keep_days: None,
+            expired_key: None,
             outcome: None,
             bulk: false,
             outcomes: Vec::new(),

@@ -31,6 +31,8 @@ pub(crate) mod tests {
             last_status: None,
             created_at_us: 1_000,
             changed_at_us: 2_000,
+            expires_at_us: 0,
+            resolved_retention_us: 0,
             lease_left_us: None,
             listening_until_us: None,
             fence: 4,

@@ -100,6 +100,7 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
         OperationOutcome::Resolved => ("Resolved", Tone::Good),
         OperationOutcome::AlreadyCompleted => ("Already completed", Tone::Calm),
         OperationOutcome::Forgotten => ("Deleted", Tone::Good),
+        OperationOutcome::Kept => ("Kept longer", Tone::Good),
         OperationOutcome::Live => ("Skipped: still running", Tone::Warn),
         OperationOutcome::Refused => ("Skipped: not possible in this state", Tone::Warn),
         OperationOutcome::TooSoon => ("Skipped: it has just changed", Tone::Warn),
@@ -136,6 +137,8 @@ pub const fn action(action: Action) -> &'static str {
         Action::Release => "Release",
         Action::Resolve => "Resolve",
         Action::Forget => "Delete",
+        Action::Keep => "Keep longer",
+        Action::Expire => "Expired undecided",
         Action::SeeBody => "View body",
         Action::CreateToken => "Create token",
         Action::RevokeToken => "Revoke token",
@@ -157,7 +160,7 @@ pub const fn action(action: Action) -> &'static str {
 /// Whether an action is about a key, rather than a token.
 #[must_use]
 pub const fn is_about_a_key(action: Action) -> bool {
-    changes_a_key(action) || matches!(action, Action::SeeBody)
+    changes_a_key(action) || matches!(action, Action::SeeBody | Action::Keep | Action::Expire)
 }
 
 /// Whether an action changes a key, and so has a result of its own.

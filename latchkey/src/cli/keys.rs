@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use latchkey_api::doubts::DoubtKind;
 use latchkey_api::keys::{Cause, HeaderLine, KeyState};
 use latchkey_api::list::SortBy;
+use latchkey_api::retention::{KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 
 use super::deprecated::{KeyFlags, ListFlags};
 use super::settle::SettleArguments;
@@ -42,6 +43,13 @@ pub enum KeysCommand {
     /// what, and see a preview first.
     #[command(after_long_help = super::settle::AFTER)]
     Settle(Box<SettleArguments>),
+
+    /// Keep stuck keys from expiring while you find out what happened
+    ///
+    /// Name keys, or select stuck ones with --rule, --cause and other filters. Once a key has expired, its
+    /// next retry runs as a new request.
+    #[command(after_long_help = AFTER)]
+    Keep(Box<KeepArguments>),
 
     /// Delete a finished key or event; the next request with it runs as a new one
     #[command(name = "delete", alias = "forget", after_long_help = AFTER)]
@@ -242,6 +250,23 @@ pub struct ResolveArguments {
     /// Which doubts do not count.
     #[command(flatten)]
     pub overrides: Overrides,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+/// The arguments of `keys keep`.
+#[derive(Args, Debug)]
+pub struct KeepArguments {
+    /// Which.
+    #[command(flatten)]
+    pub which: Which,
+
+    /// Keep the keys for at least this many days from now, 1 to 90
+    #[arg(long, value_name = "N", default_value_t = KEEP_DAYS_DEFAULT)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(KEEP_DAYS_MAX)))]
+    pub days: u32,
 
     /// Why, and where.
     #[command(flatten)]

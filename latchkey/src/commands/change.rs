@@ -212,6 +212,14 @@ fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
         };
         plan += &format!("\n{} ({count}): {effect}\n", state.label());
     }
+    // Older servers do not say how long a result stays.
+    let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
+    if action == KeyAction::Resolve && shortest_us > 0 {
+        let retention = latchkey_api::retention::rounded_down(shortest_us);
+        plan += &format!(
+            "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"
+        );
+    }
     let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
     if listening > 0 {
         plan += &format!("\nWarning, timed out ({listening}): {STILL_LISTENING}\n");
@@ -220,7 +228,7 @@ fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
 }
 
 /// Prints the result of each key.
-fn report(results: &[Operated], as_json: bool) {
+pub(super) fn report(results: &[Operated], as_json: bool) {
     if as_json {
         let all = Results::new(results);
         // Texts and numbers, which serialise.
@@ -264,7 +272,7 @@ fn is_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
 }
 
 /// A change that was sent and got no response may have been made.
-fn unknown(failure: Failure) -> Failure {
+pub(super) fn unknown(failure: Failure) -> Failure {
     let Failure::Unreachable(why) = failure else { return failure };
     Failure::Unknown(format!("We don't know whether anything was changed: {why} {AFTER_UNKNOWN}"))
 }

@@ -20,6 +20,8 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     }
     let has_labels = keys.iter().any(|key| !key.label.is_empty());
     head.extend(has_labels.then_some("LABEL"));
+    let has_warnings = keys.iter().any(|key| key.expiry_warning(now_us).is_some());
+    head.extend(has_warnings.then_some("WARNING"));
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
@@ -45,6 +47,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
             cells.extend([key.namespace.clone(), request, id, key.upstream_key.clone(), changed]);
         }
         cells.extend(has_labels.then(|| name(&key.label)));
+        cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
         table.add(cells);
     }
     table

@@ -34,6 +34,11 @@ pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
     } else {
         table(&page.keys, page.now_us, arguments.wide).print("");
     }
+    if page.keys.iter().any(|key| key.expiry_warning(page.now_us).is_some()) {
+        crate::say_aside(
+            "Once a stuck key has expired, its next retry runs again. Decide it, or use `latchkey keys keep`.\n",
+        );
+    }
     if arguments.filters.state == Some(KeyState::Completed) {
         crate::say_aside("Completed keys are not listed. Find one with `latchkey keys show`.\n");
     } else if arguments.deprecated.cursor.is_none() {
@@ -61,7 +66,7 @@ pub(super) fn show(arguments: &ShowArguments) -> Result<(), Failure> {
 
 /// How many keys match, and how to get the next page.
 fn more(page: &KeyPage, number: usize, limit: usize) -> String {
-    let open = if page.more { " The server looks at 50,000 open keys." } else { "" };
+    let open = if page.more { " The store has more open keys. Stuck ones come first." } else { "" };
     match (page.total, page.keys.len()) {
         (0, _) => "No matching keys.\n".to_owned(),
         (1, 1) => "1 key.\n".to_owned(),

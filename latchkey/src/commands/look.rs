@@ -104,18 +104,23 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
         head.extend(["INTENT", "REQUEST"]);
     }
     head.push("LABEL");
+    let has_expiries = entries.iter().any(|entry| entry.expired_key.is_some());
+    if has_expiries {
+        head.extend(["RULE", "CLIENT", "UPSTREAM KEY"]);
+    }
     let mut table = Table::new(&head);
     for entry in entries {
         let subject = entry.subject.clone().unwrap_or_default();
         let subject = if !wide && is_identity(&subject) { short(&subject) } else { subject };
         let force = if entry.force { " --force" } else { "" };
+        let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
         let reason = &entry.reason;
         let mut cells = vec![
             entry.number.to_string(),
             text::time(entry.at_us),
             entry.who(),
             entry.address.clone(),
-            format!("{}{force}", entry.action.name()),
+            format!("{}{force}{days}", entry.action.name()),
             subject,
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
@@ -125,6 +130,12 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
             cells.extend([intent, entry.request.clone()]);
         }
         cells.push(entry.label.clone().unwrap_or_default());
+        if has_expiries {
+            let key = entry.expired_key.clone();
+            cells.extend(
+                key.map(|key| [key.rule, key.client, key.upstream_key]).unwrap_or_default(),
+            );
+        }
         table.add(cells);
     }
     table.lines()
@@ -135,7 +146,12 @@ fn outcome(entry: &AuditEntry) -> &'static str {
     match (entry.phase, entry.outcome, entry.action) {
         (Phase::Intent, _, _) => "(intent)",
         (Phase::Outcome, Some(outcome), _) => outcome.name(),
-        (Phase::Outcome, None, Action::Release | Action::Resolve | Action::Forget) => "unknown",
+        (
+            Phase::Outcome,
+            None,
+            Action::Release | Action::Resolve | Action::Forget | Action::Keep,
+        ) => "unknown",
+        (Phase::Outcome, None, Action::Expire) => "undecided",
         (
             Phase::Outcome,
             None,

@@ -54,7 +54,7 @@ fn facts(detail: &KeyDetail) -> String {
     let key = &detail.summary;
     let now = detail.now_us;
     let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
-    let expires = detail.expires_at_us;
+    let expires = detail.summary.expires_at_us;
     let left = text::span(expires.saturating_sub(now));
     let too_long = key.stuck && key.state == KeyState::InProgress;
     let too_long = if too_long { " for too long" } else { "" };

@@ -4,31 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_state::budgets::{self, DEPOSIT_INTERVAL};
+use latchkey_state::budgets::DEPOSIT_INTERVAL;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Endpoint;
-use latchkey_state::statistics::{self, FLUSH_INTERVAL};
+use latchkey_state::statistics::FLUSH_INTERVAL;
 use latchkey_state::{Driver, StoreError};
-use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 use tracing::{debug, info, warn};
 
 use super::health::{Change, READY, StoreHealth, Writes};
 use latchkey_admin_api::namespaces;
-
-/// How often expired records are deleted. They count as absent even before that.
-pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The size of a step. Batches must not wait long for it.
-const SWEEP_RECORDS: usize = 500;
-
-/// The pause between steps, for batches.
-const SWEEP_PAUSE: Duration = Duration::from_millis(100);
-
-/// The pause while there is more to delete. Keys must go as fast as they can come.
-const BUSY_PAUSE: Duration = Duration::from_millis(20);
-
-/// How many of the index's 256 pages a sweep looks at.
-const SWEPT_PAGES: u8 = 8;
 
 /// Slow stores get probes too, so they must be rare. The next one comes before a failure is [`READY`] old.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
@@ -146,53 +131,4 @@ fn report(flushed: Result<(), StoreError>) {
     if let Err(error) = flushed {
         debug!(%error, "cannot write counts to the store");
     }
-}
-
-/// Deletes expired records, and entries of the audit log that are older than `audit_retention`.
-pub(super) async fn sweep(driver: Arc<Driver>, audit_retention: Duration) {
-    let mut failing = false;
-    loop {
-        match sweep_all(&driver, audit_retention).await {
-            Ok(dropped) => {
-                if dropped > 0 {
-                    debug!(dropped, "swept");
-                }
-                if failing {
-                    info!("deleting expired records again");
-                }
-                failing = false;
-            }
-            Err(error) => {
-                if !failing {
-                    warn!(%error, "cannot delete expired records");
-                }
-                failing = true;
-            }
-        }
-        sleep(SWEEP_INTERVAL).await;
-    }
-}
-
-/// Deletes all of them, step by step.
-async fn sweep_all(driver: &Driver, audit_retention: Duration) -> Result<usize, StoreError> {
-    let (mut dropped, mut after) = (0, None);
-    loop {
-        let step = driver.sweep(after, SWEEP_RECORDS).await?;
-        dropped += step.dropped;
-        after = step.next;
-        if after.is_none() && step.dropped < SWEEP_RECORDS {
-            break;
-        }
-        sleep(if step.dropped < SWEEP_RECORDS { SWEEP_PAUSE } else { BUSY_PAUSE }).await;
-    }
-    // Entries have their time as their number.
-    let oldest = driver.moment().now.0.saturating_sub(audit_retention.as_secs() * 1_000_000);
-    while driver.drop_log_before(oldest, SWEEP_RECORDS).await? == SWEEP_RECORDS {
-        sleep(SWEEP_PAUSE).await;
-    }
-    // More than one server adds between two sweeps.
-    statistics::sweep(driver, 8).await?;
-    budgets::sweep(driver).await?;
-    driver.sweep_index((0..SWEPT_PAGES).map(|_| getrandom::u32().unwrap_or(0) as u8)).await?;
-    Ok(dropped)
 }

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::connections::Connections;
 use super::files::Certificate;
-use super::held::HeldKeys;
+use super::held::{HeldKeys, StuckCounts};
 use super::{StoreHealth, expiries};
 
 /// The time limit for what the store counts. Prometheus usually waits 10 s.
@@ -98,6 +98,8 @@ const DUPLICATES: Family =
     Family("latchkey_duplicates_total", "counter", "Requests that may have run twice, by rule.");
 const HELD_KEYS: Family =
     Family("latchkey_held_keys", "gauge", "Keys that need a decision, by rule.");
+const EXHAUSTED_KEYS: Family =
+    Family("latchkey_exhausted_keys", "gauge", "Keys that are out of attempts, by rule.");
 
 const DROPPED_KEYS: Family = Family(
     "latchkey_stranger_keys_dropped_total",
@@ -145,7 +147,7 @@ impl Metrics {
     pub(super) async fn text(&self) -> String {
         let (counts, held, refusals, space, tokens) = tokio::join!(
             timeout(STORE_TIMEOUT, self.driver.counts()),
-            timeout(STORE_TIMEOUT, self.held.by_rule()),
+            self.held.by_rule(),
             timeout(STORE_TIMEOUT, Refusals::read(&self.driver, None)),
             timeout(STORE_TIMEOUT, self.driver.space()),
             timeout(STORE_TIMEOUT, token_infos(&self.driver)),
@@ -162,10 +164,12 @@ impl Metrics {
         if let Ok(Ok(counts)) = counts {
             of_store(&mut text, &counts);
         }
-        if let Ok(Ok(held)) = held {
-            text.family(&HELD_KEYS);
-            for (rule, keys) in &held {
-                text.sample(&HELD_KEYS, &[("rule", rule)], *keys);
+        if let Some(StuckCounts { held, out_of_attempts, .. }) = held {
+            for (family, by_rule) in [(&HELD_KEYS, held), (&EXHAUSTED_KEYS, out_of_attempts)] {
+                text.family(family);
+                for (rule, keys) in &by_rule {
+                    text.sample(family, &[("rule", rule)], *keys);
+                }
             }
         }
         if let Ok(Ok(refusals)) = refusals {
@@ -270,7 +274,7 @@ const fn family_of(counter: Counter) -> Family {
         Counter::Holds => ("latchkey_holds_total", "Keys that were held."),
         Counter::ExpiredUnresolved => (
             "latchkey_expired_unresolved_total",
-            "Records whose retention ended before their outcome was known.",
+            "Keys that expired although their request may have had an effect, and nobody had released them.",
         ),
     };
     Family(name, "counter", help)

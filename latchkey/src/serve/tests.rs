@@ -5,6 +5,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{Request, StatusCode};
 use latchkey_core::counter::Counts;
+use latchkey_core::stamp::{LARGE_JUMP_US, STEADY_US};
 use latchkey_core::time::StoreTime;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Tokens;
@@ -86,6 +87,12 @@ async fn the_store_is_asked_every_interval_also_after_failures() {
     task.abort();
 }
 
+/// Sweeps with an audit retention of an hour.
+fn start_sweep(driver: &Arc<Driver>) -> tokio::task::JoinHandle<()> {
+    let log = AuditLog::new(driver.clone(), GatewaySecrets::None);
+    tokio::spawn(sweep::sweep(driver.clone(), log, Duration::from_secs(3600)))
+}
+
 /// Puts `count` expired entries into the store.
 async fn put_expired(store: &Faulty, count: u16) {
     let put = |nth: u16| {
@@ -106,16 +113,16 @@ async fn a_sweep_continues_until_it_is_done_and_repeats() {
         store.store.drop_expired(usize::MAX).await.unwrap()
     };
     put_expired(&store, 1_700).await;
-    let task = tokio::spawn(keeper::sweep(driver, Duration::from_secs(3600)));
-    tokio::time::sleep(keeper::SWEEP_INTERVAL / 2).await;
+    let task = start_sweep(&driver);
+    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
     assert_eq!(left().await, 0, "in several steps");
     store.fail(0, usize::MAX);
     put_expired(&store, 10).await;
-    tokio::time::sleep(keeper::SWEEP_INTERVAL).await;
+    tokio::time::sleep(sweep::SWEEP_INTERVAL).await;
     assert_eq!(left().await, 10, "the store is away");
     put_expired(&store, 10).await;
     store.fail(0, 0);
-    tokio::time::sleep(keeper::SWEEP_INTERVAL + Duration::from_secs(1)).await;
+    tokio::time::sleep(sweep::SWEEP_INTERVAL + Duration::from_secs(1)).await;
     assert_eq!(left().await, 0, "which was not the end");
     task.abort();
 }
@@ -129,10 +136,40 @@ async fn a_sweep_deletes_old_entries_of_the_audit_log() {
     clock.advance(3_000_000_000);
     driver.append(vec!["new".to_owned()]).await.unwrap();
     clock.advance(1_000_000_000);
-    let task = tokio::spawn(keeper::sweep(driver.clone(), Duration::from_secs(3600)));
-    tokio::time::sleep(keeper::SWEEP_INTERVAL / 2).await;
+    let task = start_sweep(&driver);
+    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
     let left = driver.log(None, 10).await.unwrap();
     assert_eq!(left.into_iter().map(|(_, text)| text).collect::<Vec<_>>(), ["new"]);
+    task.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sweep_deletes_finished_keys_while_lists_fail() {
+    let (store, driver) = start().await;
+    store.fails_lists.store(true, Ordering::SeqCst);
+    put_expired(&store, 1_700).await;
+    let task = start_sweep(&driver);
+    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
+    assert_eq!(store.store.drop_expired(usize::MAX).await.unwrap(), 0);
+    task.abort();
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_large_jump_the_audit_log_stays_until_the_clock_is_steady() {
+    let (store_clock, own_clock) = (StoreClock::manual(START), StoreClock::manual(START));
+    let store = Arc::new(MemoryStore::new(store_clock.clone()));
+    let driver = Arc::new(Driver::new(store, own_clock.clone()));
+    driver.ping().await.unwrap();
+    driver.append(vec!["an entry".to_owned()]).await.unwrap();
+    store_clock.advance(1_000 * LARGE_JUMP_US);
+    driver.ping().await.unwrap();
+    let task = start_sweep(&driver);
+    for (passed_us, entries_left) in [(STEADY_US - 1, 1), (1, 0)] {
+        store_clock.advance(passed_us);
+        own_clock.advance(passed_us);
+        tokio::time::sleep(sweep::SWEEP_INTERVAL * 2).await;
+        assert_eq!(driver.log(None, 10).await.unwrap().len(), entries_left);
+    }
     task.abort();
 }
 
@@ -169,6 +206,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_holds_total counter
     # TYPE latchkey_expired_unresolved_total counter
     # TYPE latchkey_held_keys gauge
+    # TYPE latchkey_exhausted_keys gauge
     # TYPE latchkey_refused_events_total counter
     # TYPE latchkey_last_refused_event_timestamp_seconds gauge
     # TYPE latchkey_store_size_bytes gauge
@@ -213,6 +251,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     latchkey_holds_total 0
     latchkey_expired_unresolved_total 0
     latchkey_held_keys{rule=""} 0
+    latchkey_exhausted_keys{rule=""} 0
     latchkey_refused_events_total{rule="",reason=""} 0
     latchkey_last_refused_event_timestamp_seconds{rule="",reason=""} 0
     latchkey_store_size_bytes 0

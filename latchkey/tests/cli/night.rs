@@ -44,6 +44,23 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
 }
 
 #[test]
+fn a_key_that_expires_soon_has_a_warning_until_it_is_kept() {
+    let world = World::start();
+    world.hold("order-1");
+    let list = world.run(&["keys", "list"]).ok();
+    assert!(
+        list.out.contains("expires in") && list.err.contains("latchkey keys keep"),
+        "{}",
+        list.out
+    );
+    let kept =
+        world.run(&["keys", "keep", "order-1", "--days", "45", "--reason", "asked", "--yes"]);
+    assert!(kept.ok().out.starts_with("kept: The key stays until 20"));
+    assert!(!world.run(&["keys", "list"]).ok().out.contains("expires in"));
+    assert!(world.run(&["audit"]).ok().out.contains("keep --days 45"));
+}
+
+#[test]
 fn watch_shows_new_keys_and_ends_when_its_output_is_closed() {
     let world = World::start();
     world.hold("first");

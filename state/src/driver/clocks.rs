@@ -10,6 +10,7 @@ use latchkey_core::link::RoundTrip;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 
+use super::clock_doubt::{ClockDoubt, Reference};
 use crate::{Name, StoreClock};
 
 /// A longer time between two replies is an outage, in µs. The shortest lease is more than twice as
@@ -23,6 +24,8 @@ pub struct Moment {
     pub now: StoreTime,
     /// Since when this server is in touch with the store.
     pub resumed_at: StoreTime,
+    /// Whether the clock has made a large jump lately, so that `now` may be wrong.
+    pub is_clock_in_doubt: bool,
 }
 
 /// The clocks of all shards.
@@ -32,6 +35,7 @@ pub(super) struct Clocks {
     round_trip: Mutex<RoundTrip>,
     shards: Mutex<[Shard; Name::SHARDS]>,
     jumps: AtomicU64,
+    pub(super) doubt: ClockDoubt,
 }
 
 /// One shard's clock.
@@ -41,13 +45,14 @@ struct Shard {
     /// When that was, by our clock; `None` before the first answer.
     heard_at: Option<StoreTime>,
     has_jumped: bool,
+    reference: Option<Reference>,
 }
 
 // === impl Moment ===
 
 impl From<Moment> for Env {
-    fn from(Moment { now, resumed_at }: Moment) -> Self {
-        Self::new(now, resumed_at)
+    fn from(Moment { now, resumed_at, is_clock_in_doubt }: Moment) -> Self {
+        Self { is_clock_in_doubt, ..Self::new(now, resumed_at) }
     }
 }
 
@@ -60,6 +65,7 @@ impl Clocks {
             round_trip: Mutex::default(),
             shards: Mutex::default(),
             jumps: AtomicU64::new(0),
+            doubt: ClockDoubt::default(),
         }
     }
 
@@ -70,7 +76,9 @@ impl Clocks {
         let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let shard = &mut shards[name.shard()];
         let jumped = shard.heard(now, ours);
-        let moment = Moment { now, ..shard.last };
+        // Under the lock, so that nobody gets the new time without the doubt.
+        shard.reference = Some(self.doubt.compare(shard.reference, Reference { store: now, ours }));
+        let moment = self.with_doubt(Moment { now, ..shard.last }, ours);
         // Shards on one machine see the same jump, one after the other.
         let has_followed =
             |it: &&Shard| it.has_jumped && it.estimate(ours).now.0.abs_diff(now.0) <= SILENCE_US;
@@ -87,7 +95,8 @@ impl Clocks {
     /// What the clock of `name`'s shard should read now.
     pub(super) fn estimate(&self, name: &Name) -> Moment {
         let ours = self.ours.now();
-        self.shards.lock().unwrap_or_else(PoisonError::into_inner)[name.shard()].estimate(ours)
+        let shard = self.shards.lock().unwrap_or_else(PoisonError::into_inner)[name.shard()];
+        self.with_doubt(shard.estimate(ours), ours)
     }
 
     /// The same for the shard that was out of reach last.
@@ -95,7 +104,11 @@ impl Clocks {
         let ours = self.ours.now();
         let shards = *self.shards.lock().unwrap_or_else(PoisonError::into_inner);
         let moments = shards.iter().map(|shard| shard.estimate(ours));
-        moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default()
+        self.with_doubt(moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default(), ours)
+    }
+
+    fn with_doubt(&self, moment: Moment, ours: StoreTime) -> Moment {
+        Moment { is_clock_in_doubt: self.doubt.left_us(ours).is_some(), ..moment }
     }
 
     pub(super) fn round_trip(&self) -> MutexGuard<'_, RoundTrip> {
@@ -118,7 +131,7 @@ impl Shard {
         self.has_jumped |= jumped;
         let silent = now.since(self.last.now) > SILENCE_US;
         if self.heard_at.is_none() || silent || jumped {
-            self.last = Moment { now, resumed_at: now };
+            self.last = Moment { now, resumed_at: now, ..self.last };
         }
         // Answers overtake each other.
         if now >= self.last.now {
@@ -170,7 +183,10 @@ mod tests {
         clocks.heard(&NAME, START);
         for jumped in [START.plus(3_600_000_000), START.plus(1)] {
             ours.advance(1);
-            assert_eq!(clocks.heard(&NAME, jumped), Moment { now: jumped, resumed_at: jumped });
+            assert_eq!(
+                clocks.heard(&NAME, jumped),
+                Moment { now: jumped, resumed_at: jumped, is_clock_in_doubt: false }
+            );
             ours.advance(7);
             assert_eq!(clocks.estimate(&NAME).now, jumped.plus(7));
         }
@@ -194,6 +210,9 @@ mod tests {
         clocks.heard(&NAME, START);
         clocks.heard(&Name([0xff; 32]), START.plus(5));
         assert_eq!(clocks.estimate(&NAME).now, START);
-        assert_eq!(clocks.latest(), Moment { now: START.plus(5), resumed_at: START.plus(5) });
+        assert_eq!(
+            clocks.latest(),
+            Moment { now: START.plus(5), resumed_at: START.plus(5), is_clock_in_doubt: false }
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use latchkey_core::counter::Counter;
 use latchkey_core::identity::Identity;
 use latchkey_core::mark::{Mark, MarkKind, Stored};
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
@@ -9,7 +10,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
 use latchkey_core::wire::encode_mark;
 
-use super::{Driver, ROUNDS_MAX, WRITE_LIVES_US, busy, stored};
+use super::{Driver, Expiry, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy, stored};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
@@ -22,6 +23,8 @@ pub(crate) struct Marked {
     /// The version of the new mark.
     version: Option<Version>,
     now: StoreTime,
+    /// The undecided record that the mark replaces, because it has expired.
+    expiry: Option<Expiry>,
 }
 
 impl Driver {
@@ -33,7 +36,16 @@ impl Driver {
     ) -> BTreeMap<Identity, Result<Marked, StoreError>> {
         let next = |identity: Identity, expected, before: Option<Stored>, now: StoreTime| {
             let mut write = Write::check(Name(identity.0), expected);
-            let mark = decide(&names[&identity], before.as_ref(), now);
+            let mut mark = decide(&names[&identity], before.as_ref(), now);
+            let mut expiry = None;
+            if let Some(Stored::Record(record)) = &before
+                && now > record.expires_at()
+            {
+                let moment = Moment { now, ..self.moment() };
+                mark.take_if(|_| !record.has_expired(now, moment.is_clock_in_doubt));
+                expiry = Expiry::of(write.name, record, moment).filter(|_| mark.is_some());
+                write.counts.add(Counter::ExpiredUnresolved, expiry.is_some().into());
+            }
             let mut version = None;
             if let Some(mark) = &mark {
                 let value = Value::new(encode_mark(mark.clone()));
@@ -41,7 +53,10 @@ impl Driver {
                 write.change = Change::Put(value, Kept::Until(mark.until));
                 write.void_after = now.plus(WRITE_LIVES_US);
             }
-            ((identity, Marked { before, after: mark.map(Stored::Mark), version, now }), write)
+            (
+                (identity, Marked { before, after: mark.map(Stored::Mark), version, now, expiry }),
+                write,
+            )
         };
         let first = |it: &Identity| next(*it, None, None, self.clocks.estimate(&Name(it.0)).now);
         let mut open: Vec<_> = names.keys().map(first).collect();
@@ -49,6 +64,14 @@ impl Driver {
         for _ in 0..ROUNDS_MAX {
             let (asked, writes): (Vec<_>, Vec<_>) = open.drain(..).unzip();
             if writes.is_empty() {
+                break;
+            }
+            let expiries: Vec<_> =
+                asked.iter().filter_map(|(_, marked)| marked.expiry.clone()).collect();
+            if !expiries.is_empty()
+                && let Err(error) = Box::pin(self.note_expiries(&expiries)).await
+            {
+                ended.extend(asked.into_iter().map(|(identity, _)| (identity, Err(error.clone()))));
                 break;
             }
             let answers = self.store.swap(Collection::Records, writes).await;
@@ -92,9 +115,11 @@ impl Driver {
                 names.insert(Identity::of(it), Some((*home, *claim, it.namespace.clone())));
             }
         }
+        // The answers of the store can bring a jump to light.
+        let is_clock_in_doubt = || self.moment().is_clock_in_doubt;
         let marking = self.mark(&names, |reserved, found, now| {
             let (home, claim, namespace) = reserved.as_ref()?;
-            let found = found.filter(|it| it.counts(namespace, now));
+            let found = found.filter(|it| it.counts(namespace, now, is_clock_in_doubt()));
             match claim.terms.strangers {
                 Some(_) => reserve_for_stranger(found, *home, claim.terms.ttl_us, now),
                 None => reserve(found, *home, claim.terms.ttl_us, now),
@@ -118,7 +143,9 @@ impl Driver {
                 let stored = it.after.as_ref().or(it.before.as_ref());
                 found.push((
                     name,
-                    stored.filter(|stored| stored.counts(&subject.namespace, it.now)),
+                    stored.filter(|stored| {
+                        stored.counts(&subject.namespace, it.now, is_clock_in_doubt())
+                    }),
                 ));
             }
             Ok(locate(&found))

@@ -19,7 +19,9 @@ use super::index::Names;
 use super::labels::{Expect, LabelNote};
 use super::recent::Written;
 use super::stored::{kept, read};
-use super::{Applied, Driver, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy};
+use super::{
+    Applied, Driver, Expiry, Incident, IncidentKind, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy,
+};
 use crate::{Change, Collection, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// What the driver knows about a record.
@@ -42,6 +44,8 @@ struct Turn<'o> {
     sent: Option<(Version, Option<Record>)>,
     /// The claim or the outcome in what was sent.
     written: Option<Written>,
+    /// The undecided record that the next write replaces, because it has expired.
+    expiry: Option<Expiry>,
     has_loss: bool,
     /// What the store returned instead of a record.
     mark: Option<(Version, Mark)>,
@@ -127,6 +131,16 @@ impl Driver {
                     true
                 })
             });
+            let expiries: Vec<_> = open.iter().filter_map(|turn| turn.expiry.clone()).collect();
+            if !expiries.is_empty()
+                && let Err(error) = Box::pin(self.note_expiries(&expiries)).await
+            {
+                // An undecided record must not go without its note. The other keys go on.
+                for turn in open.extract_if(.., |turn| turn.expiry.is_some()) {
+                    writes.retain(|write| write.name != turn.name);
+                    turn.ended = Some(Err(error.clone()));
+                }
+            }
             if writes.is_empty() {
                 break;
             }
@@ -231,11 +245,12 @@ impl Driver {
         let (moment, result) = self.ask(Collection::Records, Write::check(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
         let record = read(&name, &value)?.record();
-        Ok(record.filter(|record| transition::expired(record, moment.now).is_none()))
+        Ok(record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)))
     }
 
-    /// The records without a final outcome: up to `limit` after `after`, by identity, and where the
-    /// next page begins. Unreadable ones are left out.
+    /// The listed records without a final outcome: up to `limit` after `after`, by identity, and where the
+    /// next page begins. Unreadable ones are left out. All stuck and running keys are listed. For those that
+    /// wait for a retry, you need [`Self::open_records`].
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -248,10 +263,11 @@ impl Driver {
         let listed = self.store.list(Collection::Records, after, limit).await?;
         let next = listed.last().filter(|_| listed.len() == limit);
         let next = next.map(|(Name(last), _)| Identity(*last));
-        let now = self.moment().now;
+        let moment = self.moment();
         let record = |(name, value): (Name, Value)| {
             let record = read(&name, &value).ok()?.record()?;
-            let is_open = record.unresolved() && transition::expired(&record, now).is_none();
+            let is_open =
+                record.unresolved() && !record.has_expired(moment.now, moment.is_clock_in_doubt);
             is_open.then_some((Identity(name.0), record))
         };
         Ok((listed.into_iter().filter_map(record).collect(), next))
@@ -269,6 +285,7 @@ impl<'o> Turn<'o> {
             basis,
             sent,
             written: None,
+            expiry: None,
             has_loss: false,
             mark: None,
             void_mark: None,
@@ -298,6 +315,7 @@ impl<'o> Turn<'o> {
 
     /// The next request to the store. `None` if the replies are final.
     fn write(&mut self, driver: &Driver) -> Option<Write> {
+        self.expiry = None;
         let (known, moment, evidence) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
             Basis::Unknown => return Some(Write::check(self.name, None)),
             Basis::Assumed(known) => (known, driver.clocks.estimate(&self.name), Evidence::Assumed),
@@ -305,9 +323,15 @@ impl<'o> Turn<'o> {
         };
         let (expected, record) = known.unzip();
         let expected = expected.or(self.mark.as_ref().map(|(version, _)| *version));
+        let expiry = record.as_ref().and_then(|record| Expiry::of(self.name, record, moment));
+        if expiry.is_some() && evidence == Evidence::Assumed {
+            // Another server may have decided the key since this one saw it.
+            return Some(Write::check(self.name, None));
+        }
         let (record, changed, counts) = self.decide(record, moment);
         match swap::next(changed, evidence, &moment.into()) {
             Next::Write => {
+                self.expiry = expiry;
                 let change = self.change(record, driver);
                 let void_after = self.void_after().min(moment.now.plus(WRITE_LIVES_US));
                 Some(Write { name: self.name, expected, change, void_after, counts })
@@ -358,7 +382,8 @@ impl<'o> Turn<'o> {
         let env = Env { has_loss: self.has_loss, void_mark: self.void_mark, ..moment.into() };
         self.replies.clear();
         self.incidents.clear();
-        let revision_before = record.as_ref().map(|it| (it.fence, it.revision));
+        let news = |record: &Record| (record.fence, record.revision, record.kept_until);
+        let news_before = record.as_ref().map(news);
         // A completed record no longer has its key.
         let mut key = record.as_ref().map(|it| it.subject.key.clone()).unwrap_or_default();
         for (_, operation) in self.operations {
@@ -382,8 +407,7 @@ impl<'o> Turn<'o> {
             self.replies.push(step.reply);
         }
         // A renewal is no news. A repeated claim may be: its first try can have failed to write the note.
-        let has_news =
-            |it: &&Record| Some((it.fence, it.revision)) != revision_before || self.grants_claim();
+        let has_news = |it: &&Record| Some(news(it)) != news_before || self.grants_claim();
         self.label_note =
             record.as_ref().filter(has_news).and_then(|it| LabelNote::of(self.name, it));
         let completed = record.as_ref().filter(|it| changed && !it.unresolved());

@@ -132,6 +132,12 @@ impl Driver {
                 if stamp.incomplete {
                     return (None, Err(StoreError::Unavailable(INCOMPLETE.to_owned())));
                 }
+                let ours = self.clocks.ours.now();
+                if last[at].is_none()
+                    && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now)
+                {
+                    self.clocks.doubt.extend(ours, for_us);
+                }
                 let mut losses = Vec::from_iter(last[at].and_then(|seen| stamp.lacks(&seen)));
                 losses.extend(lost_write.zip(last[at]).map(|(StoreTime(written), seen)| {
                     Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
@@ -143,6 +149,7 @@ impl Driver {
                 // At its start a server always writes, so that a backup from just before is older.
                 if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
                     stamp.advance(moment.now);
+                    stamp.clock_doubt_left_us = self.clocks.doubt.left_us(ours);
                 }
                 let changed = found.as_ref() != Some(&stamp);
                 (changed.then(|| Text::Put(write(&stamp), Kept::Listed)), Ok(stamp))

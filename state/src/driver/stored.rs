@@ -14,7 +14,8 @@ pub(super) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
     })
 }
 
-/// Open records are listed and have no end of their own: the sweep drops and counts them.
+/// Open records are listed and have no end of their own: the sweep drops and counts them. It also
+/// [unlists](super::waiting) those that wait for a retry.
 pub(crate) fn kept(record: &Record) -> Kept {
     if record.unresolved() { Kept::Listed } else { Kept::Until(record.expires_at()) }
 }

@@ -1,15 +1,23 @@
 //! Drops expired entries to free their space. They already count as absent.
 
+use latchkey_core::counter::Counts;
+use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
 
-use super::{Driver, WRITE_LIVES_US, stored};
-use crate::{Change, Collection, Name, StoreError, Swapped, Write};
+use super::waiting::{Found, collection_of};
+use super::{Driver, Expiry, WRITE_LIVES_US};
+use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
+
+/// A store with less than this part of its capacity left cannot wait for its clock.
+const SCARCE_PART: u64 = 10;
 
 /// The progress of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
     /// How many entries were dropped in this step.
     pub dropped: usize,
+    /// How many keys that wait for a retry were unlisted.
+    pub unlisted: usize,
     /// What the next step begins after; `None` after the last.
     pub next: Option<Name>,
 }
@@ -17,28 +25,103 @@ pub struct Swept {
 // === impl Driver ===
 
 impl Driver {
-    /// Looks at up to `limit` open records after `after`, and drops and counts those whose retention
-    /// is over. Drops up to `limit` finished ones, too.
+    /// Drops up to `limit` entries whose end has passed, such as completed keys, and returns how many.
+    ///
+    /// While the store's clock is in doubt they stay, because resolved keys are among them. Only a store
+    /// that is nearly full still drops them, since payments would stop otherwise.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn drop_finished(&self, limit: usize) -> Result<usize, StoreError> {
+        // The store deletes by its own clock, which may have jumped since its last answer.
+        self.ping().await?;
+        if self.moment().is_clock_in_doubt {
+            let space = self.store.space().await?.limit;
+            if space.is_none_or(|space| space.free >= space.capacity / SCARCE_PART) {
+                return Ok(0);
+            }
+        }
+        self.store.drop_expired(limit).await
+    }
+
+    /// Looks at up to `limit` listed records after `after`, and drops those whose retention is over. If there
+    /// are that many, it also unlists the records that wait for a retry.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn sweep(&self, after: Option<Name>, limit: usize) -> Result<Swept, StoreError> {
-        let finished = self.store.drop_expired(limit).await?;
         let listed = self.store.list(Collection::Records, after, limit).await?;
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
-        let drop = |(name, value): &(Name, crate::Value)| {
-            let now = self.clocks.estimate(name).now;
-            let counts = transition::expired(&stored::read(name, value).ok()?.record()?, now)?;
-            let (expected, void_after) = (Some(value.version), now.plus(WRITE_LIVES_US));
-            Some(Write { name: *name, expected, change: Change::Delete, void_after, counts })
-        };
-        let writes: Vec<_> = listed.iter().filter_map(drop).collect();
-        let mut dropped = finished;
-        if !writes.is_empty() {
-            for answer in self.store.swap(Collection::Records, writes).await {
-                dropped += usize::from(answer?.result == Swapped::Done);
+        let mut records = listed.into_iter().filter_map(Found::read).collect();
+        let dropped = self.drop_expired_records(&mut records).await?;
+        // A short list is quick to read as it is, and older servers see all of it.
+        let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
+        Ok(Swept { dropped, unlisted, next })
+    }
+
+    /// Looks at up to `limit` pointers of `kind` after `after`. Drops the pointers whose keys no longer
+    /// wait, and the keys whose retention is over. Their pointers go in the next sweep.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn sweep_waiting(
+        &self,
+        kind: Waiting,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Swept, StoreError> {
+        let pointers = self.pointers(kind, after, limit).await?;
+        let next = pointers.last().filter(|_| pointers.len() == limit).map(|last| last.name);
+        let (mut records, mut stale) = (Vec::new(), Vec::new());
+        for pointer in pointers {
+            match pointer.target {
+                Some(found) => records.push(found),
+                None => stale.push(self.deletion(pointer.name, &pointer.value)),
             }
         }
-        Ok(Swept { dropped, next })
+        let dropped = self.drop_expired_records(&mut records).await?
+            + self.delete_all(collection_of(kind), stale).await?;
+        Ok(Swept { dropped, unlisted: 0, next })
+    }
+
+    /// Takes the expired ones out of `records` and out of the store, and returns how many it deleted.
+    async fn drop_expired_records(&self, records: &mut Vec<Found>) -> Result<usize, StoreError> {
+        let (mut expired, mut expiries) = (Vec::new(), Vec::new());
+        for found in std::mem::take(records) {
+            let moment = self.clocks.estimate(&found.name);
+            match transition::expired(&found.record, &moment.into()) {
+                Some(counts) => {
+                    expiries.extend(Expiry::of(found.name, &found.record, moment));
+                    expired.push((found, counts));
+                }
+                None => records.push(found),
+            }
+        }
+        self.note_expiries(&expiries).await?;
+        let deletion = |(found, counts): (Found, Counts)| Write {
+            counts,
+            ..self.deletion(found.name, &found.value)
+        };
+        self.delete_all(Collection::Records, expired.into_iter().map(deletion).collect()).await
+    }
+
+    /// A write that deletes the entry if it still has this `value`.
+    pub(super) fn deletion(&self, name: Name, value: &Value) -> Write {
+        let void_after = self.clocks.estimate(&name).now.plus(WRITE_LIVES_US);
+        Write { change: Change::Delete, void_after, ..Write::check(name, Some(value.version)) }
+    }
+
+    async fn delete_all(
+        &self,
+        collection: Collection,
+        deletions: Vec<Write>,
+    ) -> Result<usize, StoreError> {
+        let mut deleted = 0;
+        if !deletions.is_empty() {
+            for answer in self.store.swap(collection, deletions).await {
+                deleted += usize::from(answer?.result == Swapped::Done);
+            }
+        }
+        Ok(deleted)
     }
 }

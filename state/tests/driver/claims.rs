@@ -5,6 +5,7 @@ use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Re
 use latchkey_core::operation::{Event, OperatorEvent};
 use latchkey_core::record::{Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms};
 use latchkey_core::seal::Sealed;
+use latchkey_core::time::StoreTime;
 
 use crate::support::{
     LEASE_US, SECOND_US, World, candidate, claim, claim_under, execution, fail, identity,
@@ -38,6 +39,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE_US) },
         listening: Listening::default(),
         timed_out_at: None,
+        kept_until: StoreTime::default(),
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

@@ -196,7 +196,7 @@ impl Model {
     fn heard(&mut self, server: usize, now: StoreTime) -> Moment {
         let last = &mut self.servers[server];
         let resumed_at = if now.since(last.now) > SILENCE_US { now } else { last.resumed_at };
-        *last = Moment { now, resumed_at };
+        *last = Moment { now, resumed_at, is_clock_in_doubt: false };
         *last
     }
 
@@ -215,12 +215,12 @@ impl Model {
     }
 
     fn get(&self, identity: Identity, now: StoreTime) -> Option<&Record> {
-        self.records.get(&identity).filter(|record| transition::expired(record, now).is_none())
+        self.records.get(&identity).filter(|record| !record.has_expired(now, false))
     }
 
     fn sweep(&mut self, now: StoreTime) {
         self.records.retain(|_, record| {
-            let expired = transition::expired(record, now);
+            let expired = transition::expired(record, &transition::Env::new(now, StoreTime(0)));
             self.counts.add_all(&expired.unwrap_or_default());
             expired.is_none()
         });
@@ -259,7 +259,7 @@ impl Play {
         }
         let now = self.world.now();
         let open = |(identity, record): (&Identity, &Record)| {
-            let is_open = record.unresolved() && transition::expired(record, now).is_none();
+            let is_open = record.unresolved() && !record.has_expired(now, false);
             is_open.then(|| (*identity, record.clone()))
         };
         let expected: Vec<_> = self.model.records.iter().filter_map(open).collect();

@@ -6,8 +6,10 @@
 mod batches;
 mod budgets;
 mod claims;
+mod clock_jumps;
 mod concurrency;
 mod entries;
+mod expiries;
 mod formats;
 mod histories;
 mod index;
@@ -20,3 +22,4 @@ mod strangers;
 mod support;
 mod time;
 mod unreadable;
+mod waiting;

@@ -290,3 +290,43 @@ async fn a_mark_goes_only_after_its_key() {
     let applied = driver.apply(vec![claiming(Identity::of(&old_name(0)), by_old_name)]).await;
     assert_eq!(applied.unwrap().results, [Ok(Reply::Refused(Verdict::RuleChanged))]);
 }
+
+#[tokio::test]
+async fn unlisted_keys_are_dropped_too() {
+    let world = World::start().await;
+    forge(&world, 0..10, 500).await;
+    forge(&world, 10..20, 400).await;
+    assert_eq!(world.driver().sweep(None, 20).await.unwrap().unlisted, 20);
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..20).await, [7, 8, 9, 17, 18, 19]);
+}
+
+#[tokio::test]
+async fn a_key_that_an_operator_keeps_is_not_dropped() {
+    let world = World::start().await;
+    for key in 0..6 {
+        run(&world, key, under_hold(event(key, 1)), 500).await;
+        if key == 0 {
+            let keep = OperatorEvent::Keep { for_us: 60 * DAY_US };
+            let event = latchkey_core::operation::Event::Operator {
+                seen: world.seen(0).await,
+                event: keep,
+            };
+            let identity = crate::support::identity(0);
+            world.driver().apply(vec![Operation { identity, event }]).await.unwrap();
+        }
+    }
+    trim(&world).await;
+    assert_eq!(stored(&world, 0..6).await, [0, 3, 4, 5]);
+}
+
+#[tokio::test]
+async fn failed_events_expire_without_an_audit_entry_unless_they_are_held() {
+    let world = World::start().await;
+    forge(&world, 0..2, 500).await;
+    run(&world, 2, under_hold(event(2, 1)), 500).await;
+    world.pass(31 * DAY_US).await;
+    assert_eq!(world.driver().sweep(None, 20).await.unwrap().dropped, 3);
+    let expiries = world.driver().take_expiries(10).await.unwrap();
+    assert_eq!(expiries.iter().map(|expiry| &expiry.label).collect::<Vec<_>>(), ["order-2"]);
+}

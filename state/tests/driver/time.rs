@@ -29,7 +29,7 @@ async fn the_fence_keeps_growing_after_a_key_expires() {
 async fn a_key_that_expires_unresolved_counts_once() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    world.fail(1, &ticket, FailKind::Retryable).await;
+    world.fail(1, &ticket, FailKind::Ambiguous).await;
     let held = world.win_as(2, claim_under(1, OnAmbiguous::Hold)).await;
     world.fail(2, &held, FailKind::Ambiguous).await;
     world.win(3, 1).await;

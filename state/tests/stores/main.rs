@@ -33,6 +33,7 @@ macro_rules! suite_of_all {
                 listed_entries_are_in_order_and_pages_meet,
                 an_entry_that_gets_an_end_is_no_longer_listed,
                 entries_are_dropped_after_their_end_and_not_before,
+                a_look_up_finds_listed_and_unlisted_entries_of_its_collection,
                 the_clock_goes_on,
             }
             races {

@@ -185,3 +185,19 @@ pub(crate) async fn the_clock_goes_on(fixture: impl Fixture) {
         last = next;
     }
 }
+
+pub(crate) async fn a_look_up_finds_listed_and_unlisted_entries_of_its_collection(
+    fixture: impl Fixture,
+) {
+    let store = fixture.store();
+    let (listed, unlisted) = (value("listed"), value("unlisted"));
+    swap(&*store, put(1, None, &listed, Kept::Listed)).await;
+    swap(&*store, put(2, None, &unlisted, Kept::Until(EVER))).await;
+    swap(&*store, put(4, None, &value("not asked for"), Kept::Listed)).await;
+    swap_in(&*store, Collection::Tokens, put(3, None, &value("other"), Kept::Listed)).await;
+    let mut names = vec![name(1), name(2), name(3)];
+    names.sort();
+    let found = store.look_up(Collection::Records, names).await.unwrap();
+    assert_eq!(found.len(), 2);
+    assert!(found.contains(&(name(1), listed)) && found.contains(&(name(2), unlisted)));
+}

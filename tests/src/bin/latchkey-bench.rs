@@ -78,6 +78,9 @@ enum Other {
     /// Measures how long operators wait for the admin API, with few and with many keys, and what
     /// statistics cost.
     Store(Store),
+    /// Finds a few stuck keys among very many that wait for a retry. Fails if one is missing, or if
+    /// that takes a second.
+    Stuck(bench::StuckPlan),
 }
 
 #[derive(Args)]
@@ -171,6 +174,10 @@ async fn main() -> ExitCode {
             }
             Some(Other::Scale(arguments)) => scale(arguments).await,
             Some(Other::Store(arguments)) => store(arguments).await,
+            Some(Other::Stuck(plan)) => {
+                let is_quick = bench::stuck(&plan, |row| println!("{row}")).await?;
+                Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
         }
     });
     measured.await.unwrap_or_else(|error| {

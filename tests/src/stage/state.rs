@@ -24,6 +24,8 @@ pub struct StateServer {
     pub service: Service,
     /// Where the admin API is.
     pub admin: SocketAddr,
+    /// Where its metrics are.
+    pub metrics: SocketAddr,
 }
 
 // === impl StateStage ===
@@ -40,9 +42,10 @@ impl StateStage {
         let store = Store::start(kind, &folder, &watchdog, false, None).await?;
         let mut servers = Vec::new();
         for (number, flags) in flags.iter().enumerate() {
-            let (address, admin) = (ports::free()?, ports::free()?);
+            let (address, admin, metrics) = (ports::free()?, ports::free()?, ports::free()?);
             let mut command = program(&tools.latchkey);
-            command.args(["serve", "--listen", &address.to_string(), "--metrics-listen", "off"]);
+            command.args(["serve", "--listen", &address.to_string()]);
+            command.args(["--metrics-listen", &metrics.to_string()]);
             command.args(["--admin-listen", &admin.to_string()]).args(*flags);
             store.configure(&mut command);
             command.env("LATCHKEY_SECRET", SECRET);
@@ -50,7 +53,7 @@ impl StateStage {
             let name = format!("latchkey-{number}");
             let service =
                 Service::start(&name, address, ready, command, &folder, &watchdog).await?;
-            servers.push(StateServer { service, admin });
+            servers.push(StateServer { service, admin, metrics });
         }
         Ok(Self { servers, store, tools, _watchdog: watchdog })
     }

@@ -86,7 +86,7 @@ pub(in crate::config) struct Rule {
     #[serde(default = "Rule::ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) ttl_s: u64,
-    /// How long a key with an unknown outcome is kept, in s, at least `ttl_s`, up to 90 days.
+    /// How long a stuck or resolved key is kept, in s, at least `ttl_s`, up to 90 days.
     #[serde(default = "Rule::held_ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) held_ttl_s: u64,

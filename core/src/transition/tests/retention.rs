@@ -1,14 +1,18 @@
 //! How records expire, and how lost ones are restored.
 
 use super::fixture::*;
-use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply};
-use crate::record::State;
+use crate::operation::{
+    Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
+};
+use crate::record::{OnAmbiguous, State};
+use crate::retention::Waiting;
+use crate::time::StoreTime;
 
 #[test]
 fn retention_runs_from_the_last_transition_and_leaves_nothing() {
     let stores = [
         (completed(), TTL, 0),
-        (retryable(REEXECUTE), TTL, 1),
+        (retryable(REEXECUTE), TTL, 0),
         (live(REEXECUTE), LEASE + TTL, 1),
         (live(HOLD), LEASE + HELD_TTL, 1),
         (held(), HELD_TTL, 1),
@@ -58,6 +62,164 @@ fn a_renewal_keeps_a_long_execution_from_expiring() {
     }
     assert_eq!(store.owner(), (execution(1), first.fence));
     assert_eq!(store.counts.restored, 0);
+}
+
+// --- keys whose clients have no answer ---
+
+/// A key whose only attempt is running.
+fn on_last_attempt() -> (Store, Ticket) {
+    let (mut store, mut only) = (Store::new(), claim(1, REEXECUTE));
+    only.terms.attempts_max = 1;
+    let claimed = granted(store.claim(only));
+    (store, ticket(1, &claimed))
+}
+
+fn out_of_attempts() -> (Store, Ticket) {
+    let (mut store, only) = on_last_attempt();
+    store.fail(&only, FailKind::Ambiguous);
+    (store, only)
+}
+
+fn retention_us(store: &Store) -> u64 {
+    store.the_record().expires_at().since(store.the_record().changed_at)
+}
+
+/// The rule of 0.3.0, which knows no `kept_until`.
+fn expiry_on_older_server(store: &Store) -> StoreTime {
+    let record = store.the_record();
+    match record.state {
+        State::InProgress { lease_until, .. } => match record.terms.on_ambiguous {
+            OnAmbiguous::Reexecute => lease_until.plus(record.terms.ttl_us),
+            OnAmbiguous::Hold => lease_until.plus(record.terms.held_ttl_us),
+        },
+        State::Completed { .. } | State::Retryable { .. } => {
+            record.changed_at.plus(record.terms.ttl_us)
+        }
+        State::Held { .. } => record.changed_at.plus(record.terms.held_ttl_us),
+    }
+}
+
+fn keep(store: &mut Store, for_us: u64) -> OperatorReply {
+    store.operator(store.seen(), OperatorEvent::Keep { for_us })
+}
+
+#[test]
+fn a_resolved_key_stays_as_long_as_a_held_one_also_on_older_servers() {
+    let (mut released, _) = held();
+    released.release(false);
+    for mut store in [held().0, lost(REEXECUTE).0, out_of_attempts().0, released] {
+        assert_eq!(store.resolve(false), OperatorReply::Resolved);
+        assert_eq!(retention_us(&store), HELD_TTL);
+        assert_eq!(expiry_on_older_server(&store), store.the_record().expires_at());
+    }
+}
+
+#[test]
+fn a_stuck_key_keeps_its_retention_when_its_answer_comes_after_all() {
+    for (mut store, first) in [held(), held_by_lost_lease(), out_of_attempts()] {
+        store.complete(&first);
+        assert_eq!((store.state(), retention_us(&store)), ("completed", HELD_TTL));
+    }
+}
+
+#[test]
+fn a_key_out_of_attempts_stays_as_long_as_a_held_one_also_on_older_servers() {
+    let (mut by_stricter_rule, first) = live(REEXECUTE);
+    by_stricter_rule.fail(&first, FailKind::Ambiguous);
+    let mut stricter = claim(2, REEXECUTE);
+    stricter.terms.attempts_max = 1;
+    by_stricter_rule.claim(stricter);
+    for mut store in [out_of_attempts().0, by_stricter_rule] {
+        assert_eq!(retention_us(&store), HELD_TTL);
+        assert_eq!(expiry_on_older_server(&store), store.the_record().expires_at());
+        store.pass(2 * TTL);
+        assert!(matches!(
+            store.claim(claim(3, REEXECUTE)),
+            Reply::Refused(Verdict::Exhausted { .. })
+        ));
+    }
+}
+
+#[test]
+fn a_last_attempt_protects_its_key_only_if_its_gateway_is_lost() {
+    let (mut lost, only) = on_last_attempt();
+    let mut completed = lost.clone();
+    assert!(!lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
+    lost.pass(LEASE + 2 * TTL);
+    assert!(lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
+    assert!(matches!(lost.claim(claim(2, REEXECUTE)), Reply::Refused(Verdict::Exhausted { .. })));
+    completed.complete(&only);
+    assert_eq!(retention_us(&completed), TTL);
+}
+
+#[test]
+fn a_kept_key_outlasts_every_later_change_also_on_older_servers() {
+    let changes: [fn(&mut Store); 4] = [
+        |_| {},
+        |store| assert_eq!(store.resolve(false), OperatorReply::Resolved),
+        |store| assert_eq!(store.release(false), OperatorReply::Released),
+        |store| {
+            store.release(false);
+            let retry = store.claimed(2, HOLD);
+            store.fail(&retry, FailKind::Ambiguous);
+        },
+    ];
+    for change in changes {
+        for (mut store, _) in [held(), lost(HOLD), lost(REEXECUTE), out_of_attempts()] {
+            let (seen, until) = (store.seen(), store.env.now.plus(3 * HELD_TTL));
+            assert_eq!(keep(&mut store, 3 * HELD_TTL), OperatorReply::Kept);
+            assert_eq!(keep(&mut store, TTL), OperatorReply::Kept, "which shortens nothing");
+            assert_eq!(store.seen(), seen, "a proposal stays valid");
+            change(&mut store);
+            assert!(store.the_record().expires_at() >= until);
+            assert!(expiry_on_older_server(&store) >= until);
+        }
+    }
+}
+
+#[test]
+fn a_key_that_has_changed_or_has_its_result_is_not_kept() {
+    let (mut store, _) = held();
+    let seen = store.seen();
+    store.release(false);
+    assert_eq!(store.operator(seen, OperatorEvent::Keep { for_us: TTL }), OperatorReply::Changed);
+    assert_eq!(keep(&mut completed().0, TTL), OperatorReply::AlreadyCompleted);
+}
+
+#[test]
+fn only_keys_that_may_have_had_an_effect_expire_undecided() {
+    use FailKind::{Ambiguous, NeverSent, Retryable};
+    for (attempts, is_released, waiting, counted) in [
+        (&[Retryable, NeverSent][..], false, Waiting::WithoutEffect, 0),
+        (&[Ambiguous], false, Waiting::Unconfirmed, 1),
+        (&[Ambiguous, Retryable], false, Waiting::Unconfirmed, 1),
+        (&[Ambiguous], true, Waiting::Unconfirmed, 0),
+    ] {
+        let mut store = Store::new();
+        for (number, kind) in (1..).zip(attempts) {
+            let ticket = store.claimed(number, REEXECUTE);
+            let fail = Fail { status: Some(429), ..failure(&ticket, *kind) };
+            store.filter(FilterEvent::Fail(fail));
+        }
+        if is_released {
+            store.release(false);
+        }
+        assert_eq!(store.the_record().waiting(), Some(waiting), "{attempts:?}");
+        store.pass(2 * TTL);
+        assert_eq!(granted(store.claim(claim(9, REEXECUTE))).attempt, 1);
+        assert_eq!(store.counts.expired_unresolved, counted, "{attempts:?}");
+    }
+}
+
+#[test]
+fn stuck_and_resolved_keys_block_retries_while_the_clock_is_in_doubt() {
+    let (mut resolved, _) = held();
+    resolved.resolve(false);
+    for mut store in [held().0, lost(HOLD).0, out_of_attempts().0, resolved] {
+        store.pass(100 * HELD_TTL);
+        store.env.is_clock_in_doubt = true;
+        assert!(matches!(store.claim(claim(9, HOLD)), Reply::Refused(_)), "{store:?}");
+    }
 }
 
 // --- what a restored record is ---

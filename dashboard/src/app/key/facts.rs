@@ -20,7 +20,7 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
         fact("Lease", view! { <span class="lease">{left}</span> }.into_any())
     });
     let status = key.last_status.map(|status| fact("Last status", text(&status.to_string())));
-    let ends = detail.expires_at_us;
+    let ends = detail.summary.expires_at_us;
     let expires = move || match time::left(ends, app.store_now()) {
         Some(left) => format!("in {left} ({})", parts::utc(ends)),
         None => "now".to_owned(),

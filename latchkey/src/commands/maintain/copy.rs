@@ -62,7 +62,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     let mut stamp = from.stamp().await?;
     // A server may start on this file one day. It cannot know which tokens were revoked until then.
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    stamp.doubts_tokens_before_us = stamp.at_us.max(now.as_micros().try_into().unwrap_or(0));
+    stamp.doubts_tokens_before_us =
+        stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
     let (filling, keys) = fill(&from, &to).await?;
@@ -70,8 +71,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     drop(to);
     publish(&partial, file)
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
-    let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.at_us));
-    report(arguments.json, &json!({ "keys": keys, "until_us": stamp.at_us }), &text);
+    let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.written_at_us()));
+    report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
     // A nightly job must not replace the good backups.
     stamp.open_loss().map_or(Ok(()), |it| {
         let lost = loss::sentence(&loss::view(it));

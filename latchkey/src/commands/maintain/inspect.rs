@@ -38,7 +38,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let loss = stamp.as_ref().and_then(|it| it.open_loss()).map(loss::view);
     let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
     let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
-    let (created, written) = stamp.map(|it| (it.born_us, it.at_us)).unzip();
+    let (created, written) = stamp.map(|it| (it.born_us, it.written_at_us())).unzip();
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let mut text = fields(&[
         ("Store", opened.url.to_string()),

@@ -73,8 +73,10 @@ pub(super) async fn restore(
     if filling.is_none() && is_own {
         to.ask(record_loss(&driver, &stamp)).await?;
     }
-    let (at_us, tokens_before) = (stamp.at_us, tokens::all(&driver).await?);
-    let removed = to.ask(removed_since(&driver, at_us)).await?;
+    // Losses are measured in the stamp's own time, which stays ahead after the clock has gone back.
+    let (at_us, written_at_us) = (stamp.at_us, stamp.written_at_us());
+    let tokens_before = tokens::all(&driver).await?;
+    let removed = to.ask(removed_since(&driver, written_at_us)).await?;
     let mut report = add(&backup, &to, &removed).await?;
     match filling {
         Some(filling) => {
@@ -85,7 +87,7 @@ pub(super) async fn restore(
         None if is_own => to.ask(driver.change_stamps(|it, _| it.restored(at_us))).await?,
         None => {}
     }
-    let reason = format!("{} keys from a backup of {}", report.keys, time(at_us));
+    let reason = format!("{} keys from a backup of {}", report.keys, time(written_at_us));
     let text = format!("Restored {reason} into {}.\n", to.url);
     let entry = AuditEntry {
         phase: Phase::Outcome,

@@ -121,6 +121,8 @@ CASES = {
     "the service fails": Case(
         [("service_fails", 30)], {"ManyKeysHeld": (3, 16), "KeysHeld": (6, 1)},
         says={"KeysHeld": "are payments (15), refunds (5). Their"}, rules=("payments", "refunds")),
+    "a key is out of attempts": Case(
+        [("out_of_attempts", 20)], {"KeysOutOfAttempts": (6, 1)}, weekend="KeysOutOfAttempts"),
     "a held key expires": Case(
         [("held_key_expires", 1), ("healthy", 20)], {"ExpiredUnresolved": (6, None)}, weekend="ExpiredUnresolved"),
     "an event is refused": Case(

@@ -25,6 +25,7 @@ RULES = {
     "refunds": {},
     "passing": {"on_state_failure": "pass"},
     "repeating": {"on_ambiguous": "reexecute"},
+    "single": {"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}},
     "brief": {"ttl_s": 5, "held_ttl_s": 5},
     "budgeted": {"retry": {"budget": {"ratio": 0.001, "min_per_s": 0}}},
     "events": {"source": "stripe-events", "key": {"required": True}},

@@ -108,6 +108,15 @@ def outcomes(lab):
 
 
 @group
+def attempts(lab):
+    lab.start()
+    lab.pay(1, "/single", "fail")
+    # The server counts stuck keys every 10 s.
+    time.sleep(11)
+    lab.record("out_of_attempts", lab.traffic)
+
+
+@group
 def gateways(lab):
     lab.start_server(), lab.start_gateway(lab.envoy_config(has_filter=False))
     lab.record("no_filter", lambda: lab.pay(20))

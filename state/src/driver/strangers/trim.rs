@@ -18,6 +18,7 @@ use tracing::warn;
 use super::GONE_US;
 use super::queue::{Item, QueueId, too_late};
 use crate::driver::labels::DroppedKey;
+use crate::driver::waiting::unlisted_version;
 use crate::driver::{Driver, Text, stored};
 use crate::{Name, StoreError, SwapResult, Swapped, Version, Write};
 
@@ -117,7 +118,7 @@ impl Driver {
             // The sweep drops expired records, and tells operators of those that matter.
             let live = found.get(&key.name).filter(|(_, record)| now <= record.expires_at());
             match live {
-                Some((version, record)) if version.0 == key.item.version => {
+                Some((version, record)) if key.is_unchanged(*version) => {
                     let expired_unresolved = record.is_missed_if_dropped().into();
                     let counts = Counts { expired_unresolved, ..Counts::default() };
                     let deletion = Text::Delete.write(key.name, now);
@@ -223,6 +224,12 @@ impl Driver {
 }
 
 impl Taken {
+    /// Whether the record with this `version` is still the one that was queued.
+    fn is_unchanged(&self, version: Version) -> bool {
+        let queued = Version(self.item.version);
+        version == queued || version == unlisted_version(queued)
+    }
+
     /// What to take out of a label's history, if the key is gone at `now`.
     fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;

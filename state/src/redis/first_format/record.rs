@@ -36,6 +36,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         trail: None,
         listening: Vec::new(),
         timed_out_at_us: 0,
+        kept_until_us: 0,
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),

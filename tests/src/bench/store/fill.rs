@@ -86,6 +86,20 @@ impl Filler {
     /// # Errors
     /// When an operation does not succeed as for a new key.
     pub async fn leave_stuck(&mut self, count: u64) -> anyhow::Result<()> {
+        self.fail(count, FailKind::Ambiguous, None).await
+    }
+
+    /// Claims keys, and lets the upstream reject them, so that they wait for a retry.
+    pub(in crate::bench) async fn leave_waiting(&mut self, count: u64) -> anyhow::Result<()> {
+        self.fail(count, FailKind::Retryable, Some(429)).await
+    }
+
+    async fn fail(
+        &mut self,
+        count: u64,
+        kind: FailKind,
+        status: Option<u16>,
+    ) -> anyhow::Result<()> {
         let mut left = count;
         while left > 0 {
             let keys = left.min(OPEN_BATCH);
@@ -95,8 +109,8 @@ impl Filler {
                     execution: ticket.execution,
                     fence: Some(ticket.fence),
                     fingerprint: Some(ticket.candidate.fingerprint),
-                    kind: FailKind::Ambiguous,
-                    status: None,
+                    kind,
+                    status,
                     retry_after_us: 0,
                     subject: ticket.subject,
                     timing: Timing::InTime,

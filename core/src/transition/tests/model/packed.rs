@@ -96,6 +96,7 @@ impl Packed {
                 .map(|may_have_acted| Trail { may_have_acted, hops: Vec::from_iter(hop) }),
             listening: Listening::default(),
             timed_out_at: None,
+            kept_until: StoreTime(0),
         }
     }
 

@@ -1,0 +1,151 @@
+//! How long a record is kept. Once it has expired, the key's next request runs as a new one.
+//!
+//! Most clients have their answer, so their keys stay for the rule's `ttl_s`. A client whose key is stuck has
+//! no answer, and may retry days later. So a key stays for `held_ttl_s`
+//!
+//! * while it blocks retries until an operator decides: it is held or out of attempts, or will be if its gateway is lost,
+//! * and after it has got its result from an operator, or from an answer that came when it was stuck already.
+//!
+//! An operator can also keep a key until a given time, whatever happens to the key meanwhile.
+//!
+//! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So transitions
+//! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
+
+use crate::record::{CompletedBy, OnAmbiguous, Record, State};
+use crate::time::StoreTime;
+
+/// A key whose next retry runs, so that it needs no operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Waiting {
+    /// One of its attempts may have had an effect, so a provider's file can name it.
+    Unconfirmed,
+    /// None of its attempts did anything, as after a 401 or a 429.
+    WithoutEffect,
+}
+
+impl Record {
+    /// When retention ends and the key is absent again.
+    #[must_use]
+    pub fn expires_at(&self) -> StoreTime {
+        if let Some(early) = self.refusal_expires_at() {
+            return early.min(self.changed_at.plus(self.terms.ttl_us));
+        }
+        let retention_us = if self.is_held_or_would_be() {
+            self.terms.held_ttl_us
+        } else if self.has_used_all_attempts() {
+            self.resolved_retention_us()
+        } else {
+            self.terms.ttl_us
+        };
+        self.retention_begins().plus(retention_us).max(self.kept_until)
+    }
+
+    /// For how long retries get the result if an operator resolves the key, in µs.
+    #[must_use]
+    pub fn resolved_retention_us(&self) -> u64 {
+        self.terms.held_ttl_us.max(self.terms.ttl_us)
+    }
+
+    /// Whether the key's retention is over at `now`.
+    ///
+    /// If the store's clock may be wrong, keys that matter to operators stay. The store's clock could say
+    /// 2028 for a minute, and a retry in that minute must not pay again.
+    #[must_use]
+    pub fn has_expired(&self, now: StoreTime, is_clock_in_doubt: bool) -> bool {
+        let is_resolved = matches!(self.state, State::Completed { by: CompletedBy::Operator, .. });
+        if is_clock_in_doubt && (self.is_undecided() || is_resolved || self.is_kept()) {
+            return false;
+        }
+        now > self.expires_at()
+    }
+
+    /// Whether an operator has asked to keep the key.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.kept_until != StoreTime(0)
+    }
+
+    /// Whether an attempt may have had an effect, and neither a result nor a release has followed.
+    /// The expiry of such a key is counted and reported.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        // Otherwise anyone could fill the audit log with forged events.
+        if self.leftover().is_some() && !self.is_missed_if_dropped() {
+            return false;
+        }
+        match self.state {
+            State::InProgress { .. } | State::Held { .. } => true,
+            State::Completed { .. } | State::Retryable { released: true, .. } => false,
+            // If attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1.
+            State::Retryable { unknown, .. } => unknown || self.sent > 0,
+        }
+    }
+
+    /// Whether retries are rejected because no attempt is left. That includes a key whose gateway was lost
+    /// during the last attempt, unless it [needs a decision](Self::needs_decision) anyway.
+    #[must_use]
+    pub fn is_out_of_attempts(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
+        let is_running = self.lease_until(resumed_at).is_some_and(|until| now < until);
+        self.has_used_all_attempts() && !self.is_held_or_would_be() && !is_running
+    }
+
+    /// `None` unless the key merely waits for a retry.
+    #[must_use]
+    pub fn waiting(&self) -> Option<Waiting> {
+        let State::Retryable { unknown, .. } = self.state else { return None };
+        if self.has_used_all_attempts() {
+            None
+        } else if unknown || self.sent > 0 || self.may_have_acted() {
+            Some(Waiting::Unconfirmed)
+        } else {
+            Some(Waiting::WithoutEffect)
+        }
+    }
+
+    /// Call this before the record becomes completed `by` someone.
+    pub(crate) fn protect_result(&mut self, by: CompletedBy) {
+        let is_held = matches!(self.state, State::Held { .. });
+        if by == CompletedBy::Operator || is_held || self.has_ended_last_attempt() {
+            self.terms.ttl_us = self.resolved_retention_us();
+        }
+    }
+
+    /// Raises the terms until an older server computes the same expiry as this one.
+    ///
+    /// A running last attempt is left alone: it usually completes, and must then get the normal retention.
+    pub(crate) fn raise_terms_for_older_servers(&mut self) {
+        if self.has_ended_last_attempt() {
+            self.terms.ttl_us = self.resolved_retention_us();
+        }
+        let kept_us = self.kept_until.since(self.retention_begins());
+        self.terms.ttl_us = self.terms.ttl_us.max(kept_us);
+        self.terms.held_ttl_us = self.terms.held_ttl_us.max(kept_us);
+    }
+
+    fn retention_begins(&self) -> StoreTime {
+        match self.state {
+            State::InProgress { lease_until, .. } => lease_until,
+            State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
+                self.changed_at
+            }
+        }
+    }
+
+    /// A running key counts too, because its retention begins only when its lease is lost.
+    fn is_held_or_would_be(&self) -> bool {
+        match self.state {
+            State::Held { .. } => true,
+            State::InProgress { .. } => self.terms.on_ambiguous == OnAmbiguous::Hold,
+            State::Completed { .. } | State::Retryable { .. } => false,
+        }
+    }
+
+    /// Whether the key has no result, and no further attempt may begin.
+    #[must_use]
+    pub fn has_used_all_attempts(&self) -> bool {
+        self.unresolved() && self.sent >= self.terms.attempts_max
+    }
+
+    fn has_ended_last_attempt(&self) -> bool {
+        matches!(self.state, State::Retryable { .. }) && self.has_used_all_attempts()
+    }
+}

@@ -1,0 +1,49 @@
+//! `keys keep`.
+
+use latchkey_api::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};
+use latchkey_api::retention::BulkKeep;
+
+use super::change::{report, unknown};
+use super::failure::Failure;
+use super::http::Client;
+use super::key_table::table;
+use super::{find, terminal};
+use crate::cli::keys::KeepArguments;
+
+pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Result<(), Failure> {
+    terminal::check(change)?;
+    let client = Client::new(&change.server)?;
+    let (keys, now_us) = find::selected(&client, which)?;
+    if keys.is_empty() {
+        return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
+    }
+    crate::say_aside(&table(&keys, now_us, false).lines());
+    let unit = if *days == 1 { "day" } else { "days" };
+    crate::say_aside(&format!("\nThese keys will stay for at least {days} {unit} from now.\n\n"));
+    let reason = terminal::reason(change)?;
+    terminal::confirm(change)?;
+    let mut results = Vec::new();
+    for chunk in keys.chunks(BULK_MAX) {
+        let selected = chunk.iter().map(Selected::of).collect();
+        let request = BulkKeep { keys: selected, reason: reason.clone(), days: *days };
+        match client.post::<BulkOperated>("/keys/keep", &request) {
+            Ok(response) => results.extend(response.results),
+            Err(failure) => {
+                if !results.is_empty() {
+                    report(&results, change.server.json);
+                }
+                return Err(unknown(failure));
+            }
+        }
+    }
+    report(&results, change.server.json);
+    let count = |outcome| results.iter().filter(|result| result.outcome == outcome).count();
+    let (all, kept) = (results.len(), count(OperationOutcome::Kept));
+    match count(OperationOutcome::Unknown) {
+        0 if kept == all => Ok(()),
+        0 => Err(Failure::NotDone(format!("{} of {all} keys were not kept.", all - kept))),
+        unknown => Err(Failure::Unknown(format!(
+            "We don't know whether {unknown} of {all} keys were kept. You can safely run the command again."
+        ))),
+    }
+}

@@ -1,0 +1,157 @@
+//! Keys that expire [undecided](Record::is_undecided) leave a note, which becomes an entry of the audit log.
+//!
+//! Whoever finds such a record writes the note first, and only then deletes or replaces the record. That can
+//! be a retry, which must not wait for the audit log's chain. So a background task writes the entry.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::identity::Identity;
+use latchkey_core::record::Record;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tracing::warn;
+
+use super::{Driver, Moment, Text};
+use crate::{Collection, Kept, Name, StoreError};
+
+/// How long a server may take to write a note's audit entry before another server tries, in µs.
+const TAKEN_US: u64 = 60_000_000;
+
+/// How long a note stays after its audit entry, in µs. If the record could not be deleted, the note keeps
+/// the next sweep from reporting it again.
+const REPORTED_US: u64 = 60 * 60 * 1_000_000;
+
+/// What is left of a key that has expired undecided. It never has the client's key, which opens responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Expiry {
+    /// The key's identity, in hexadecimal.
+    pub identity: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its rule.
+    pub rule: String,
+    /// Its client.
+    pub client: String,
+    /// Its label. Empty if it has none.
+    pub label: String,
+    /// The key that the upstream got.
+    pub upstream_key: String,
+    /// The id of its latest execution in the gateway's log.
+    pub request_id: String,
+    /// When it was first used, in µs.
+    pub created_at_us: u64,
+    /// When a server began to write its audit entry, in µs.
+    #[serde(default)]
+    taken_at_us: Option<u64>,
+}
+
+impl Expiry {
+    /// The note for `record`, if it has expired undecided at `moment`.
+    pub(super) fn of(name: Name, record: &Record, moment: Moment) -> Option<Self> {
+        if !record.has_expired(moment.now, moment.is_clock_in_doubt) || !record.is_undecided() {
+            return None;
+        }
+        let subject = &record.subject;
+        Some(Self {
+            identity: Identity(name.0).to_hex(),
+            namespace: subject.namespace.clone(),
+            rule: subject.rule.clone(),
+            client: subject.client.clone(),
+            label: subject.label.clone(),
+            upstream_key: record.candidate.derived_key.clone(),
+            request_id: subject.request_id.clone(),
+            created_at_us: record.created_at.0,
+            taken_at_us: None,
+        })
+    }
+
+    /// All servers give the note of one record the same name. A later record of the key gets another name.
+    fn name(&self) -> Name {
+        let digest = Sha256::new()
+            .chain_update(&self.identity)
+            .chain_update(self.created_at_us.to_be_bytes());
+        Name(digest.finalize().into())
+    }
+
+    fn text(&self) -> String {
+        // Texts and numbers, which serialise.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    fn log(&self) {
+        let Self { identity, namespace, rule, client, label, upstream_key, request_id, .. } = self;
+        warn!(
+            label,
+            client,
+            rule,
+            namespace,
+            upstream_key,
+            request_id,
+            identity,
+            "a key has expired undecided, so its next retry runs as a new request. Ask the upstream whether \
+             the request went through"
+        );
+    }
+}
+
+impl Driver {
+    /// Writes and logs the notes that do not exist yet. After an error, the records must stay.
+    pub(super) async fn note_expiries(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
+        let by_name: BTreeMap<_, _> =
+            expiries.iter().map(|expiry| (expiry.name(), expiry)).collect();
+        if by_name.is_empty() {
+            return Ok(());
+        }
+        let notes = by_name.iter().map(|(name, expiry)| (*name, expiry.text(), Kept::Listed));
+        let answers = self.add_all(Collection::Expired, notes.collect()).await;
+        let mut result = Ok(());
+        for (expiry, answer) in by_name.values().zip(answers) {
+            match answer {
+                Ok(None) => expiry.log(),
+                Ok(Some(_)) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    /// Takes up to `limit` notes that need their audit entry, and that no other server has just taken.
+    /// Call [`Self::finish_expiries`] after you have written the entries.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn take_expiries(&self, limit: usize) -> Result<Vec<Expiry>, StoreError> {
+        let listed = self.store.list(Collection::Expired, None, limit).await?;
+        let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
+        let take = |_, text: Option<&str>, moment: Moment| {
+            let expiry = text.and_then(|text| serde_json::from_str::<Expiry>(text).ok());
+            let Some(mut expiry) = expiry else { return (None, None) };
+            if expiry.taken_at_us.is_some_and(|at_us| at_us.abs_diff(moment.now.0) < TAKEN_US) {
+                return (None, None);
+            }
+            expiry.taken_at_us = Some(moment.now.0);
+            (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
+        };
+        let mut taken = Vec::new();
+        for answer in self.update_all(Collection::Expired, &names, take).await {
+            match answer {
+                Ok(expiry) => taken.extend(expiry),
+                Err(StoreError::Unreadable(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(taken)
+    }
+
+    /// Records that these notes have their audit entries.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The audit log may then get their entries twice.
+    pub async fn finish_expiries(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
+        let names: Vec<_> = expiries.iter().map(Expiry::name).collect();
+        let finish = |_, _: Option<&str>, moment: Moment| {
+            (Some(Text::Put(String::new(), Kept::Until(moment.now.plus(REPORTED_US)))), ())
+        };
+        self.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
+    }
+}

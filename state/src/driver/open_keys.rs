@@ -1,0 +1,163 @@
+//! Reads the keys without a final result. Keys that wait for a retry have their own limits, so they never
+//! take the place of a stuck key.
+
+use std::collections::HashSet;
+
+use latchkey_core::identity::Identity;
+use latchkey_core::record::Record;
+use latchkey_core::retention::Waiting;
+
+use super::Driver;
+use crate::{Name, StoreError};
+
+/// How many entries are read from the store at once. Claims get their turn in between.
+const CHUNK: usize = 1_000;
+
+/// The most keys of each kind that are read. More would slow down the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadLimits {
+    /// Keys that are stuck or running.
+    pub stuck_or_running: usize,
+    /// Keys that are [`Waiting::Unconfirmed`].
+    pub unconfirmed: usize,
+    /// Keys that are [`Waiting::WithoutEffect`].
+    pub without_effect: usize,
+}
+
+/// The open records of a store, page by page. Keys that change meanwhile may be missing.
+#[derive(Debug)]
+pub struct OpenRecords<'a> {
+    driver: &'a Driver,
+    /// What is left of the limits.
+    left: ReadLimits,
+    source: Source,
+    after: Option<Name>,
+    /// The waiting keys that were still listed. They can have a pointer too.
+    listed_waiting: HashSet<Identity>,
+    lacks_stuck_keys: bool,
+    lacks_waiting_keys: bool,
+}
+
+/// In the order in which keys move, so that a key that is unlisted meanwhile is not missed.
+#[derive(Clone, Copy, Debug)]
+enum Source {
+    Listed,
+    Pointers(Waiting),
+    Ended,
+}
+
+impl ReadLimits {
+    /// Stuck and running keys only.
+    pub const STUCK: Self = Self { stuck_or_running: 250_000, unconfirmed: 0, without_effect: 0 };
+
+    /// Stuck and running keys, and up to `each` waiting keys of each kind.
+    #[must_use]
+    pub const fn with_waiting(each: usize) -> Self {
+        Self { unconfirmed: each, without_effect: each, ..Self::STUCK }
+    }
+
+    const fn of_kind(&mut self, kind: Waiting) -> &mut usize {
+        match kind {
+            Waiting::Unconfirmed => &mut self.unconfirmed,
+            Waiting::WithoutEffect => &mut self.without_effect,
+        }
+    }
+}
+
+impl Driver {
+    /// Begins to read the keys without a final result.
+    #[must_use]
+    pub fn open_records(&self, limits: ReadLimits) -> OpenRecords<'_> {
+        OpenRecords {
+            driver: self,
+            left: limits,
+            source: Source::Listed,
+            after: None,
+            listed_waiting: HashSet::new(),
+            lacks_stuck_keys: false,
+            lacks_waiting_keys: false,
+        }
+    }
+}
+
+impl OpenRecords<'_> {
+    /// The next page, which may be empty. `None` after the last one.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn next(&mut self) -> Result<Option<Vec<(Identity, Record)>>, StoreError> {
+        match self.source {
+            Source::Listed => self.next_listed().await.map(Some),
+            Source::Pointers(kind) => self.next_unlisted(kind).await.map(Some),
+            Source::Ended => Ok(None),
+        }
+    }
+
+    /// Whether the store has more stuck or running keys than their limit.
+    #[must_use]
+    pub const fn lacks_stuck_keys(&self) -> bool {
+        self.lacks_stuck_keys
+    }
+
+    /// Whether the store may have more waiting keys than were read.
+    #[must_use]
+    pub const fn lacks_waiting_keys(&self) -> bool {
+        self.lacks_waiting_keys
+    }
+
+    async fn next_listed(&mut self) -> Result<Vec<(Identity, Record)>, StoreError> {
+        let after = self.after.map(|Name(name)| Identity(name));
+        let (records, next) = self.driver.open(after, CHUNK).await?;
+        let mut page = Vec::new();
+        for (identity, record) in records {
+            match record.waiting() {
+                None if self.left.stuck_or_running == 0 => self.lacks_stuck_keys = true,
+                None => {
+                    self.left.stuck_or_running -= 1;
+                    page.push((identity, record));
+                }
+                Some(kind) if *self.left.of_kind(kind) == 0 => self.lacks_waiting_keys = true,
+                Some(kind) => {
+                    *self.left.of_kind(kind) -= 1;
+                    self.listed_waiting.insert(identity);
+                    page.push((identity, record));
+                }
+            }
+        }
+        self.after = next.filter(|_| !self.lacks_stuck_keys).map(|Identity(name)| Name(name));
+        if self.after.is_none() {
+            self.source = Source::Pointers(Waiting::Unconfirmed);
+        }
+        Ok(page)
+    }
+
+    async fn next_unlisted(
+        &mut self,
+        kind: Waiting,
+    ) -> Result<Vec<(Identity, Record)>, StoreError> {
+        let limit = CHUNK.min(*self.left.of_kind(kind));
+        let pointers = match limit {
+            0 => Vec::new(),
+            _ => self.driver.pointers(kind, self.after, limit).await?,
+        };
+        *self.left.of_kind(kind) -= pointers.len();
+        self.lacks_waiting_keys |= limit == 0;
+        self.after = pointers.last().filter(|_| pointers.len() == limit).map(|last| last.name);
+        if self.after.is_none() {
+            self.source = match kind {
+                Waiting::Unconfirmed => Source::Pointers(Waiting::WithoutEffect),
+                Waiting::WithoutEffect => Source::Ended,
+            };
+        }
+        let moment = self.driver.moment();
+        let mut page = Vec::new();
+        for found in pointers.into_iter().filter_map(|pointer| pointer.target) {
+            let identity = Identity(found.name.0);
+            let has_expired = found.record.has_expired(moment.now, moment.is_clock_in_doubt);
+            if !has_expired && !self.listed_waiting.contains(&identity) {
+                page.push((identity, found.record));
+            }
+        }
+        Ok(page)
+    }
+}

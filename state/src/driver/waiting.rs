@@ -1,0 +1,118 @@
+//! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick to find.
+//!
+//! Every version writes open records as listed. If the list is long, the sweep gives each waiting record a
+//! pointer, and then unlists the record. So claims write nothing extra, and a waiting key always is in the
+//! list or has a pointer.
+//!
+//! A pointer is only a name. When its key is retried, the record is listed again or completed. Readers
+//! skip such a pointer, and the sweep deletes it.
+
+use std::collections::HashMap;
+
+use latchkey_core::record::Record;
+use latchkey_core::retention::Waiting;
+
+use super::{Driver, Text, stored};
+use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
+
+/// The sweep reports the expiry of an undecided key, so the store must not drop the key first. This much
+/// later it may, in case only older servers are left, which do not know the pointers.
+const REPORT_MARGIN_US: u64 = 30 * 24 * 60 * 60 * 1_000_000;
+
+/// A record, and its value in the store.
+pub(super) struct Found {
+    pub(super) name: Name,
+    pub(super) value: Value,
+    pub(super) record: Record,
+}
+
+/// A pointer, and what it leads to.
+pub(super) struct Pointer {
+    pub(super) name: Name,
+    pub(super) value: Value,
+    /// `None` if the key no longer waits, or belongs to the other kind now.
+    pub(super) target: Option<Found>,
+}
+
+impl Found {
+    /// `None` for a mark or an unreadable record.
+    pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
+        let record = stored::read(&name, &value).ok()?.record()?;
+        Some(Self { name, value, record })
+    }
+}
+
+/// Each kind has its own pointers, so that a flood of 429s hides no key that may have had an effect.
+pub(super) const fn collection_of(kind: Waiting) -> Collection {
+    match kind {
+        Waiting::Unconfirmed => Collection::Unconfirmed,
+        Waiting::WithoutEffect => Collection::Waiting,
+    }
+}
+
+/// The version that a record gets when it is unlisted. It follows from the old version, so that the queues of
+/// [strangers' keys](super::strangers) can tell that the record itself has not changed.
+pub(super) fn unlisted_version(listed: Version) -> Version {
+    Version((!listed.0).max(1))
+}
+
+impl Driver {
+    /// Unlists those of `records` that wait for a retry, and returns how many.
+    pub(super) async fn unlist_waiting(&self, records: &[Found]) -> Result<usize, StoreError> {
+        let mut unlisted = 0;
+        for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
+            let waiting: Vec<_> =
+                records.iter().filter(|found| found.record.waiting() == Some(kind)).collect();
+            if waiting.is_empty() {
+                continue;
+            }
+            // An old pointer gets a new version, since another server may be about to delete it.
+            let names: Vec<_> = waiting.iter().map(|found| found.name).collect();
+            let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
+            for written in self.update_all(collection_of(kind), &names, put).await {
+                written?;
+            }
+            let writes = waiting.into_iter().map(|found| self.unlisting(found)).collect();
+            for answer in self.store.swap(Collection::Records, writes).await {
+                unlisted += usize::from(answer?.result == Swapped::Done);
+            }
+        }
+        Ok(unlisted)
+    }
+
+    /// The record keeps its bytes, so that fields of newer releases stay.
+    fn unlisting(&self, found: &Found) -> Write {
+        let margin_us = if found.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
+        let kept = Kept::Until(found.record.expires_at().plus(margin_us));
+        let value = Value {
+            version: unlisted_version(found.value.version),
+            bytes: found.value.bytes.clone(),
+        };
+        let change = Change::Put(value, kept);
+        Write { change, ..self.deletion(found.name, &found.value) }
+    }
+
+    /// Up to `limit` pointers of `kind` after `after`, by name.
+    pub(super) async fn pointers(
+        &self,
+        kind: Waiting,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<Pointer>, StoreError> {
+        let listed = self.store.list(collection_of(kind), after, limit).await?;
+        if listed.is_empty() {
+            return Ok(Vec::new());
+        }
+        let names = listed.iter().map(|(name, _)| *name).collect();
+        let mut targets = HashMap::new();
+        for entry in self.store.look_up(Collection::Records, names).await? {
+            if let Some(found) = Found::read(entry)
+                && found.record.waiting() == Some(kind)
+            {
+                targets.insert(found.name, found);
+            }
+        }
+        let pointer = |(name, value)| Pointer { name, value, target: targets.remove(&name) };
+        Ok(listed.into_iter().map(pointer).collect())
+    }
+}

@@ -1,0 +1,138 @@
+//! A store whose clock jumps, while the server's monotonic clock does not.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use latchkey_core::operation::{
+    Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
+};
+use latchkey_core::record::OnAmbiguous;
+use latchkey_core::stamp::{LARGE_JUMP_US, STEADY_US};
+use latchkey_state::memory::MemoryStore;
+use latchkey_state::{Driver, StoreClock};
+
+use crate::support::{SECOND_US, START, claim_under, claiming, fail, identity, in_time, response};
+
+const TWO_YEARS_US: u64 = 2 * 365 * 24 * 60 * 60 * SECOND_US;
+const HELD: u8 = 1;
+const RESOLVED: u8 = 2;
+
+struct Site {
+    store: Arc<MemoryStore>,
+    store_clock: StoreClock,
+    own_clock: StoreClock,
+    driver: Driver,
+}
+
+impl Site {
+    /// With a held and a resolved key.
+    async fn start() -> Self {
+        let (store_clock, own_clock) = (StoreClock::manual(START), StoreClock::manual(START));
+        let store = Arc::new(MemoryStore::new(store_clock.clone()));
+        let driver = Driver::new(store.clone(), own_clock.clone());
+        let site = Self { store, store_clock, own_clock, driver };
+        site.look().await;
+        for key in [HELD, RESOLVED] {
+            let Reply::Claimed(claimed) = site.claim(key, 1).await else { panic!("not claimed") };
+            let ticket = claim_under(1, OnAmbiguous::Hold).ticket(claimed);
+            site.apply(key, in_time(FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous)))).await;
+        }
+        let record = site.driver.get(identity(RESOLVED)).await.unwrap().unwrap();
+        let seen = Seen { fence: record.fence, revision: record.revision };
+        let event = OperatorEvent::Resolve { outcome: response(1), force: false };
+        site.apply(RESOLVED, Event::Operator { seen, event }).await;
+        site
+    }
+
+    async fn look(&self) {
+        self.driver.ping().await.unwrap();
+        self.driver.watch().await.unwrap();
+    }
+
+    async fn restart(&mut self) {
+        self.driver = Driver::new(self.store.clone(), self.own_clock.clone());
+        self.look().await;
+    }
+
+    async fn pass(&self, us: u64) {
+        self.store_clock.advance(us);
+        self.own_clock.advance(us);
+        self.look().await;
+    }
+
+    async fn apply(&self, key: u8, event: Event) {
+        self.driver.apply(vec![Operation { identity: identity(key), event }]).await.unwrap();
+    }
+
+    async fn claim(&self, key: u8, execution: u8) -> Reply {
+        let claim = claiming(identity(key), claim_under(execution, OnAmbiguous::Hold));
+        self.driver.apply(vec![claim]).await.unwrap().results.remove(0).unwrap()
+    }
+
+    /// Sweeps, and retries both keys. Returns how many of the retries run.
+    async fn retries_that_run(&self) -> usize {
+        self.driver.drop_finished(100).await.unwrap();
+        self.driver.sweep(None, 100).await.unwrap();
+        let replies = [self.claim(HELD, 2).await, self.claim(RESOLVED, 2).await];
+        replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count()
+    }
+}
+
+#[tokio::test]
+async fn keys_stay_after_a_large_jump_until_the_clock_has_been_steady() {
+    let site = Site::start().await;
+    site.store_clock.advance(TWO_YEARS_US);
+    assert_eq!(site.retries_that_run().await, 0);
+    site.pass(STEADY_US - 1).await;
+    assert_eq!(site.retries_that_run().await, 0);
+    site.pass(1).await;
+    assert_eq!(site.retries_that_run().await, 2);
+}
+
+#[tokio::test]
+async fn a_retry_that_is_the_first_to_see_the_jump_does_not_run() {
+    let site = Site::start().await;
+    site.store_clock.advance(TWO_YEARS_US);
+    assert!(matches!(site.claim(HELD, 2).await, Reply::Refused(_)));
+}
+
+#[tokio::test]
+async fn small_jumps_add_up() {
+    let site = Site::start().await;
+    for is_in_doubt in [false, true] {
+        site.store_clock.advance(LARGE_JUMP_US * 2 / 3);
+        site.look().await;
+        assert_eq!(site.driver.moment().is_clock_in_doubt, is_in_doubt);
+    }
+}
+
+#[tokio::test]
+async fn a_jump_while_no_server_runs_counts_and_restarts_neither_end_nor_renew_the_doubt() {
+    let mut site = Site::start().await;
+    site.store_clock.advance(TWO_YEARS_US);
+    site.restart().await;
+    assert_eq!(site.retries_that_run().await, 0);
+    site.pass(STEADY_US / 2).await;
+    site.restart().await;
+    assert_eq!(site.retries_that_run().await, 0);
+    site.pass(STEADY_US / 2).await;
+    site.restart().await;
+    assert_eq!(site.retries_that_run().await, 2);
+}
+
+#[tokio::test]
+async fn after_a_jump_forth_and_back_the_stamp_names_the_right_time_and_no_loss() {
+    let mut site = Site::start().await;
+    site.store_clock.advance(TWO_YEARS_US);
+    site.pass(15 * SECOND_US).await;
+    assert_eq!(site.retries_that_run().await, 0);
+    let StoreClock::Manual(store_time) = &site.store_clock else { unreachable!() };
+    store_time.fetch_sub(TWO_YEARS_US, Ordering::SeqCst);
+    site.look().await;
+    assert_eq!(site.retries_that_run().await, 0);
+    site.pass(STEADY_US).await;
+    site.restart().await;
+    assert!(!site.driver.moment().is_clock_in_doubt);
+    let stamp = site.driver.stamps().await.unwrap().remove(0);
+    assert_eq!((stamp.written_at_us(), stamp.loss), (site.store_clock.now().0, None));
+}
