@@ -88,7 +88,7 @@ pub use openapi::document;
 pub use operate::proposal::id as proposal_id;
 pub use secrets::{GatewaySecrets, Signer};
 pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
-pub use settle::encode_file;
+pub use settle::{encode_file, restore_columns, run_as_file_reader};
 pub use store::{acknowledge as acknowledge_loss, loss_view, status as store_status};
 
 use access::Access;

@@ -15,7 +15,7 @@ use latchkey_api::settle::{
     PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
     SettlementState, StartSettlement,
 };
-use tokio::sync::{Mutex, Notify};
+use tokio::sync::Notify;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -23,10 +23,13 @@ use super::access::Actor;
 use super::extract::{Operator, OperatorRole, Viewer};
 use super::json::Body;
 use super::problem::{ApiResult, Refusal};
+use super::slots::Slots;
 use super::{Admin, audit, operate};
 
 mod actor;
+mod columns;
 mod doubts;
+mod download;
 mod file;
 mod guess;
 mod keys;
@@ -35,14 +38,19 @@ mod parts;
 mod plan;
 mod preview;
 mod progress;
+mod reader;
 mod response;
 mod room;
 mod template;
+mod upload;
 mod verdict;
 mod worker;
 
+pub use columns::restore_columns;
 use plan::Plan;
 use progress::Progress;
+pub use reader::child::run_as_file_reader;
+use upload::{Lane, Uploader, Uploads};
 pub(super) use worker::work;
 
 /// The longest request, in bytes: the largest file in Base64, and the digests of its changes.
@@ -54,8 +62,8 @@ const NAME_MAX: usize = 100;
 /// What the settlements of one server share.
 #[derive(Default)]
 pub(super) struct Settlements {
-    /// Files cost memory, so the server holds one at a time.
-    turn: Arc<Mutex<()>>,
+    uploads: Uploads,
+    downloads: Slots,
     started: Notify,
 }
 
@@ -79,24 +87,31 @@ fn invalid(why: impl Into<String>) -> Refusal {
     Refusal::new(Code::Unprocessable, why)
 }
 
-/// Matches the file with all open keys, and gives the plan to `finish`.
+/// Matches the file with all open keys, and gives the plan to `finish`. Keep the lane for as long as
+/// the result takes much memory.
 async fn planned<T: Send + 'static>(
     admin: &Admin,
-    actor: &Actor,
+    uploader: Uploader,
     file: String,
     choices: SettleChoices,
     finish: impl FnOnce(Plan) -> T + Send + 'static,
-) -> ApiResult<T> {
-    let turn = Arc::clone(&admin.settlements.turn).lock_owned().await;
-    let mut keys = keys::open(admin, &actor.changes(), &choices.rule).await?;
+) -> ApiResult<(T, Lane)> {
+    let Uploader { actor, turn } = uploader;
+    let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
+    let mut keys = keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
     if !choices.unpaid.is_empty() {
         doubts::find(admin, &mut keys).await?;
     }
+    // This thread goes on if the operator hangs up, so it holds the turn and the lane.
     let planning = tokio::task::spawn_blocking(move || {
         let _turn = turn;
-        Plan::new(file::read(&file)?, keys, choices).map(finish)
+        let table = file::table(&records)?;
+        drop(records);
+        for name in &choices.keep_columns {
+            table.column(name)?;
+        }
+        Ok((finish(Plan::new(table, keys, choices)?), lane))
     });
-    // The readers of spreadsheets can panic.
     planning
         .await
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
@@ -115,35 +130,38 @@ async fn planned<T: Send + 'static>(
 )]
 async fn show_preview(
     State(admin): State<Arc<Admin>>,
-    Operator(actor): Operator,
+    uploader: Uploader,
     Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<SettlementPreview>> {
     let PreviewSettlement { file, choices, .. } = request;
-    planned(&admin, &actor, file, choices, preview::of).await.map(Json)
+    let (preview, _lane) = planned(&admin, uploader, file, choices, preview::of).await?;
+    Ok(Json(preview))
 }
 
 /// Start a settlement
 ///
 /// The server makes the changes of your preview in the background, also after a restart. It skips
-/// keys that have changed since the preview. It keeps the file for 7 days, encrypted if it has the
-/// gateways' secret.
+/// keys that have changed since the preview. For 7 days, it keeps the columns that your choices name,
+/// encrypted if it has the gateways' secret.
 #[utoipa::path(
     post, path = "/settlements", operation_id = "start_settlement", tag = "operations",
     request_body = StartSettlement, responses((status = 200, body = Settlement), Refusal),
 )]
 async fn start(
     State(admin): State<Arc<Admin>>,
-    Operator(actor): Operator,
+    uploader: Uploader,
     Body(start, _room): Body<StartSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<Settlement>> {
     let StartSettlement { name, file, choices, seen, reason } = start;
+    let actor = uploader.actor.clone();
     let reason = audit::reason(&reason)?;
     let name = name.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
     let finish = move |mut plan: Plan| {
         preview::keep_seen(&mut plan, &seen);
+        columns::empty_unneeded(&mut plan);
         (plan.tally(), parts::split(plan))
     };
-    let (tally, parts) = planned(&admin, &actor, file, choices, finish).await?;
+    let ((tally, parts), _lane) = planned(&admin, uploader, file, choices, finish).await?;
     let steps = || parts.iter().flat_map(parts::Part::steps);
     if steps().next().is_none() {
         return Err(invalid(format!(
@@ -277,7 +295,8 @@ async fn delete(
 
 /// Get the file with a result in each line
 ///
-/// It is a CSV file with the columns `latchkey_result` and `latchkey_detail` at the end. Cells that
+/// It is a CSV file with the columns `latchkey_result` and `latchkey_detail` at the end. Columns that
+/// the choices did not name are empty: see `keep_columns`. Cells that
 /// a spreadsheet would run as formulas begin with `'`. You need the role `operator`.
 #[utoipa::path(
     get, path = "/settlements/{id}/result", operation_id = "settlement_result", tag = "operations",
@@ -290,11 +309,6 @@ async fn result(
     Path(id): Path<String>,
 ) -> ApiResult<impl IntoResponse> {
     let progress = progress::get(&admin, &actor, &id).await?;
-    let _turn = admin.settlements.turn.lock().await;
-    // Without the mark, Excel does not read it as UTF-8.
-    let mut text = "\u{feff}".to_owned();
-    for number in 0..progress.parts {
-        parts::read(&admin, &progress, number).await?.0.print(&mut text);
-    }
+    let text = download::start(admin, &actor, progress).await?;
     Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], text))
 }

@@ -35,6 +35,9 @@ use cli::{CheckArguments, Cli, Command};
 /// Runs this process's command.
 #[must_use]
 pub fn main() -> ExitCode {
+    if let Some(code) = latchkey_admin_api::run_as_file_reader() {
+        return code;
+    }
     match Cli::parse().command {
         Command::Serve(arguments) => serve::main(&arguments),
         Command::Check(arguments) => {

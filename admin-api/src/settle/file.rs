@@ -1,7 +1,7 @@
 //! A file as providers and people save it, as a table with named columns.
 
 use std::fmt::Display;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 
 use data_encoding::BASE64;
 use latchkey_api::settle::FILE_BYTES_MAX;
@@ -14,6 +14,7 @@ mod value;
 mod zip;
 
 use cells::{CELL_BYTES, CellWriter, Content, Format, TABLE_BYTES_MAX};
+pub(super) use cells::{RECORDS_BYTES_MAX, cost};
 
 /// Longer names of columns are cut off, in characters. The detail of each line can repeat a name.
 const COLUMN_NAME_MAX: usize = 200;
@@ -50,27 +51,29 @@ pub(super) struct Table {
     pub(super) note: Option<String>,
 }
 
-/// Reads a file in Base64. The error is for the operator.
-pub(super) fn read(base64: &str) -> Result<Table, String> {
-    let mut records = Vec::new();
-    write_cells(&decode(base64)?, &mut records)?;
-    table(&records)
+/// Writes the cells of a file in Base64 as records, or why the file cannot be read. It fails only if
+/// `output` does, or if memory runs out. A server calls it only in [a reader](super::reader).
+pub(super) fn write_cells(base64: Vec<u8>, output: &mut dyn Write) -> Result<(), String> {
+    let mut writer = CellWriter::new(output)?;
+    let bytes = decode(&base64);
+    drop(base64);
+    match bytes.and_then(|bytes| read_any_format(&bytes, &mut writer)) {
+        Err(why) if is_out_of_memory(&why) => Err(why),
+        result => writer.finish(result),
+    }
 }
 
-/// The bytes of a file in Base64.
-pub(super) fn decode(base64: &str) -> Result<Vec<u8>, String> {
-    let bytes = BASE64.decode(base64.as_bytes()).map_err(|_| "file: it is not Base64.")?;
+/// Libraries pass a failed allocation in `read_to_end` on as an error like any other.
+pub(super) fn is_out_of_memory(error: &str) -> bool {
+    error.contains(&ErrorKind::OutOfMemory.to_string())
+}
+
+fn decode(base64: &[u8]) -> Result<Vec<u8>, String> {
+    let bytes = BASE64.decode(base64).map_err(|_| "file: it is not Base64.")?;
     if bytes.len() > FILE_BYTES_MAX {
         return Err(too_large("is larger than 8 MiB"));
     }
     Ok(bytes)
-}
-
-/// Writes the cells of a file as records, or why the file cannot be read. It fails only if `output` does.
-pub(super) fn write_cells(bytes: &[u8], output: &mut dyn Write) -> Result<(), String> {
-    let mut writer = CellWriter::new(output)?;
-    let result = read_any_format(bytes, &mut writer);
-    writer.finish(result)
 }
 
 fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, String> {

@@ -6,6 +6,7 @@ use latchkey_api::settle::MatchBy;
 use latchkey_core::time::StoreTime;
 use latchkey_state::driver::ReadLimits;
 
+use super::upload::Lane;
 use crate::open::SOME_WAITING;
 use crate::problem::ApiResult;
 use crate::scope::Scope;
@@ -35,7 +36,12 @@ pub(super) struct OpenKey {
 }
 
 /// The open keys of `rule`, or of all rules if it is empty.
-pub(super) async fn open(admin: &Admin, scope: &Scope, rule: &str) -> ApiResult<Vec<OpenKey>> {
+pub(super) async fn open(
+    admin: &Admin,
+    scope: &Scope,
+    rule: &str,
+    lane: &mut Lane,
+) -> ApiResult<Vec<OpenKey>> {
     let (mut keys, mut open_records) = (Vec::new(), admin.driver.open_records(LIMITS));
     while let Some(records) = open_records.next().await? {
         let view = admin.view();
@@ -57,6 +63,7 @@ pub(super) async fn open(admin: &Admin, scope: &Scope, rule: &str) -> ApiResult<
             key: record.subject.key,
             upstream_key: record.candidate.derived_key,
         }));
+        lane.make_room_for_keys(keys.len()).await?;
     }
     if open_records.lacks_stuck_keys() {
         let why = format!(

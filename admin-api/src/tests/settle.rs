@@ -107,7 +107,9 @@ async fn paid_lines_are_resolved_and_unpaid_ones_released_and_the_file_gets_thei
     let world = held(1..=4).await;
     world.claim("order-5", OnAmbiguous::Hold).await;
     let file = "order;status;amount;note\n1;Paid;-12,50;=1+1\n2;NOT_FOUND;;\n3;pending;;\n5;paid;1;\n6;paid;1;\n";
-    let preview = preview(&world, file, &choices(r#"{"amount": {amount}}"#)).await;
+    let mut choices = choices(r#"{"amount": {amount}}"#);
+    choices["keep_columns"] = json!(["note"]);
+    let preview = preview(&world, file, &choices).await;
     let summary = [
         "1 paid: record 201 with this response.",
         "1 not paid: release.",

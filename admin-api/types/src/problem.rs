@@ -62,7 +62,7 @@ pub enum Code {
     TooManyRequests,
     /// 500: a fault of the server, or a damaged record.
     Internal,
-    /// 503: the server has no room for the request's body.
+    /// 503: the server has no room for the request's body, or cannot read a file now.
     Overloaded,
     /// 503: the store is unavailable.
     StoreUnavailable,

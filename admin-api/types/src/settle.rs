@@ -89,6 +89,9 @@ pub struct SettleChoices {
     /// visible sheet names is not changed.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub sheet: String,
+    /// More columns for the result. The server keeps only these, and those that other choices name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keep_columns: Vec<String>,
 }
 
 /// Selects the lines that have one of some values in a column.

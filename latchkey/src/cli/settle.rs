@@ -21,6 +21,8 @@ Only keys that are held, lost or out of attempts change, and only if they are st
 A line that matches several keys changes nothing, and neither do lines that contradict each other.
 
 The server does the work, so you can close the terminal. It keeps up to 20 files for 7 days.
+Of a file, it keeps only the columns that your options name. With FILE, --output gets the other
+columns from your file. With --continue, they are empty.
 
 Exit codes:
   0  done
@@ -31,7 +33,7 @@ Exit codes:
 
 /// The arguments of `keys settle`.
 #[derive(Args, Debug)]
-#[command(group(ArgGroup::new("task").required(true).args(["file", "list", "stop", "resume"])))]
+#[command(group(ArgGroup::new("task").required(true).args(["file", "list", "stop", "resume", "delete"])))]
 #[command(group(ArgGroup::new("name").args(["label", "key", "upstream_key"])))]
 pub struct SettleArguments {
     /// CSV, xlsx, xls or ods, up to 8 MiB and 100,000 lines
@@ -86,12 +88,16 @@ pub struct SettleArguments {
     pub headers: Vec<HeaderLine>,
 
     /// Only show the preview
-    #[arg(long, conflicts_with_all = ["list", "stop", "resume"])]
+    #[arg(long, conflicts_with_all = ["list", "stop", "resume", "delete"])]
     pub dry_run: bool,
 
     /// Write the file with a result in each line here, as CSV
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "stop"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "stop", "delete"])]
     pub output: Option<PathBuf>,
+
+    /// Let the server keep this column too, for results that you fetch later; can be repeated
+    #[arg(long = "keep-column", value_name = "NAME")]
+    pub keep_columns: Vec<String>,
 
     /// List the settlements
     #[arg(long)]
@@ -104,6 +110,10 @@ pub struct SettleArguments {
     /// Continue this settlement if it is stopped, and wait for its result
     #[arg(long = "continue", value_name = "ID", value_parser = id)]
     pub resume: Option<String>,
+
+    /// Delete this settlement and its stored lines, unless it is running. Its keys stay as they are
+    #[arg(long, value_name = "ID", value_parser = id)]
+    pub delete: Option<String>,
 
     /// Why, and where.
     #[command(flatten)]

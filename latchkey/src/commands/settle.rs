@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use latchkey_admin_api::encode_file;
+use latchkey_admin_api::{encode_file, restore_columns};
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::operations::SuppliedResponse;
 use latchkey_api::settle::{
@@ -28,8 +28,13 @@ const RESTART: Duration = Duration::from_secs(60);
 pub(super) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.change.server)?;
     let switch = |id, verb| client.post::<Settlement>(&format!("/settlements/{id}/{verb}"), &());
+    if let Some(id) = &arguments.delete {
+        report_deleted(&switch(id, "delete")?, arguments);
+        return Ok(());
+    }
+    let file = arguments.file.as_deref().map(read).transpose()?.unwrap_or_default();
     let started = match (&arguments.file, &arguments.stop, &arguments.resume) {
-        (Some(path), ..) => start(&client, arguments, path)?,
+        (Some(path), ..) => start(&client, arguments, path, file.clone())?,
         (_, Some(id), _) => {
             report(&switch(id, "stop")?, arguments);
             None
@@ -37,7 +42,7 @@ pub(super) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
         (_, _, Some(id)) => Some(switch(id, "continue")?),
         (None, None, None) => return client.show("/settlements", &(), list),
     };
-    started.map_or(Ok(()), |it| finish(&client, arguments, it))
+    started.map_or(Ok(()), |it| finish(&client, arguments, it, file))
 }
 
 /// Starts a settlement, unless you only want its preview.
@@ -45,6 +50,7 @@ fn start(
     client: &Client,
     arguments: &SettleArguments,
     path: &Path,
+    file: String,
 ) -> Result<Option<Settlement>, Failure> {
     let SettleArguments { change, dry_run, output, .. } = arguments;
     if output
@@ -56,8 +62,7 @@ fn start(
             "--output would replace the provider's file. Choose another name.".to_owned(),
         ));
     }
-    let asked =
-        PreviewSettlement { file: read(path)?, choices: choices(arguments)?, with_csv: false };
+    let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv: false };
     let preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
     if *dry_run {
         match change.server.json {
@@ -146,6 +151,7 @@ fn choices(it: &SettleArguments) -> Result<SettleChoices, Failure> {
         unpaid: it.unpaid.clone(),
         status: it.status,
         response,
+        keep_columns: it.keep_columns.clone(),
         ..SettleChoices::default()
     })
 }
@@ -177,8 +183,13 @@ fn shown(preview: &SettlementPreview) -> String {
     lines.iter().map(|line| text::shown(line) + "\n").collect::<String>() + "\n"
 }
 
-/// Waits until the settlement ends, and reports it.
-fn finish(client: &Client, arguments: &SettleArguments, mut it: Settlement) -> Result<(), Failure> {
+/// Waits until the settlement ends, and reports it. `sent_file` is in Base64, and empty without a file.
+fn finish(
+    client: &Client,
+    arguments: &SettleArguments,
+    mut it: Settlement,
+    sent_file: String,
+) -> Result<(), Failure> {
     let mut answered = Instant::now();
     while it.state == SettlementState::Running {
         std::thread::sleep(LOOK);
@@ -202,6 +213,8 @@ fn finish(client: &Client, arguments: &SettleArguments, mut it: Settlement) -> R
     if let Some(output) = &arguments.output {
         let file =
             client.text(&format!("/settlements/{}/result", it.id)).map_err(|why| lost(&why))?;
+        // The server keeps only some columns.
+        let file = restore_columns(&file, sent_file).unwrap_or(file);
         std::fs::write(output, file).map_err(|why| lost(&unwritable(output, &why)))?;
     } else if it.state == SettlementState::Done {
         crate::say_aside(&format!("For the result of each line: {again} --output result.csv\n"));
@@ -218,6 +231,14 @@ fn finish(client: &Client, arguments: &SettleArguments, mut it: Settlement) -> R
             Err(Failure::NotDone(format!("{} of the lines could not be settled.", it.failed)))
         }
         _ => Ok(()),
+    }
+}
+
+fn report_deleted(settlement: &Settlement, arguments: &SettleArguments) {
+    if arguments.change.server.json {
+        print_json(&serde_json::to_string(settlement).unwrap_or_default());
+    } else {
+        print(&format!("Deleted the settlement of {}.\n", text::shown(&settlement.name)));
     }
 }
 

@@ -6,6 +6,8 @@ mod refusals;
 mod rights;
 mod settle;
 mod tokens;
+mod uploads;
+mod workbooks;
 mod world;
 
 use latchkey_harness::wait::eventually;

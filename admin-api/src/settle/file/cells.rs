@@ -20,6 +20,9 @@ pub(super) const TABLE_BYTES_MAX: usize = 96 << 20;
 pub(super) const CELL_BYTES: usize = 48;
 const COPIES: usize = 4;
 
+/// No file within the limits has longer records. The longest are those of lines with one short cell.
+pub(in crate::settle) const RECORDS_BYTES_MAX: usize = TABLE_BYTES_MAX / 2;
+
 /// Longer names of sheets and longer refusals are cut off, in characters. Both can quote the file.
 const MESSAGE_MAX: usize = 400;
 
@@ -191,6 +194,21 @@ fn next_record<'a>(records: &mut &'a [u8]) -> Option<Record<'a>> {
     *records = rest;
     let number = u32::from_le_bytes(*number) as usize;
     Some(Record { tag: *tag, number, text: str::from_utf8(text).ok()? })
+}
+
+/// Estimates what the table in `records` will cost in bytes, without building it. Each line counts as
+/// wide as the widest one, and costs `line_bytes` more.
+pub(in crate::settle) fn cost(records: &[u8], line_bytes: usize) -> usize {
+    let mut rest = records.strip_prefix(FORMAT).unwrap_or_default();
+    let (mut lines, mut width) = (0_usize, 0);
+    while let Some(record) = next_record(&mut rest) {
+        match record.tag {
+            LINE => lines += 1,
+            CELL | WIDTH => width = width.max(record.number.min(COLUMNS_MAX) + 1),
+            _ => {}
+        }
+    }
+    lines.saturating_mul(width * CELL_BYTES + line_bytes).saturating_add(records.len())
 }
 
 /// Reads what a [`CellWriter`] wrote. Without the last record, the file may be incomplete, and a

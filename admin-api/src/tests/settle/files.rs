@@ -161,3 +161,18 @@ async fn a_small_file_cannot_cost_much_memory() {
         assert!(why.contains(cause), "{cause}: {why}");
     }
 }
+
+#[tokio::test]
+async fn hidden_sheets_of_an_xls_file_are_not_read() {
+    let world = held(7012..=7014).await;
+    let mut file = include_bytes!("provider.xls").to_vec();
+    // A sheet's record has its type 0x85, its length, its offset, its state, its kind and its name.
+    let is_sheet =
+        |record: &[u8]| record[..2] == [0x85, 0] && record[3] == 0 && record[8..10] == [0, 0];
+    let sheets: Vec<_> = (0..file.len() - 10).filter(|at| is_sheet(&file[*at..])).collect();
+    for state in [1, 2] {
+        sheets.iter().for_each(|at| file[at + 8] = state);
+        let why = rejection(&world, &file, &json!({})).await;
+        assert!(why.contains("no lines"), "{why}");
+    }
+}

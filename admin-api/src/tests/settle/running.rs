@@ -140,3 +140,29 @@ async fn only_a_token_with_the_secret_records_responses() {
     world.post("/settlements", &start).await.check(403, "forbidden");
     assert_eq!(state(&world, "order-0").await, "held");
 }
+
+#[tokio::test(start_paused = true)]
+async fn deleting_a_stopped_settlement_leaves_nothing_in_the_store_and_its_other_keys_held() {
+    let (world, path) = started(450).await;
+    let delete = format!("{path}/delete");
+    work_until(&world, |it| it["done"] == 200).await;
+    world.post(&delete, &Value::Null).await.check(422, "unprocessable");
+    world.post(&format!("{path}/stop"), &Value::Null).await;
+    let rights = crate::Rights::everywhere(Role::Operator, false);
+    let elsewhere = crate::Rights { namespaces: vec!["cards".to_owned()], ..rights };
+    world
+        .for_user("carla", elsewhere)
+        .await
+        .post(&delete, &Value::Null)
+        .await
+        .check(404, "not-found");
+
+    assert_eq!(world.post(&delete, &Value::Null).await.status, 200);
+    for part in ["", "0", "1", "2"] {
+        let name =
+            Name(Sha256::digest(format!("{}/{part}", &path["/settlements/".len()..])).into());
+        assert_eq!(world.driver.text(Collection::Settlements, name).await.unwrap(), None);
+    }
+    assert_eq!(state(&world, "order-200").await, "held");
+    world.post(&delete, &Value::Null).await.check(404, "not-found");
+}

@@ -67,6 +67,11 @@ impl Server {
         self.process.signal(signal).unwrap();
     }
 
+    /// Its process id.
+    pub fn pid(&self) -> u32 {
+        self.process.pid()
+    }
+
     /// Its resident memory.
     pub fn memory_kib(&self) -> u64 {
         let status =
