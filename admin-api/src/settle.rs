@@ -28,11 +28,14 @@ use super::{Admin, audit, operate};
 
 mod actor;
 mod columns;
-mod doubts;
 mod download;
+mod evidence;
 mod file;
 mod guess;
+mod history;
 mod keys;
+mod matching;
+mod meaning;
 mod number;
 mod parts;
 mod plan;
@@ -41,9 +44,13 @@ mod progress;
 mod reader;
 mod response;
 mod room;
+mod rows;
 mod template;
+mod time;
 mod upload;
 mod verdict;
+mod width;
+mod words;
 mod worker;
 
 pub use columns::restore_columns;
@@ -98,32 +105,36 @@ async fn planned<T: Send + 'static>(
 ) -> ApiResult<(T, Lane)> {
     let Uploader { actor, turn } = uploader;
     let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
-    let mut keys = keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
-    if !choices.unpaid.is_empty() {
-        doubts::find(admin, &mut keys).await?;
-    }
+    let keys = keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
+    let now = admin.driver.moment().now;
     // This thread goes on if the operator hangs up, so it holds the turn and the lane.
     let planning = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        let table = file::table(&records)?;
+        let table = file::table(&records, &choices.sheet)?;
         drop(records);
         for name in &choices.keep_columns {
             table.column(name)?;
         }
-        Ok((finish(Plan::new(table, keys, choices)?), lane))
+        Ok((Plan::new(table, keys, choices, now)?, turn, lane))
     });
-    planning
+    let (mut plan, turn, lane) = planning
         .await
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
-        .map_err(invalid)
+        .map_err(invalid)?;
+    evidence::drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
+    let finishing = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        (finish(plan), lane)
+    });
+    let failed = |_| Refusal::new(Code::Internal, "The plan failed. Nothing was changed.");
+    finishing.await.map_err(failed)
 }
 
 /// Preview a settlement
 ///
 /// Matches the lines of a file with all open keys, and changes nothing. Only keys that are held,
-/// lost or out of attempts are settled. A line that matches several keys changes none of them, and
-/// neither do lines that contradict each other. A key is not released if it ran again after a release,
-/// or if its client has since completed another key with its label.
+/// lost or out of attempts are settled. The lines about one key are its history: a paid line wins
+/// over failed ones. A release needs the line's own time or `exported_at`. A key with a doubt does not
+/// change, and its row says why.
 #[utoipa::path(
     post, path = "/settlements/preview", operation_id = "preview_settlement", tag = "operations",
     request_body = PreviewSettlement, responses((status = 200, body = SettlementPreview), Refusal),
@@ -133,8 +144,9 @@ async fn show_preview(
     uploader: Uploader,
     Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
 ) -> ApiResult<Json<SettlementPreview>> {
-    let PreviewSettlement { file, choices, .. } = request;
-    let (preview, _lane) = planned(&admin, uploader, file, choices, preview::of).await?;
+    let PreviewSettlement { file, choices, with_csv } = request;
+    let finish = move |plan| preview::of(plan, with_csv);
+    let (preview, _lane) = planned(&admin, uploader, file, choices, finish).await?;
     Ok(Json(preview))
 }
 
@@ -296,8 +308,9 @@ async fn delete(
 /// Get the file with a result in each line
 ///
 /// It is a CSV file with the columns `latchkey_result` and `latchkey_detail` at the end. Columns that
-/// the choices did not name are empty: see `keep_columns`. Cells that
-/// a spreadsheet would run as formulas begin with `'`. You need the role `operator`.
+/// the choices did not name are empty: see `keep_columns`. Stuck keys without a line follow as
+/// `not_in_file`. Cells that a spreadsheet would run as formulas begin with `'`.
+/// You need the role `operator`.
 #[utoipa::path(
     get, path = "/settlements/{id}/result", operation_id = "settlement_result", tag = "operations",
     params(("id" = String, Path)),

@@ -7,6 +7,7 @@ use csv::ReaderBuilder;
 use latchkey_api::settle::csv_line;
 
 use super::file::{self, Table};
+use super::parts::NOT_IN_FILE;
 use super::plan::Plan;
 use super::template::Template;
 
@@ -54,10 +55,10 @@ fn needed(plan: &Plan) -> Vec<bool> {
 /// A settlement's `result` with all cells of the file in Base64 that it was started with, or `None` if
 /// the result is not about that file. It reads the file in this process, so it is not for a server.
 #[must_use]
-pub fn restore_columns(result: &str, base64: String) -> Option<String> {
+pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<String> {
     let mut records = Vec::new();
     file::write_cells(base64.into_bytes(), &mut records).ok()?;
-    let table = file::table(&records).ok()?;
+    let table = file::table(&records, sheet).ok()?;
     let Table { lines, separator, .. } = &table;
 
     let mut reader = ReaderBuilder::new()
@@ -82,5 +83,12 @@ pub fn restore_columns(result: &str, base64: String) -> Option<String> {
         }
         restored.extend([&csv_line(&cells, *separator), "\r\n"]);
     }
-    rows.next().is_none().then_some(restored)
+    for row in rows {
+        let row = row.ok()?;
+        if row.iter().nth_back(1) != Some(NOT_IN_FILE) {
+            return None;
+        }
+        restored.extend([&csv_line(&row.iter().collect::<Vec<_>>(), *separator), "\r\n"]);
+    }
+    Some(restored)
 }

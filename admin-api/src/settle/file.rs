@@ -37,7 +37,7 @@ pub(super) struct Sheet {
     pub(super) lines: Vec<Line>,
 }
 
-/// The lines below the header. Of a workbook, these are from the visible sheet with the most lines.
+/// The lines below the header. Of a workbook, these are from one visible sheet.
 ///
 /// Dates and times of a workbook are `2026-12-01T14:02:05`, `2026-12-01` or `14:02:05`. In Excel's
 /// formats, midnight is only a date. A file that stores a date as ISO text can add fractions or a zone.
@@ -45,6 +45,8 @@ pub(super) struct Table {
     pub(super) columns: Vec<String>,
     pub(super) lines: Vec<Line>,
     pub(super) separator: char,
+    /// The name of their sheet, if the file is a workbook.
+    pub(super) sheet: Option<String>,
     /// The other visible sheets that have content. Hidden sheets are never read.
     pub(super) other_sheets: Vec<Sheet>,
     /// What was left out.
@@ -92,13 +94,16 @@ fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, 
     Ok(Format::Workbook)
 }
 
-/// The table in the records of [`write_cells`]. The error is for the operator.
-pub(super) fn table(records: &[u8]) -> Result<Table, String> {
+/// The table in the records of [`write_cells`]. Without a name in `sheet`, it is the longest sheet.
+/// The error is for the operator.
+pub(super) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
     let Content { format, mut sheets } = cells::read(records)?;
     sheets.retain(|sheet| !sheet.lines.is_empty());
     // Of equally long sheets, the first one.
     let longest = (0..sheets.len()).rev().max_by_key(|at| sheets[*at].lines.len());
-    let Sheet { name, mut lines } = longest.map(|at| sheets.remove(at)).unwrap_or_default();
+    let chosen = if sheet.is_empty() { longest } else { Some(find_sheet(&sheets, sheet)?) };
+    let Sheet { name, mut lines } = chosen.map(|at| sheets.remove(at)).unwrap_or_default();
+    let sheet = matches!(format, Format::Workbook).then(|| name.clone());
     let separator = match format {
         Format::Text { separator } => separator.into(),
         Format::Workbook => {
@@ -118,13 +123,19 @@ pub(super) fn table(records: &[u8]) -> Result<Table, String> {
     if lines.is_empty() {
         return Err("The file has no lines to settle. Check that the export is complete.".into());
     }
-    let mut table = Table { columns, lines, separator, other_sheets: sheets, note: None };
+    let mut table = Table { columns, lines, separator, sheet, other_sheets: sheets, note: None };
     if !table.other_sheets.is_empty() {
         table.note = Some(format!(
-            "Only the sheet {name:?} was read. To use another, save it as its own file."
+            "Only the sheet {name:?} was read. A key that another sheet names does not change."
         ));
     }
     Ok(table)
+}
+
+fn find_sheet(sheets: &[Sheet], name: &str) -> Result<usize, String> {
+    sheets.iter().position(|sheet| plain(&sheet.name) == plain(name)).ok_or_else(|| {
+        format!("The file has no visible sheet {name:?} with content. Check its name.")
+    })
 }
 
 /// How many cells the widest line has.

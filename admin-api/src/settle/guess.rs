@@ -1,4 +1,5 @@
-//! Which columns of a file name the key and the result. What the values mean is never guessed.
+//! Which columns of a file have the key, the result, the type, the amount and the payment's id. What
+//! the values mean is never guessed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -8,10 +9,36 @@ use latchkey_api::settle::{MatchBy, SettleChoices};
 use super::file::{Table, plain};
 use super::keys::OpenKey;
 use super::number;
+use super::words::words;
 
 /// Words in the names of columns with a result.
 const RESULT_WORDS: [&str; 8] =
     ["status", "state", "result", "outcome", "ergebnis", "statut", "estado", "stato"];
+
+/// Words in the names of columns that can tell payments from refunds. Mollie does so by the method.
+const TYPE_WORDS: [&str; 9] =
+    ["type", "kind", "category", "method", "typ", "art", "tipo", "soort", "betaalmethode"];
+
+const AMOUNT_WORDS: [&str; 10] = [
+    "amount", "gross", "total", "betrag", "brutto", "bedrag", "montant", "importe", "importo",
+    "sum",
+];
+
+/// With one of these words, a column has another amount than the payment's.
+const OTHER_AMOUNT_WORDS: [&str; 8] =
+    ["fee", "fees", "refund", "refunded", "refunds", "discount", "discounts", "tax"];
+
+/// The names of columns with the provider's id for a payment, without spaces. The best come first.
+const PAYMENT_ID_COLUMNS: [&str; 8] = [
+    "pspreference",
+    "transactionid",
+    "chargeid",
+    "paymentid",
+    "txnid",
+    "transaktionscode",
+    "sourceid",
+    "id",
+];
 
 /// A text that many keys share says nothing, so only its first keys count.
 const KEYS_PER_TEXT_MAX: usize = 8;
@@ -94,4 +121,34 @@ pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
         fitting.next().filter(|_| fitting.next().is_none())
     };
     only(&has_value).or_else(|| only(&has_name)).map(|it| table.columns[it].clone())
+}
+
+pub(super) fn type_columns(table: &Table) -> Vec<usize> {
+    let columns = 0..table.columns.len();
+    columns.filter(|column| has_word(&table.columns[*column], &TYPE_WORDS)).collect()
+}
+
+pub(super) fn amount_column(table: &Table) -> Option<usize> {
+    let is_amount =
+        |name: &String| has_word(name, &AMOUNT_WORDS) && !has_word(name, &OTHER_AMOUNT_WORDS);
+    table.columns.iter().position(is_amount)
+}
+
+/// The column with the provider's id for a payment. The columns that name the key do not count.
+pub(super) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
+    let names: Vec<String> = table.columns.iter().map(|it| words(&plain(it)).collect()).collect();
+    let find = |wanted: &&str| names.iter().position(|name| name == wanted);
+    PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))
+}
+
+/// Whether a column's name has one of the words, also if it is written as `transactionType`.
+fn has_word(name: &str, wanted: &[&str]) -> bool {
+    let mut spaced = String::new();
+    for character in name.chars() {
+        if character.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(character);
+    }
+    words(&plain(&spaced)).any(|word| wanted.contains(&word))
 }

@@ -1,12 +1,14 @@
-//! All open keys, with only what a settlement needs of them.
+//! The open keys that a file can be about.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::operations::SeenKey;
 use latchkey_api::settle::MatchBy;
-use latchkey_core::time::StoreTime;
+use latchkey_core::identity::Identity;
+use latchkey_core::record::Record;
 use latchkey_state::driver::ReadLimits;
 
 use super::upload::Lane;
+use super::words::clipped;
 use crate::open::SOME_WAITING;
 use crate::problem::ApiResult;
 use crate::scope::Scope;
@@ -18,21 +20,10 @@ const LIMITS: ReadLimits =
     ReadLimits { unconfirmed: OPEN_READ_MAX, without_effect: SOME_WAITING, ..ReadLimits::STUCK };
 
 pub(super) struct OpenKey {
-    pub(super) identity: String,
-    pub(super) seen: SeenKey,
+    pub(super) identity: Identity,
     pub(super) state: KeyState,
-    pub(super) namespace: String,
-    pub(super) client: String,
-    pub(super) rule: String,
-    pub(super) label: String,
-    pub(super) created_at: StoreTime,
-    pub(super) ttl_us: u64,
-    /// Whether some attempts do not count, as after a release.
-    pub(super) may_be_released: bool,
-    /// Why a file must not release it.
-    pub(super) doubt: Option<&'static str>,
-    key: String,
-    upstream_key: String,
+    /// An open record has no response, so it is small.
+    pub(super) record: Record,
 }
 
 /// The open keys of `rule`, or of all rules if it is empty.
@@ -49,19 +40,9 @@ pub(super) async fn open(
             scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
         });
         keys.extend(wanted.map(|(identity, record)| OpenKey {
-            identity: identity.to_hex(),
-            seen: SeenKey { fence: record.fence.0, revision: record.revision },
+            identity,
             state: view.state(&record),
-            created_at: record.created_at,
-            ttl_us: record.terms.ttl_us,
-            may_be_released: record.sent < record.attempt,
-            doubt: None,
-            namespace: record.subject.namespace,
-            client: record.subject.client,
-            rule: record.subject.rule,
-            label: record.subject.label,
-            key: record.subject.key,
-            upstream_key: record.candidate.derived_key,
+            record,
         }));
         lane.make_room_for_keys(keys.len()).await?;
     }
@@ -77,10 +58,28 @@ pub(super) async fn open(
 impl OpenKey {
     pub(super) fn name(&self, by: MatchBy) -> &str {
         match by {
-            MatchBy::Label => &self.label,
-            MatchBy::Key => &self.key,
-            MatchBy::UpstreamKey => &self.upstream_key,
+            MatchBy::Label => &self.record.subject.label,
+            MatchBy::Key => &self.record.subject.key,
+            MatchBy::UpstreamKey => &self.record.candidate.derived_key,
         }
+    }
+
+    /// What people call it: its label, or else the name that is compared.
+    pub(super) fn order(&self, by: MatchBy) -> String {
+        let label = self.name(MatchBy::Label);
+        clipped(if label.is_empty() { self.name(by) } else { label })
+    }
+
+    pub(super) fn client(&self) -> &str {
+        &self.record.subject.client
+    }
+
+    pub(super) fn rule(&self) -> &str {
+        &self.record.subject.rule
+    }
+
+    pub(super) const fn seen(&self) -> SeenKey {
+        SeenKey { fence: self.record.fence.0, revision: self.record.revision }
     }
 
     /// Whether it waits for a decision. A request that runs for too long can still end.

@@ -1,7 +1,36 @@
 //! Numbers as people and spreadsheets write them.
 
+use std::ops::RangeInclusive;
+
 /// What may stand between thousands, besides a point or a comma.
 const SPACES: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
+
+const CURRENCY_SIGNS: [char; 16] =
+    ['$', '€', '£', '¥', '₹', '₩', '₽', '₺', '₪', '₫', '₱', '₦', '₴', '฿', '￥', '¤'];
+
+const MINUS_SIGNS: [char; 2] = ['-', '\u{2212}'];
+
+/// Whether `cell` is an amount below zero: `-12.50`, `$-12.50`, `12,50-` or `(12.50)`.
+pub(super) fn is_negative(cell: &str) -> bool {
+    let Some(first_digit) = cell.find(|it: char| it.is_ascii_digit()) else { return false };
+    let has_sign = cell[..first_digit].contains(MINUS_SIGNS)
+        || cell[..first_digit].contains('(')
+        || cell.ends_with('-') && !cell.ends_with(",-") && !cell.ends_with(".-");
+    has_sign && cell.contains(|it| ('1'..='9').contains(&it))
+}
+
+/// The numbers that a spreadsheet can have rounded or cut to `text`, if that is like `1.23457E+15`.
+pub(super) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
+    if !is_rounded(text) {
+        return None;
+    }
+    let text = text.replace(',', ".");
+    let (digits, exponent) = text.split_once(['E', 'e'])?;
+    let decimals = digits.split_once('.').map_or(0, |(_, decimals)| decimals.len());
+    let exponent = exponent.parse::<i32>().ok()?.saturating_sub(i32::try_from(decimals).ok()?);
+    let (number, last_digit) = (text.parse::<f64>().ok()?, 10_f64.powi(exponent));
+    Some(number - last_digit / 2.0..=number + last_digit)
+}
 
 /// Whether `text` is like `1.23457E+15`, which has lost digits.
 pub(super) fn is_rounded(text: &str) -> bool {
@@ -48,7 +77,7 @@ pub(super) fn whole(cell: &str) -> Option<String> {
         let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
         decimals.bytes().all(|it| it == b'0').then(|| whole.to_owned())
     };
-    if !cell.starts_with(|it: char| it.is_ascii_digit()) {
+    if !cell.starts_with(|it: char| it.is_ascii_digit()) || cell.ends_with(CURRENCY_SIGNS) {
         return None;
     }
     match (digits('.'), digits(',')) {
@@ -60,8 +89,10 @@ pub(super) fn whole(cell: &str) -> Option<String> {
 /// The number, if `text` is valid with this decimal mark.
 fn read(text: &str, mark: char) -> Option<String> {
     let is_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
-    let (sign, text) = match text.strip_prefix(['-', '\u{2212}']) {
-        Some(text) => ("-", text),
+    // The minus can stand on either side of a currency sign.
+    let text = without_currency_sign(text);
+    let (sign, text) = match text.strip_prefix(MINUS_SIGNS) {
+        Some(text) => ("-", without_currency_sign(text)),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
     };
     let (whole, decimals) = text.split_once(mark).map_or((text, None), |(a, b)| (a, Some(b)));
@@ -76,4 +107,10 @@ fn read(text: &str, mark: char) -> Option<String> {
     let whole = groups.concat();
     let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
     Some(format!("{sign}{whole}{}", decimals.map(|it| format!(".{it}")).unwrap_or_default()))
+}
+
+/// `12.50` for `$12.50` and for `12.50 €`.
+fn without_currency_sign(text: &str) -> &str {
+    let number = text.strip_prefix(CURRENCY_SIGNS).or_else(|| text.strip_suffix(CURRENCY_SIGNS));
+    number.map_or(text, str::trim)
 }

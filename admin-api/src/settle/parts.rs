@@ -6,6 +6,7 @@
 use latchkey_api::operations::{BULK_MAX, SeenKey};
 use latchkey_api::problem::Code;
 use latchkey_api::settle::csv_line;
+use latchkey_core::doubt::Evidence;
 use latchkey_core::identity::Identity;
 use latchkey_state::driver::Text;
 use latchkey_state::{Collection, Kept, Name};
@@ -14,13 +15,21 @@ use serde::{Deserialize, Serialize};
 use super::plan::Plan;
 use super::progress::{Progress, name};
 use super::response::Paid;
-use super::verdict::Verdict;
+use super::time::to_the_second;
+use super::verdict::{Verdict, count};
 use crate::Admin;
 use crate::cipher::Cipher;
 use crate::problem::{ApiResult, Refusal};
 
 /// A part ends after this many bytes, so that no claim waits long behind it.
 const PART_BYTES: usize = 128 << 10;
+
+/// How many stuck keys without a line the result names. Each of them takes room in the store.
+const KEYS_WITHOUT_LINE_MAX: usize = 5_000;
+const KEYS_WITHOUT_LINE_PER_PART: usize = 500;
+
+/// The result of a stuck key without a line.
+pub(super) const NOT_IN_FILE: &str = "not_in_file";
 
 /// How a part begins that has keys to change.
 const OPEN: &str = "open ";
@@ -31,6 +40,9 @@ pub(super) struct Part {
     /// The file's header, in the first part.
     header: Option<String>,
     pub(super) lines: Vec<SavedLine>,
+    /// Whole lines of the result, as CSV. They are in parts without steps, which no server writes again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    keys_without_line: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -52,9 +64,13 @@ pub(super) struct Step {
     pub(super) seen: SeenKey,
     /// Without it, the key is released.
     pub(super) paid: Option<Paid>,
+    /// What it rests on, so that its doubts can be checked again. Release 0.3.0 did not store it.
+    #[serde(default)]
+    pub(super) evidence: Option<Evidence>,
 }
 
 pub(super) fn split(plan: Plan) -> Vec<Part> {
+    let absent = describe_keys_without_line(&plan);
     let Plan { table, keys, rulings, .. } = plan;
     let separator = table.separator;
     let width = table.lines.iter().map(|it| it.cells.len()).fold(table.columns.len(), usize::max);
@@ -63,21 +79,19 @@ pub(super) fn split(plan: Plan) -> Vec<Part> {
         csv_line(&cells, separator)
     };
     let mut parts = Vec::new();
-    let mut part = Part { separator, header: Some(text(&table.columns)), lines: Vec::new() };
+    let mut part = Part { header: Some(text(&table.columns)), ..Part::empty(separator) };
     let (mut bytes, mut steps) = (0, 0);
     for (line, ruling) in table.lines.iter().zip(rulings) {
         if bytes >= PART_BYTES || steps == BULK_MAX {
-            parts.push(std::mem::replace(
-                &mut part,
-                Part { separator, header: None, lines: Vec::new() },
-            ));
+            parts.push(std::mem::replace(&mut part, Part::empty(separator)));
             (bytes, steps) = (0, 0);
         }
-        let key = ruling.key.filter(|_| ruling.is_change()).map(|at| &keys[at]);
+        let key = ruling.changed_key().map(|at| &keys[at]);
         let step = key.map(|key| Step {
-            identity: key.identity.clone(),
-            seen: key.seen,
+            identity: key.identity.to_hex(),
+            seen: key.seen(),
             paid: ruling.paid,
+            evidence: ruling.evidence,
         });
         let line = SavedLine {
             text: text(&line.cells),
@@ -91,10 +105,39 @@ pub(super) fn split(plan: Plan) -> Vec<Part> {
         part.lines.push(line);
     }
     parts.push(part);
+    for details in absent.chunks(KEYS_WITHOUT_LINE_PER_PART) {
+        let line = |detail: &String| text(&[]) + &csv_line(&["", NOT_IN_FILE, detail], separator);
+        let keys_without_line = details.iter().map(line).collect();
+        parts.push(Part { keys_without_line, ..Part::empty(separator) });
+    }
     parts
 }
 
+fn describe_keys_without_line(plan: &Plan) -> Vec<String> {
+    let places = plan.keys_without_line();
+    let mut details = Vec::new();
+    for place in places.iter().take(KEYS_WITHOUT_LINE_MAX) {
+        let key = &plan.keys[*place];
+        details.push(format!(
+            "{} is stuck. Client: {}. Rule: {}. Requested at {}.",
+            key.order(plan.choices.by),
+            key.client(),
+            key.rule(),
+            to_the_second(key.record.created_at)
+        ));
+    }
+    if places.len() > details.len() {
+        let more = count(places.len() - details.len());
+        details.push(format!("{more} more keys are stuck. The preview's table has all."));
+    }
+    details
+}
+
 impl Part {
+    const fn empty(separator: char) -> Self {
+        Self { separator, header: None, lines: Vec::new(), keys_without_line: Vec::new() }
+    }
+
     pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
         self.lines.iter().filter_map(|line| line.step.as_ref())
     }
@@ -109,6 +152,9 @@ impl Part {
         }
         for line in &self.lines {
             print(&line.text, &line.verdict.name(), &line.detail);
+        }
+        for line in &self.keys_without_line {
+            file.extend([line, "\r\n"]);
         }
     }
 }

@@ -1,13 +1,18 @@
 //! What the operator sees of a plan, and the proof that a later plan does no more than that.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use data_encoding::BASE64;
-use latchkey_api::settle::{SettleChoices, SettlementPreview};
+use latchkey_api::settle::{MatchBy, SettleChoices, SettlementPreview, TypeColumn};
 use sha2::{Digest as _, Sha256};
 
-use super::file::plain;
-use super::plan::{Plan, Ruling};
+use super::file::{Line, plain};
+use super::keys::OpenKey;
+use super::matching::Match;
+use super::plan::{DEFAULT_STATUS, Plan, Ruling};
+use super::response::Paid;
+use super::rows::Rows;
 use super::verdict::{Verdict, count};
 
 const VALUES_MAX: usize = 30;
@@ -17,63 +22,29 @@ const EXAMPLES_MAX: usize = 10;
 
 const DIGEST_BYTES: usize = 8;
 
-pub(super) fn of(plan: Plan) -> SettlementPreview {
-    let (tally, status) = (plan.tally(), plan.choices.status.unwrap_or(201));
-    let with =
-        if plan.choices.response.is_some() { "with this response" } else { "without a response" };
-    let sentence = |(verdict, lines): (&Verdict, &usize)| {
-        if *verdict == Verdict::ToResolve {
-            format!("{} paid: record {status} {with}.", count(*lines))
-        } else if *verdict == Verdict::ToRelease {
-            format!("{} not paid: release.", count(*lines))
-        } else {
-            verdict.sentence(*lines)
-        }
-    };
-    let mut summary: Vec<_> = tally.0.iter().map(sentence).collect();
-    let missing = missing(&plan);
-    summary.extend(match missing.len() {
-        _ if !plan.keys.iter().any(super::keys::OpenKey::is_stuck) => {
-            Some(match &*plan.choices.rule {
-                "" => "No keys are stuck.".to_owned(),
-                rule => format!("No keys of a rule {rule:?} are stuck. Check its name."),
-            })
-        }
-        _ if plan.rulings.is_empty() => Some(format!(
-            "No column clearly names the stuck keys. Choose one of: {}.",
-            plan.table.columns.join(", ")
-        )),
-        keys if plan.rulings.iter().all(|it| it.key.is_none()) => Some(format!(
-            "No line matches any of the {} stuck keys. Check the column, and whether it has labels or keys.",
-            count(keys)
-        )),
-        0 => None,
-        1 => Some("1 stuck key is not in the file.".to_owned()),
-        keys => Some(format!("{} stuck keys are not in the file.", count(keys))),
-    });
+pub(super) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
+    let rows = Rows::of(&plan);
+    let keys_without_line = plan.keys_without_line();
     let digests: Vec<_> =
-        plan.rulings.iter().filter_map(|it| digest(&plan, it)).flatten().collect();
+        plan.rulings.iter().filter_map(|ruling| digest(&plan, ruling)).flatten().collect();
+    let other_sheets = plan.table.other_sheets.iter().map(|sheet| sheet.name.clone());
     SettlementPreview {
-        values: values(&plan),
-        summary,
-        notes: notes(&plan, missing),
-        sample: plan
-            .rulings
-            .iter()
-            .find_map(|it| it.paid.as_ref())
-            .map(super::response::Paid::text),
-        changes: tally.left(),
+        values: result_values(&plan),
+        summary: summary(&plan, keys_without_line.len()),
+        notes: notes(&plan, &keys_without_line),
+        sample: plan.rulings.iter().find_map(|ruling| ruling.paid.as_ref()).map(Paid::text),
+        changes: plan.tally().left(),
         seen: BASE64.encode(&digests),
+        rows: rows.first(),
+        rows_left_out: rows.left_out(),
+        actions: rows.actions(),
+        csv: with_csv.then(|| rows.csv()),
+        missing: plan.missing.iter().copied().collect(),
+        type_column: type_column(&plan),
+        time_column: plan.times.as_ref().map(|times| times.shown(&plan.table)),
+        sheets: plan.table.sheet.iter().cloned().chain(other_sheets).collect(),
         columns: plan.table.columns,
         choices: plan.choices,
-        rows: Vec::new(),
-        rows_left_out: 0,
-        actions: Vec::new(),
-        csv: None,
-        missing: Vec::new(),
-        type_column: None,
-        time_column: None,
-        sheets: Vec::new(),
     }
 }
 
@@ -84,69 +55,123 @@ pub(super) fn keep_seen(plan: &mut Plan, seen: &str) {
     for at in 0..plan.rulings.len() {
         if digest(plan, &plan.rulings[at]).is_some_and(|it| !seen.contains(&it[..])) {
             let why = "The key has changed since the preview. Settle the file again.";
-            plan.rulings[at] = Ruling::new(Verdict::Changed, why, None);
+            plan.rulings[at] = Ruling::new(Verdict::Changed, why);
         }
     }
 }
 
 /// Stands for a change: the key, its version, and what is recorded.
 fn digest(plan: &Plan, ruling: &Ruling) -> Option<[u8; DIGEST_BYTES]> {
-    let key = &plan.keys[ruling.key.filter(|_| ruling.is_change())?];
-    let change = serde_json::to_vec(&(&key.identity, key.seen, &ruling.paid)).ok()?;
+    let key = &plan.keys[ruling.changed_key()?];
+    let change = serde_json::to_vec(&(key.identity.to_hex(), key.seen(), &ruling.paid)).ok()?;
     Sha256::digest(change).first_chunk().copied()
 }
 
-/// The names of the stuck keys that no line is about.
-fn missing(plan: &Plan) -> Vec<&str> {
-    let (by, client) = (plan.choices.by, &plan.choices.client);
-    let id =
-        |at: usize| (plan.keys[at].name(by), (!client.is_empty()).then_some(&plan.keys[at].client));
-    let named: HashSet<_> = plan.rulings.iter().filter_map(|it| it.key).map(id).collect();
-    let is_wanted = |name: &String| client.is_empty() || client.contains('{') || name == client;
-    let stuck =
-        plan.keys.iter().enumerate().filter(|(_, key)| key.is_stuck() && is_wanted(&key.client));
-    stuck.filter(|(at, _)| !named.contains(&id(*at))).map(|(_, key)| key.name(by)).collect()
+fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
+    let status = plan.choices.status.unwrap_or(DEFAULT_STATUS);
+    let with =
+        if plan.choices.response.is_some() { "with this response" } else { "without a response" };
+    let mut summary = Vec::new();
+    for (verdict, lines) in plan.tally().0 {
+        summary.push(if verdict == Verdict::ToResolve {
+            format!("{} paid: record {status} {with}.", count(lines))
+        } else if verdict == Verdict::ToRelease {
+            format!("{} not paid: release.", count(lines))
+        } else {
+            verdict.sentence(lines)
+        });
+    }
+    summary.extend(match keys_without_line {
+        _ if !plan.keys.iter().any(OpenKey::is_stuck) => Some(match &*plan.choices.rule {
+            "" => "No keys are stuck.".to_owned(),
+            rule => format!("No keys of a rule {rule:?} are stuck. Check its name."),
+        }),
+        _ if plan.rulings.is_empty() => Some(format!(
+            "No column clearly names the stuck keys. Choose one of: {}.",
+            plan.table.columns.join(", ")
+        )),
+        keys if plan.matches.mentioned.is_empty() => Some(format!(
+            "No line matches any of the {} stuck keys. Check the column, and whether it has labels or keys.",
+            count(keys)
+        )),
+        0 => None,
+        1 => Some("1 stuck key is not in the file.".to_owned()),
+        keys => Some(format!("{} stuck keys are not in the file.", count(keys))),
+    });
+    summary
 }
 
-fn values(plan: &Plan) -> Vec<(String, usize)> {
-    let mut values = BTreeMap::<String, usize>::new();
-    for (at, line) in plan.table.lines.iter().enumerate() {
-        if plan.rulings.get(at).is_none_or(|it| it.verdict != Verdict::Ignored) {
-            *values.entry(plain(plan.value(line))).or_default() += 1;
-        }
+/// The lines that have a name, unlike totals and footers.
+fn named_lines(plan: &Plan) -> impl Iterator<Item = &Line> {
+    let has_name = |at: usize| !matches!(plan.matches.lines.get(at), Some(Match::NoName(_)));
+    plan.table.lines.iter().enumerate().filter(move |(at, _)| has_name(*at)).map(|(_, line)| line)
+}
+
+fn result_values(plan: &Plan) -> Vec<(String, usize)> {
+    let selected = named_lines(plan).filter(|line| plan.meanings.is_selected(line));
+    most_common(selected.map(|line| plan.meanings.value(line)))
+}
+
+fn type_column(plan: &Plan) -> Option<TypeColumn> {
+    let column = plan.meanings.type_column(&plan.table)?;
+    let values = most_common(named_lines(plan).map(|line| line.cell(column)));
+    Some(TypeColumn { name: plan.table.columns[column].clone(), values })
+}
+
+fn most_common<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<(String, usize)> {
+    let mut lines_by_value = BTreeMap::<String, usize>::new();
+    for cell in cells {
+        *lines_by_value.entry(plain(cell)).or_default() += 1;
     }
-    let mut values: Vec<_> = values.into_iter().collect();
-    values.sort_by_key(|(_, lines)| std::cmp::Reverse(*lines));
+    let mut values: Vec<_> = lines_by_value.into_iter().collect();
+    values.sort_by_key(|(_, lines)| Reverse(*lines));
     values.truncate(VALUES_MAX);
     values
 }
 
-fn notes(plan: &Plan, missing: Vec<&str>) -> Vec<String> {
-    let list = |title: &str, names: BTreeSet<&str>| {
-        let shown: Vec<_> =
-            names.iter().copied().filter(|it| !it.is_empty()).take(EXAMPLES_MAX).collect();
-        let more = if names.len() > shown.len() { " and more" } else { "" };
-        (!shown.is_empty()).then(|| format!("{title}: {}{more}.", shown.join(", ")))
-    };
-    let changed = plan.rulings.iter().filter(|it| it.is_change()).filter_map(|it| it.key);
-    let changed = changed.map(|at| &plan.keys[at]);
+fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
+    let SettleChoices { by, paid, unpaid, ignore, only, .. } = &plan.choices;
     let mut notes = Vec::from_iter(plan.table.note.clone());
-    let in_file: HashSet<_> = plan.table.lines.iter().map(|line| plain(plan.value(line))).collect();
-    let SettleChoices { paid, unpaid, .. } = &plan.choices;
-    notes.extend(list("Means paid", paid.iter().map(String::as_str).collect()));
-    notes.extend(list("Means not paid", unpaid.iter().map(String::as_str).collect()));
-    let unused = paid.iter().chain(unpaid).filter(|it| !in_file.contains(&plain(it)));
-    notes.extend(list("No line has the value", unused.map(String::as_str).collect()));
+    notes.extend(list("Means paid", paid));
+    notes.extend(list("Means not paid", unpaid));
+    notes.extend(list("Ignored", ignore));
+    let lines = || plan.table.lines.iter();
+    let results: HashSet<_> = lines().map(|line| plain(plan.meanings.value(line))).collect();
+    let stated = paid.iter().chain(unpaid).chain(ignore);
+    let mut unused: Vec<_> = stated.filter(|value| !results.contains(&plain(value))).collect();
+    if let (Some(only), Some(column)) = (only, plan.meanings.selection_column) {
+        let types: HashSet<_> = lines().map(|line| plain(line.cell(column))).collect();
+        unused.extend(only.values.iter().filter(|value| !types.contains(&plain(value))));
+    }
+    notes.extend(list("No line has the value", unused));
+
     // Another client or rule can have the same order numbers.
-    notes.extend(list("Clients", changed.clone().map(|it| it.client.as_str()).collect()));
-    notes.extend(list("Rules", changed.map(|it| it.rule.as_str()).collect()));
-    notes.extend(list("Stuck, but not in the file", missing.into_iter().collect()));
-    let problems =
-        plan.table.lines.iter().zip(&plan.rulings).filter(|(_, it)| it.verdict.is_problem());
-    notes.extend(
-        problems
-            .take(EXAMPLES_MAX)
-            .map(|(line, it)| format!("Line {}: {}", line.number, it.detail)),
-    );
+    let changed = || plan.rulings.iter().filter_map(Ruling::changed_key).map(|it| &plan.keys[it]);
+    notes.extend(list("Clients", changed().map(OpenKey::client)));
+    notes.extend(list("Rules", changed().map(OpenKey::rule)));
+    if *by != MatchBy::UpstreamKey && changed().next().is_some() {
+        let advice = "Amounts are not compared. If your provider's file has the upstream's key, match \
+                      by it: it names exactly one request.";
+        notes.push(advice.to_owned());
+    }
+    let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
+    notes.extend(list("Stuck, but not in the file", absent));
+    notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));
+    let problems = lines().zip(&plan.rulings).filter(|(_, ruling)| ruling.verdict.is_problem());
+    for (line, ruling) in problems.take(EXAMPLES_MAX) {
+        notes.push(format!("Line {}: {}", line.number, ruling.detail));
+    }
     notes
+}
+
+/// `title` with the first of `names`, if there are any.
+fn list<'a, Name: AsRef<str> + ?Sized + 'a>(
+    title: &str,
+    names: impl IntoIterator<Item = &'a Name>,
+) -> Option<String> {
+    let names: BTreeSet<&str> = names.into_iter().map(AsRef::as_ref).collect();
+    let shown: Vec<_> =
+        names.iter().copied().filter(|it| !it.is_empty()).take(EXAMPLES_MAX).collect();
+    let more = if names.len() > shown.len() { " and more" } else { "" };
+    (!shown.is_empty()).then(|| format!("{title}: {}{more}.", shown.join(", ")))
 }

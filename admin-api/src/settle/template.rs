@@ -71,6 +71,23 @@ impl Template {
         Ok(text + &self.end)
     }
 
+    /// The text if the cells of `line` have moved so that the first slot's cell is in `column`. `None`
+    /// if a cell is empty, or if the text would have more than `bytes_max`.
+    pub(super) fn fill_from(&self, line: &Line, column: usize, bytes_max: usize) -> Option<String> {
+        let first_column = self.slots.first()?.1.column;
+        let mut text = String::new();
+        for (before, slot) in &self.slots {
+            let cell = line.cell((slot.column + column).checked_sub(first_column)?);
+            if cell.is_empty()
+                || text.len() + before.len() + cell.len() + self.end.len() > bytes_max
+            {
+                return None;
+            }
+            text.extend([before.as_str(), cell]);
+        }
+        Some(text + &self.end)
+    }
+
     pub(super) fn fill(&self, line: &Line) -> Result<String, String> {
         self.fill_with(line, |_, cell| Ok(cell.to_owned()))
     }

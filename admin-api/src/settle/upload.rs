@@ -35,8 +35,11 @@ const LARGE: Limits =
 /// What the server's own table and plan may cost in a small lane, in bytes.
 const SMALL_PLAN_BYTES_MAX: usize = 16 << 20;
 
-/// What the server keeps for a line besides its cells, or for a key, in bytes.
-const LINE_OR_KEY_BYTES: usize = 512;
+/// What the server keeps for a line besides its cells, in bytes.
+const LINE_BYTES: usize = 512;
+
+/// What it keeps for an open key, in bytes: its record, and its names in the indexes.
+const KEY_BYTES: usize = 2_048;
 
 /// How long a file waits for its operator's previous file, or for a lane.
 const WAIT: Duration = Duration::from_secs(20);
@@ -88,7 +91,7 @@ impl Uploads {
             Ok(records) => {
                 // Each line can get its own copy of the templates.
                 let templates_bytes = serde_json::to_string(choices).map_or(0, |json| json.len());
-                let file_bytes = file::cost(&records, LINE_OR_KEY_BYTES + templates_bytes);
+                let file_bytes = file::cost(&records, LINE_BYTES + templates_bytes);
                 if file_bytes <= SMALL_PLAN_BYTES_MAX {
                     let large_lane = Some(Arc::clone(&self.large_lane));
                     return Ok((records, Lane { permit, large_lane, file_bytes }));
@@ -124,7 +127,7 @@ impl Uploads {
 impl Lane {
     /// Moves to the large lane if the file and this many keys do not fit into a small one.
     pub(super) async fn make_room_for_keys(&mut self, keys: usize) -> ApiResult<()> {
-        let bytes = self.file_bytes.saturating_add(keys * LINE_OR_KEY_BYTES);
+        let bytes = self.file_bytes.saturating_add(keys * KEY_BYTES);
         if bytes > SMALL_PLAN_BYTES_MAX
             && let Some(large_lane) = &self.large_lane
         {

@@ -27,6 +27,7 @@ pub(super) enum Verdict {
     Invalid,
     Ignored,
     NeedsApproval,
+    PaidTwice,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -67,6 +68,7 @@ impl Verdict {
                 | Self::Unsafe
                 | Self::Invalid
                 | Self::NeedsApproval
+                | Self::PaidTwice
         )
     }
 
@@ -98,7 +100,11 @@ impl Verdict {
             Self::NeedsApproval => {
                 ("waiting for a second operator, who settles the same file", None)
             }
-            Self::Ignored => ("names no key", Some("name no key")),
+            Self::Ignored => ("decides nothing", Some("decide nothing")),
+            Self::PaidTwice => (
+                "shows an order that was paid more than once: no change",
+                Some("show an order that was paid more than once: no change"),
+            ),
         };
         format!("{} {}.", count(lines), many.filter(|_| lines != 1).unwrap_or(one))
     }

@@ -169,13 +169,14 @@ async fn change(
 }
 
 async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<operate::Change> {
+    let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
     let what = match step.paid.clone() {
         Some(paid) => What::Resolve {
             outcome: supplied::outcome(paid.status, paid.response)?,
             force: false,
-            grounds: Grounds::Selection,
+            grounds,
         },
-        None => What::Release { force: false, grounds: Grounds::Selection },
+        None => What::Release { force: false, grounds },
     };
     operate::prepare(
         admin,

@@ -10,9 +10,14 @@ use serde_json::{Value, json};
 use super::world::{Response, World, claim, fail, identity};
 use crate::encode_file;
 
+mod cases;
 mod files;
+mod formats;
+mod histories;
+mod requests;
 mod rights;
 mod running;
+mod table;
 
 /// Valid bodies for the contract, by path.
 pub(super) fn body(path: &str) -> Option<Value> {
@@ -48,7 +53,10 @@ async fn held(numbers: impl IntoIterator<Item = u32>) -> World {
 
 fn choices(body: &str) -> Value {
     let headers = json!([{ "name": "content-type", "value": "application/json" }]);
-    json!({ "paid": ["paid"], "unpaid": ["not found"], "response": { "headers": headers, "body": body } })
+    json!({
+        "paid": ["paid"], "unpaid": ["not found"], "exported_at": "now",
+        "response": { "headers": headers, "body": body },
+    })
 }
 
 async fn try_preview(world: &World, file: &[u8], choices: &Value) -> Response {
@@ -106,7 +114,7 @@ async fn state(world: &World, name: &str) -> Value {
 async fn paid_lines_are_resolved_and_unpaid_ones_released_and_the_file_gets_their_results() {
     let world = held(1..=4).await;
     world.claim("order-5", OnAmbiguous::Hold).await;
-    let file = "order;status;amount;note\n1;Paid;-12,50;=1+1\n2;NOT_FOUND;;\n3;pending;;\n5;paid;1;\n6;paid;1;\n";
+    let file = "order;status;amount;note\n1;Paid;12,50;=1+1\n2;NOT_FOUND;;\n3;pending;;\n5;paid;1;\n6;paid;1;\n";
     let mut choices = choices(r#"{"amount": {amount}}"#);
     choices["keep_columns"] = json!(["note"]);
     let preview = preview(&world, file, &choices).await;
@@ -128,11 +136,12 @@ async fn paid_lines_are_resolved_and_unpaid_ones_released_and_the_file_gets_thei
     let result = result(&world, &path).await;
     let starts = [
         "\u{feff}order;status;amount;note;latchkey_result;latchkey_detail",
-        "1;Paid;\"-12,50\";'=1+1;resolved;",
+        "1;Paid;\"12,50\";'=1+1;resolved;",
         "2;NOT_FOUND;;;released;",
         "3;pending;;;undecided;",
         "5;paid;1;;not_stuck;The key's state is: Running.",
         "6;paid;1;;not_stuck;",
+        ";;;;not_in_file;label-of-order-4 is stuck.",
     ];
     assert_eq!(result.lines().count(), starts.len());
     assert!(result.lines().zip(starts).all(|(line, start)| line.starts_with(start)), "{result}");
@@ -146,7 +155,7 @@ async fn paid_lines_are_resolved_and_unpaid_ones_released_and_the_file_gets_thei
     assert!(entries.iter().all(|it| it.actor == "anna" && it.reason == "the export"));
     let opened = format!("/keys/{}/response", identity("order-1").to_hex());
     let opened = world.post(&opened, &json!({ "key": "order-1" })).await;
-    assert!(opened.text.contains("-12.5"), "{}", opened.text);
+    assert!(opened.text.contains("12.5"), "{}", opened.text);
 }
 
 #[tokio::test]
@@ -168,7 +177,7 @@ async fn nothing_changes_by_a_guess_alone() {
 }
 
 #[tokio::test]
-async fn lines_that_match_several_keys_or_contradict_each_other_change_nothing() {
+async fn the_summary_counts_what_each_line_of_a_history_does() {
     let world = World::start().await;
     for (name, label) in [("a", "1"), ("b", "1"), ("c", "2"), ("d", "3"), ("e", "4"), ("f", "5")] {
         hold(&world, name, label).await;
@@ -178,12 +187,16 @@ async fn lines_that_match_several_keys_or_contradict_each_other_change_nothing()
     let preview = preview(&world, file, &choices(r#"{"id": "{id}"}"#)).await;
     let summary = [
         "1 paid: record 201 with this response.",
+        "1 without your decision: no change.",
         "1 repeats an earlier line.",
         "1 matches several keys: no change.",
-        "6 contradict another line: no change.",
+        "1 contradicts another line: no change.",
+        "1 needs a closer look: no change.",
+        "1 decides nothing.",
+        "2 show an order that was paid more than once: no change.",
     ];
     assert_eq!(preview["summary"], json!(summary));
-    assert!(preview["notes"].to_string().contains("Line 3: Lines 3 and 4 differ"), "{preview}");
+    assert_eq!(preview["missing"], json!(["meaning"]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,7 +234,7 @@ async fn a_preview_sees_more_keys_than_a_list_reads() {
     const KEYS: u32 = 30_500;
     let world = held(0..KEYS).await;
     let lines: Vec<_> = (0..KEYS).map(|number| format!("{number},not found\n")).collect();
-    let choices = json!({ "by": "key", "template": "order-{order}", "column": "status", "unpaid": ["not found"] });
+    let choices = json!({ "by": "key", "template": "order-{order}", "column": "status", "unpaid": ["not found"], "exported_at": "now" });
     let preview = preview(&world, &format!("order,status\n{}", lines.concat()), &choices).await;
     assert_eq!(preview["summary"], json!(["30,500 not paid: release."]));
 }
@@ -232,6 +245,9 @@ async fn a_file_does_not_release_a_key_that_ran_again_or_whose_order_has_another
     for order in ["1", "2", "3", "4"] {
         hold(&world, &format!("key-{order}"), order).await;
     }
+    let mut choices = choices(r#"{"id": "{order}"}"#);
+    choices["exported_at"] = json!("2027-01-15T08:00:00Z");
+    world.clock.advance(1_000);
     for name in ["key-1", "key-4"] {
         let release = json!({ "seen": world.seen(name).await, "reason": "an older file" });
         world.post(&format!("/keys/{}/release", identity(name).to_hex()), &release).await;
@@ -246,11 +262,11 @@ async fn a_file_does_not_release_a_key_that_ran_again_or_whose_order_has_another
     let (ticket, outcome) = (again[1].ticket(second.clone()), super::world::outcome("new-key"));
     world.gateway(vec![FilterEvent::Fail(lost), FilterEvent::Complete { ticket, outcome }]).await;
     let file = "order,status\n1,not found\n2,not found\n3,not found\n4,paid\n";
-    let preview = preview(&world, file, &choices(r#"{"id": "{order}"}"#)).await;
+    let preview = preview(&world, file, &choices).await;
     assert_eq!(preview["changes"], 1, "{preview}");
     for note in [
-        "Line 2: The key was released before",
-        "Line 3: The client has completed",
+        "Line 2: The line or its file is from",
+        "Line 3: Order 2 was paid with another key",
         "Line 5: This is paid",
     ] {
         assert!(preview["notes"].to_string().contains(note), "{preview}");

@@ -11,6 +11,7 @@ use super::keys::{ChangeArguments, header};
 pub(super) const AFTER: &str = "\
 Example:
   latchkey keys settle provider.csv --key 'order-{order}' --paid captured --unpaid 'not found' \\
+    --exported-at 2026-03-01T14:30:00+01:00 \\
     --body '{\"id\": \"{payment id}\", \"amount\": {amount}}' --output result.csv
 
 In a template, {order} is the line's cell in the column `order`. {order:06} is a whole number with
@@ -18,7 +19,9 @@ In a template, {order} is the line's cell in the column `order`. {order:06} is a
 be numbers: 12,50 becomes 12.50.
 
 Only keys that are held, lost or out of attempts change, and only if they are still as in the preview.
-A line that matches several keys changes nothing, and neither do lines that contradict each other.
+The lines about one key are its history: a paid line wins over failed ones, and refunds decide nothing.
+A release needs a time: the line's own, or --exported-at. A key with a doubt does not change.
+If the file has the upstream's key, use --upstream-key. It names exactly one request.
 
 The server does the work, so you can close the terminal. It keeps up to 20 files for 7 days.
 Of a file, it keeps only the columns that your options name. With FILE, --output gets the other
@@ -26,7 +29,7 @@ columns from your file. With --continue, they are empty.
 
 Exit codes:
   0  done
-  1  nothing to change, stopped, or some lines failed: see --output
+  1  nothing to change, stopped, an order was paid twice, or some lines failed: see --output
   2  wrong usage, or the server rejected the file (4xx)
   3  the server or its store is unavailable (5xx); nothing was changed
   4  the result is unknown: see --list";
@@ -51,6 +54,10 @@ pub struct SettleArguments {
     #[arg(long, value_name = "TEMPLATE")]
     pub upstream_key: Option<String>,
 
+    /// Find the name as a word in the text, for example D7 in 'Order D7'
+    #[arg(long, requires = "name")]
+    pub contains: bool,
+
     /// Only keys of this client, for example acme or '{merchant}'
     #[arg(long, value_name = "TEMPLATE")]
     pub client: Option<String>,
@@ -70,6 +77,30 @@ pub struct SettleArguments {
     /// Release the keys of lines with this value; can be repeated
     #[arg(long, value_name = "VALUE")]
     pub unpaid: Vec<String>,
+
+    /// Ignore the lines with this value, for example Received; can be repeated
+    #[arg(long, value_name = "VALUE")]
+    pub ignore: Vec<String>,
+
+    /// Only lines with this value in a second column, for example 'Type=sale'; can be repeated
+    #[arg(long, value_name = "COLUMN=VALUE", value_parser = condition)]
+    pub only: Vec<Condition>,
+
+    /// Up to when the file has every payment: now, or a time such as 2026-03-01T14:30:00+01:00
+    #[arg(long, value_name = "TIME")]
+    pub exported_at: Option<String>,
+
+    /// The column with each line's time. With '', lines have no time [default: a guess]
+    #[arg(long, value_name = "NAME")]
+    pub time_column: Option<String>,
+
+    /// The zone of times for which the file names none, for example UTC or Europe/Berlin
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    pub time_zone: Option<String>,
+
+    /// The sheet to read [default: the visible sheet with the most lines]
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
 
     /// The status for paid keys, 200 to 599 [default: 201]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(200..=599))]
@@ -91,7 +122,7 @@ pub struct SettleArguments {
     #[arg(long, conflicts_with_all = ["list", "stop", "resume", "delete"])]
     pub dry_run: bool,
 
-    /// Write the file with a result in each line here, as CSV
+    /// Write the file with a result in each line here, as CSV. With --dry-run, the preview's table
     #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "stop", "delete"])]
     pub output: Option<PathBuf>,
 
@@ -118,6 +149,21 @@ pub struct SettleArguments {
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
+}
+
+/// A value of `--only`.
+#[derive(Clone, Debug)]
+pub struct Condition {
+    /// The column's name.
+    pub column: String,
+    /// What its cell must be.
+    pub value: String,
+}
+
+fn condition(text: &str) -> Result<Condition, &'static str> {
+    let (column, value) =
+        text.split_once('=').ok_or("write a column and a value, as in Type=sale")?;
+    Ok(Condition { column: column.trim().to_owned(), value: value.to_owned() })
 }
 
 fn id(text: &str) -> Result<String, &'static str> {

@@ -9,15 +9,19 @@ use latchkey_admin_api::{encode_file, restore_columns};
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::operations::SuppliedResponse;
 use latchkey_api::settle::{
-    FILE_BYTES_MAX, MatchBy, PreviewSettlement, SettleChoices, Settlement, SettlementList,
-    SettlementPreview, SettlementState, StartSettlement,
+    FILE_BYTES_MAX, LineSelection, MatchBy, PreviewSettlement, RowAction, SettleChoices,
+    Settlement, SettlementList, SettlementPreview, SettlementState, StartSettlement,
 };
 
 use super::failure::{EXIT_UNREACHABLE, Failure};
 use super::http::Client;
 use super::table::Table;
 use super::{change, print, print_json, terminal, text};
-use crate::cli::settle::SettleArguments;
+use crate::cli::settle::{Condition, SettleArguments};
+
+mod preview;
+
+use preview::{flag, shown};
 
 /// How often the progress is read.
 const LOOK: Duration = Duration::from_millis(250);
@@ -62,8 +66,17 @@ fn start(
             "--output would replace the provider's file. Choose another name.".to_owned(),
         ));
     }
-    let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv: false };
-    let preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
+    let table_path = output.as_ref().filter(|_| *dry_run);
+    let with_csv = table_path.is_some();
+    let asked = PreviewSettlement { file, choices: choices(arguments)?, with_csv };
+    let mut preview: SettlementPreview = client.post("/settlements/preview", &asked)?;
+    preview.notes.extend(preview::age_warning(path, &asked.choices));
+    if let Some(table_path) = table_path {
+        let csv = preview.csv.take().ok_or_else(|| {
+            Failure::NotDone("The server is too old to return the table. Upgrade it.".to_owned())
+        })?;
+        std::fs::write(table_path, csv).map_err(|why| unwritable(table_path, &why))?;
+    }
     if *dry_run {
         match change.server.json {
             true => print_json(&serde_json::to_string(&preview).unwrap_or_default()),
@@ -74,12 +87,13 @@ fn start(
     crate::say_aside(&shown(&preview));
     if preview.changes == 0 {
         let SettleChoices { template, paid, unpaid, .. } = &asked.choices;
-        let why = match template.is_empty() || paid.len() + unpaid.len() == 0 {
-            true => {
-                "Nothing to change. Name the keys with --label or --key, and say what the values \
-                     mean with --paid and --unpaid."
-            }
-            false => "Nothing to change. The preview above says why.",
+        let why = if preview.actions.iter().any(|count| count.action == RowAction::PaidTwice) {
+            "Nothing to change. An order was paid more than once: see the table above."
+        } else if template.is_empty() || paid.len() + unpaid.len() == 0 {
+            "Nothing to change. Name the keys with --label or --key, and say what the values mean \
+             with --paid and --unpaid."
+        } else {
+            "Nothing to change. The preview above says why."
         };
         return Err(Failure::NotDone(why.to_owned()));
     }
@@ -152,35 +166,24 @@ fn choices(it: &SettleArguments) -> Result<SettleChoices, Failure> {
         status: it.status,
         response,
         keep_columns: it.keep_columns.clone(),
-        ..SettleChoices::default()
+        ignore: it.ignore.clone(),
+        contains: it.contains,
+        only: selection(&it.only)?,
+        time_column: it.time_column.clone(),
+        time_zone: it.time_zone.clone().unwrap_or_default(),
+        exported_at: it.exported_at.clone().unwrap_or_default(),
+        sheet: it.sheet.clone().unwrap_or_default(),
     })
 }
 
-/// How to name the keys as `choices` do.
-fn flag(choices: &SettleChoices) -> String {
-    let name = match choices.by {
-        MatchBy::Label => "label",
-        MatchBy::Key => "key",
-        MatchBy::UpstreamKey => "upstream-key",
-    };
-    text::shown(&format!("--{name} '{}'", choices.template))
-}
-
-fn shown(preview: &SettlementPreview) -> String {
-    let SettlementPreview { choices, values, summary, notes, sample, .. } = preview;
-    let column = choices.column.as_deref().unwrap_or_default();
-    let values: Vec<_> =
-        values.iter().map(|(value, lines)| format!("'{value}' ({lines})")).collect();
-    let mut lines = vec![
-        format!("Read with: {} --column '{column}'", flag(choices)),
-        format!("Values: {}", values.join(", ")),
-    ];
-    let sample =
-        sample.iter().flat_map(|it| ["The first paid key gets:"].into_iter().chain(it.lines()));
-    for part in [summary, notes, &sample.map(str::to_owned).collect()] {
-        lines.extend((!part.is_empty()).then(String::new).into_iter().chain(part.iter().cloned()));
+fn selection(conditions: &[Condition]) -> Result<Option<LineSelection>, Failure> {
+    let Some(first) = conditions.first() else { return Ok(None) };
+    if conditions.iter().any(|other| other.column.to_lowercase() != first.column.to_lowercase()) {
+        let why = "--only names several columns. Use one column, with as many values as you need.";
+        return Err(Failure::Usage(why.to_owned()));
     }
-    lines.iter().map(|line| text::shown(line) + "\n").collect::<String>() + "\n"
+    let values = conditions.iter().map(|condition| condition.value.clone()).collect();
+    Ok(Some(LineSelection { column: first.column.clone(), values }))
 }
 
 /// Waits until the settlement ends, and reports it. `sent_file` is in Base64, and empty without a file.
@@ -214,7 +217,8 @@ fn finish(
         let file =
             client.text(&format!("/settlements/{}/result", it.id)).map_err(|why| lost(&why))?;
         // The server keeps only some columns.
-        let file = restore_columns(&file, sent_file).unwrap_or(file);
+        let sheet = arguments.sheet.as_deref().unwrap_or_default();
+        let file = restore_columns(&file, sent_file, sheet).unwrap_or(file);
         std::fs::write(output, file).map_err(|why| lost(&unwritable(output, &why)))?;
     } else if it.state == SettlementState::Done {
         crate::say_aside(&format!("For the result of each line: {again} --output result.csv\n"));

@@ -21,7 +21,17 @@ fn a_file_settles_keys_and_comes_back_with_their_results() {
         vec!["keys", "settle", file.to_str().unwrap(), "--paid", "paid", "--unpaid", "unknown"];
     settle.extend(["--body", r#"{"amount": {amount}}"#, "--output", output.to_str().unwrap()]);
 
+    let undated = world.run(&[&settle[..], &["--dry-run"]].concat()).ok().out;
+    assert!(undated.contains("To release keys, add --exported-at"), "{undated}");
+    let future = world.run(&[&settle[..], &["--exported-at", "2999-01-01T00:00Z"]].concat());
+    assert!(future.code(2).err.contains("in the future"));
+
+    settle.extend(["--exported-at", "now"]);
     let preview = world.run(&[&settle[..], &["--dry-run"]].concat()).ok().out;
+    let table = std::fs::read_to_string(&output).unwrap();
+    let actions: Vec<_> = table.lines().map(|line| line.split(';').nth(7).unwrap()).collect();
+    assert_eq!(actions, ["action", "Needs a closer look", "Release", "Resolve", "Not in the file"]);
+    assert!(actions[1..].iter().all(|action| preview.contains(action)), "{preview}");
     for part in ["1 paid: record 201", "1 not paid: release.", "Line 6: ", r#"{"amount": 12.50}"#] {
         assert!(preview.contains(part), "{part}: {preview}");
     }
@@ -36,7 +46,7 @@ fn a_file_settles_keys_and_comes_back_with_their_results() {
     assert_eq!(done.out, "Done: 1 resolved. 1 released. 1 is invalid: no change.\n");
     let result = std::fs::read_to_string(&output).unwrap();
     let results: Vec<_> = result.lines().map(|line| line.split(';').nth(3).unwrap()).collect();
-    assert_eq!(results, ["latchkey_result", "resolved", "released", "invalid"]);
+    assert_eq!(results, ["latchkey_result", "resolved", "released", "invalid", "not_in_file"]);
     assert_eq!(world.json(&["keys", "show", &identity("order-1")])["response"]["status"], 201);
 
     std::fs::write(&file, "order;status;amount\n1;paid;12,50\n3;paid;7\n").unwrap();
@@ -48,6 +58,23 @@ fn a_file_settles_keys_and_comes_back_with_their_results() {
             world.run(&["keys", "settle", flag, &id]).ok().out.starts_with("Done: 1 resolved.")
         );
     }
+}
+
+#[test]
+fn two_payments_for_one_order_fail_the_command_even_if_other_keys_settle() {
+    let world = World::start();
+    (1..=2).for_each(|number| world.hold(&format!("order-{number}")));
+    let file = world.home.path("provider.csv");
+    std::fs::write(&file, "id,order,status\nch_1,1,paid\nch_2,1,paid\nch_3,2,paid\n").unwrap();
+    let settle =
+        ["keys", "settle", file.to_str().unwrap(), "--key", "order-{order}", "--paid", "paid"];
+    let first = world.run(&[&settle[..], &WHY].concat()).code(1);
+    assert!(
+        first.out.contains("1 resolved. 2 show an order that was paid more than once"),
+        "{first:?}"
+    );
+    let again = world.run(&[&settle[..], &WHY].concat()).code(1);
+    assert!(again.err.contains("An order was paid more than once"), "{again:?}");
 }
 
 #[test]

@@ -47,6 +47,7 @@ mod send_again;
 mod senders;
 mod server_log;
 mod services;
+mod settlements;
 mod slow_store;
 mod state_streams;
 mod state_tls;

@@ -1,0 +1,313 @@
+//! What the lines about one stuck key say together.
+//!
+//! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and then
+//! `Paid` is a paid order. At most one line of a history changes the key, and the others explain why not.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+use latchkey_api::settle::{MatchBy, MissingChoice};
+use latchkey_core::doubt::TimeRange;
+use latchkey_core::time::StoreTime;
+
+use super::evidence::{self, Statements};
+use super::file::{Line, plain};
+use super::keys::OpenKey;
+use super::meaning::{Kind, Meaning, Meanings, Role};
+use super::plan::Ruling;
+use super::response::{Paid, ResponseTemplate};
+use super::verdict::Verdict;
+use super::words::clipped;
+
+/// All responses of a file together, in bytes.
+const RESPONSES_BYTES_MAX: usize = 32 << 20;
+
+/// A line, with what it says.
+pub(super) struct Entry<'a> {
+    /// Its place in the table.
+    pub(super) place: usize,
+    pub(super) line: &'a Line,
+    pub(super) role: Role,
+    /// Its cell in the column with the result.
+    pub(super) value: &'a str,
+    pub(super) time: Option<TimeRange>,
+    /// The provider's id for the payment. Empty if the file has none.
+    pub(super) payment_id: &'a str,
+}
+
+/// Decides the histories of one file.
+pub(super) struct Histories<'a> {
+    pub(super) meanings: &'a Meanings,
+    pub(super) statements: Statements,
+    pub(super) response: ResponseTemplate,
+    pub(super) response_bytes: usize,
+    pub(super) missing: BTreeSet<MissingChoice>,
+}
+
+/// What a history comes to.
+enum Conclusion<'a> {
+    /// This line resolves the key with `paid`, or else releases it.
+    Change {
+        entry: &'a Entry<'a>,
+        paid: Option<Paid>,
+    },
+    /// This line would change the key, but something speaks against it.
+    Refusal {
+        entry: &'a Entry<'a>,
+        verdict: Verdict,
+        why: String,
+    },
+    PaidTwice(String),
+    Nothing,
+}
+
+impl Histories<'_> {
+    /// One ruling for each of `entries`. `blocked` says why the key must not change.
+    pub(super) fn decide(
+        &mut self,
+        key: &OpenKey,
+        entries: &[Entry<'_>],
+        blocked: Option<&String>,
+    ) -> Result<Vec<Ruling>, String> {
+        let mut conclusion = self.conclude(key, entries);
+        if self.response_bytes > RESPONSES_BYTES_MAX {
+            let why =
+                "The responses are larger than 32 MiB in all. Shorten them, or split the file.";
+            return Err(why.to_owned());
+        }
+        if let (Conclusion::Change { entry, .. }, Some(why)) = (&conclusion, blocked) {
+            conclusion = Conclusion::Refusal { entry, verdict: Verdict::Unsafe, why: why.clone() };
+        }
+        let is_open = matches!(conclusion, Conclusion::Refusal { .. } | Conclusion::Nothing);
+        if is_open && entries.iter().any(|entry| entry.role == Role::Undecided) {
+            self.missing.insert(MissingChoice::Meaning);
+        }
+        Ok(entries.iter().map(|entry| self.ruling(entry, &conclusion)).collect())
+    }
+
+    fn conclude<'a>(&mut self, key: &OpenKey, entries: &'a [Entry<'a>]) -> Conclusion<'a> {
+        let paid: Vec<_> = entries.iter().filter(|entry| entry.role == Role::Paid).collect();
+        if !paid.is_empty() {
+            return self.conclude_paid(key, entries, paid);
+        }
+        let unpaid = entries.iter().filter(|entry| entry.role == Role::Unpaid);
+        // Of equally late lines, the first one.
+        if let Some(latest) = unpaid.rev().max_by_key(|entry| entry.at()) {
+            return match self.objection_to_release(entries, latest) {
+                Some(why) => Conclusion::Refusal { entry: latest, verdict: Verdict::Unsafe, why },
+                None => Conclusion::Change { entry: latest, paid: None },
+            };
+        }
+        for entry in entries {
+            if let Role::OtherKind(sign) = &entry.role
+                && self.meanings.of(entry.line) != Meaning::Unstated
+            {
+                self.missing.insert(MissingChoice::Only);
+                let why = format!(
+                    "The line does not look like a payment, because {sign}. If the key's request is \
+                     such a transfer, select these lines with --only, and name its --rule."
+                );
+                return Conclusion::Refusal { entry, verdict: Verdict::Unsafe, why };
+            }
+        }
+        Conclusion::Nothing
+    }
+
+    fn conclude_paid<'a>(
+        &mut self,
+        key: &OpenKey,
+        entries: &'a [Entry<'a>],
+        mut paid: Vec<&'a Entry<'a>>,
+    ) -> Conclusion<'a> {
+        let has_instalments =
+            key.record.terms.label_repeats && self.statements.by == MatchBy::Label;
+        let is_earlier_instalment =
+            |entry: &Entry<'_>| evidence::is_before_request(entry.time, &key.record);
+        if has_instalments && !paid.iter().all(|entry| is_earlier_instalment(entry)) {
+            paid.retain(|entry| !is_earlier_instalment(entry));
+        }
+        // Lines without a time come last, so that an old payment cannot hide behind one.
+        paid.sort_by_key(|entry| (entry.at().is_none(), entry.at()));
+        let earliest = paid[0];
+        let refusal = |verdict, why| Conclusion::Refusal { entry: earliest, verdict, why };
+
+        if let Some((one, other)) = two_payments(&paid) {
+            let both = format!("Lines {} and {}", one.line.number, other.line.number);
+            if has_instalments {
+                let why = format!(
+                    "{both} are two payments, and either could be this request. Match by the \
+                     upstream's key."
+                );
+                return refusal(Verdict::Unsafe, why);
+            }
+            return Conclusion::PaidTwice(format!(
+                "{both} are two payments for one order. Check with your provider whether to refund \
+                 one, and then resolve the key on its own."
+            ));
+        }
+        if let Some(failure) = failure_of_payment(entries, &paid) {
+            let why = format!(
+                "Line {} says {:?}, and may be a later step of this payment. Check it with your provider.",
+                failure.line.number,
+                clipped(failure.value)
+            );
+            return refusal(Verdict::Conflict, why);
+        }
+
+        let response = match self.fill(earliest) {
+            Ok(response) => response,
+            Err(why) => return refusal(Verdict::Invalid, why),
+        };
+        // Without ids, only their responses can show that two steps belong to different payments.
+        for other in &paid[1..] {
+            let is_unproven = other.payment_id.is_empty() && !other.is_copy_of(earliest);
+            if is_unproven && self.fill(other).as_ref() != Ok(&response) {
+                let why = format!(
+                    "Line {} is paid too, but gives another response. Ignore one of their values.",
+                    other.line.number
+                );
+                return refusal(Verdict::Conflict, why);
+            }
+        }
+        Conclusion::Change { entry: earliest, paid: Some(response) }
+    }
+
+    fn fill(&mut self, entry: &Entry<'_>) -> Result<Paid, String> {
+        if self.response_bytes > RESPONSES_BYTES_MAX {
+            return Err(String::new());
+        }
+        let paid = self.response.fill(entry.line)?;
+        self.response_bytes += paid.text().len();
+        Ok(paid)
+    }
+
+    /// Why money may have moved although `failure` says that it has not.
+    fn objection_to_release(&self, entries: &[Entry<'_>], failure: &Entry<'_>) -> Option<String> {
+        // The payment of an order says nothing about its refund.
+        let is_about_refund = self.meanings.kind(failure.line) == Kind::Reversal;
+        let unpaid = entries.iter().filter(|entry| entry.role == Role::Unpaid);
+        let failed_ids: HashSet<&str> = unpaid.map(|entry| entry.payment_id).collect();
+        for entry in entries {
+            let (number, value) = (entry.line.number, clipped(entry.value));
+            let kind = self.meanings.kind(entry.line);
+            if entry.role == Role::Undecided {
+                return Some(format!(
+                    "Line {number} says {value:?}, which could mean paid. Say what it means with \
+                     --paid, --unpaid or --ignore."
+                ));
+            }
+            if kind == Kind::Fee || (is_about_refund && kind == Kind::Payment) {
+                continue;
+            }
+            if kind == Kind::Reversal && !is_about_refund {
+                return Some(format!(
+                    "Line {number} looks like a refund, so the order may have been paid."
+                ));
+            }
+            if self.meanings.of(entry.line) == Meaning::Paid {
+                return Some(format!(
+                    "Line {number} says {value:?}, so the order may have been paid."
+                ));
+            }
+            let is_open_attempt = entry.role == Role::Ignored
+                && !failed_ids.contains(entry.payment_id)
+                && entry.is_later_than(failure);
+            if is_open_attempt {
+                return Some(format!(
+                    "Line {number} is a later attempt that has no result yet. Export the file again."
+                ));
+            }
+        }
+        None
+    }
+
+    fn ruling(&self, entry: &Entry<'_>, conclusion: &Conclusion<'_>) -> Ruling {
+        let deciding = match conclusion {
+            Conclusion::Change { entry: deciding, paid } if deciding.place == entry.place => {
+                let verdict = if paid.is_some() { Verdict::ToResolve } else { Verdict::ToRelease };
+                let evidence = Some(self.statements.evidence(entry.time));
+                return Ruling { paid: paid.clone(), evidence, ..Ruling::new(verdict, "") };
+            }
+            Conclusion::Refusal { entry: refused, verdict, why }
+                if refused.place == entry.place =>
+            {
+                return Ruling::new(*verdict, why);
+            }
+            Conclusion::PaidTwice(why) if entry.role == Role::Paid => {
+                return Ruling::new(Verdict::PaidTwice, why);
+            }
+            Conclusion::Change { entry, .. } | Conclusion::Refusal { entry, .. } => Some(entry),
+            Conclusion::PaidTwice(_) | Conclusion::Nothing => None,
+        };
+        let ignored = |why: &str| Ruling::new(Verdict::Ignored, why);
+        match (&entry.role, deciding) {
+            (Role::Undecided, _) => {
+                let why = format!("You did not say what {:?} means.", clipped(entry.value));
+                Ruling::new(Verdict::Undecided, why)
+            }
+            (Role::NotSelected, _) => ignored("You did not select this line."),
+            (Role::Ignored, _) => ignored("You chose to ignore this value."),
+            (Role::OtherKind(sign), _) => {
+                ignored(&format!("The line does not look like a payment, because {sign}."))
+            }
+            (Role::Paid | Role::Unpaid, Some(deciding)) if entry.is_copy_of(deciding) => {
+                Ruling::new(
+                    Verdict::Duplicate,
+                    format!("The same as line {}.", deciding.line.number),
+                )
+            }
+            (Role::Paid | Role::Unpaid, Some(deciding)) => {
+                ignored(&format!("Line {} counts for this key.", deciding.line.number))
+            }
+            (Role::Paid | Role::Unpaid, None) => ignored("The paid lines count for this key."),
+        }
+    }
+}
+
+/// Two of the `paid` lines that are neither copies nor steps of one payment.
+pub(super) fn two_payments<'a>(paid: &[&'a Entry<'a>]) -> Option<(&'a Entry<'a>, &'a Entry<'a>)> {
+    let mut first_with_id = None;
+    let mut first_by_value = HashMap::new();
+    for entry in paid.iter().copied() {
+        if !entry.payment_id.is_empty() {
+            let first = *first_with_id.get_or_insert(entry);
+            if first.payment_id != entry.payment_id {
+                return Some((first, entry));
+            }
+        }
+        // One payment can be `Authorised` and `Settled`, but not `Authorised` twice.
+        let first = *first_by_value.entry(plain(entry.value)).or_insert(entry);
+        let lacks_id = first.payment_id.is_empty() || entry.payment_id.is_empty();
+        if lacks_id && !entry.is_copy_of(first) {
+            return Some((first, entry));
+        }
+    }
+    None
+}
+
+/// An unpaid line that may undo the payment, as `Cancelled` does after `Authorised`.
+fn failure_of_payment<'a>(entries: &'a [Entry<'a>], paid: &[&Entry<'_>]) -> Option<&'a Entry<'a>> {
+    let latest_paid = paid.iter().max_by_key(|entry| entry.at())?;
+    entries.iter().filter(|entry| entry.role == Role::Unpaid).find(|failure| {
+        if failure.payment_id.is_empty() || latest_paid.payment_id.is_empty() {
+            failure.is_later_than(latest_paid)
+        } else {
+            failure.payment_id == latest_paid.payment_id && !latest_paid.is_later_than(failure)
+        }
+    })
+}
+
+impl Entry<'_> {
+    /// The lines of one file have the same zone, so this orders them even if that zone is unknown.
+    fn at(&self) -> Option<StoreTime> {
+        self.time.map(|range| range.earliest)
+    }
+
+    fn is_later_than(&self, other: &Entry<'_>) -> bool {
+        self.at().zip(other.at()).is_some_and(|(own, other)| own > other)
+    }
+
+    fn is_copy_of(&self, other: &Entry<'_>) -> bool {
+        let width = self.line.cells.len().max(other.line.cells.len());
+        (0..width).all(|column| self.line.cell(column) == other.line.cell(column))
+    }
+}

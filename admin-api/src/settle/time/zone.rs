@@ -1,0 +1,133 @@
+//! Time zones, as files name them.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::{Offset, TimeZone};
+use latchkey_core::time::StoreTime;
+
+/// Names that are not in the tz database, or mean something else there, with all that they can mean.
+///
+/// People write `CET` in summer too, so such a name has its region next to its offset. Square uses
+/// the long names.
+const NAMES: [(&str, &[&str]); 29] = [
+    ("z", &["UTC"]),
+    ("gmt", &["UTC"]),
+    ("wet", &["UTC", "Europe/Lisbon"]),
+    ("west", &["+01:00"]),
+    ("cet", &["+01:00", "Europe/Berlin"]),
+    ("mez", &["+01:00", "Europe/Berlin"]),
+    ("cest", &["+02:00"]),
+    ("mesz", &["+02:00"]),
+    ("eet", &["+02:00", "Europe/Athens"]),
+    ("eest", &["+03:00"]),
+    ("est", &["-05:00", "America/New_York"]),
+    ("edt", &["-04:00"]),
+    ("mst", &["-07:00", "America/Denver"]),
+    ("mdt", &["-06:00"]),
+    ("pdt", &["-07:00"]),
+    ("jst", &["+09:00"]),
+    ("hkt", &["+08:00"]),
+    ("sgt", &["+08:00"]),
+    ("aest", &["+10:00", "Australia/Sydney"]),
+    ("aedt", &["+11:00"]),
+    ("pst", &["America/Los_Angeles", "-08:00", "Asia/Manila"]),
+    ("cst", &["America/Chicago", "-06:00", "America/Havana", "Asia/Shanghai"]),
+    ("cdt", &["America/Chicago", "-05:00", "America/Havana"]),
+    ("bst", &["Europe/London", "+01:00", "Asia/Dhaka"]),
+    ("ist", &["Europe/Dublin", "Asia/Jerusalem", "Asia/Kolkata"]),
+    ("eastern time (us & canada)", &["America/New_York"]),
+    ("central time (us & canada)", &["America/Chicago"]),
+    ("mountain time (us & canada)", &["America/Denver"]),
+    ("pacific time (us & canada)", &["America/Los_Angeles"]),
+];
+
+/// Summer time moves a clock by this much, in seconds.
+const SUMMER_TIME_S: i32 = 3_600;
+
+/// The zones that a name can mean. There is at least one.
+#[derive(Clone)]
+pub(super) struct Zone(Vec<TimeZone>);
+
+impl Zone {
+    /// For a time without a zone: the two ends of the world.
+    pub(super) fn anywhere() -> Self {
+        Self(vec![TimeZone::fixed(Offset::constant(14)), TimeZone::fixed(Offset::constant(-12))])
+    }
+
+    pub(super) fn parse(name: &str) -> Option<Self> {
+        let name = name.trim();
+        let meanings = match NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) {
+            Some((_, meanings)) => meanings.iter().filter_map(|it| exact_zone(it)).collect(),
+            None => vec![exact_zone(name)?],
+        };
+        Some(Self(meanings))
+    }
+
+    /// The zone at the end of a column's name, as in `Created (UTC)` or `created_utc`.
+    pub(super) fn in_header(name: &str) -> Option<Self> {
+        match name.split_once('(') {
+            Some((_, in_brackets)) => Self::parse(in_brackets.strip_suffix(')')?),
+            None => Self::parse(name.rsplit_once([' ', '_'])?.1),
+        }
+    }
+
+    /// Whether it can mean different parts of the world, as `PST` does.
+    pub(super) fn is_ambiguous(&self) -> bool {
+        let offsets = self.0.iter().map(winter_offset_s);
+        let (west, east) = (offsets.clone().min(), offsets.max());
+        east.zip(west).is_some_and(|(east, west)| east - west > SUMMER_TIME_S)
+    }
+
+    /// Of the places that an ambiguous name can mean, those in the zone `chosen`, if there are any.
+    pub(super) fn narrowed_to(self, chosen: &Self) -> Self {
+        let is_chosen = |zone: &&TimeZone| {
+            chosen.0.iter().any(|other| winter_offset_s(other) == winter_offset_s(zone))
+        };
+        let fitting: Vec<_> = self.0.iter().filter(is_chosen).cloned().collect();
+        if self.is_ambiguous() && !fitting.is_empty() { Self(fitting) } else { self }
+    }
+
+    /// The first moment at which a clock there shows `wall`. When summer time ends, there are two.
+    pub(super) fn earliest(&self, wall: DateTime) -> Option<StoreTime> {
+        let moments = self.0.iter().map(|zone| zone.to_ambiguous_timestamp(wall).earlier().ok());
+        moments.flatten().min().and_then(store_time)
+    }
+
+    /// The last moment at which a clock there shows `wall`.
+    pub(super) fn latest(&self, wall: DateTime) -> Option<StoreTime> {
+        let moments = self.0.iter().map(|zone| zone.to_ambiguous_timestamp(wall).later().ok());
+        moments.flatten().max().and_then(store_time)
+    }
+}
+
+fn store_time(time: Timestamp) -> Option<StoreTime> {
+    u64::try_from(time.as_microsecond()).ok().map(StoreTime)
+}
+
+/// The offset on 1 January 2026. Any day would do to tell parts of the world apart.
+fn winter_offset_s(zone: &TimeZone) -> i32 {
+    zone.to_offset(Timestamp::constant(1_767_225_600, 0)).seconds()
+}
+
+/// A name in the tz database, or an offset such as `+01:00`, `-0800` or `GMT+1`.
+fn exact_zone(name: &str) -> Option<TimeZone> {
+    let upper_case = name.to_uppercase();
+    let without_prefix = ["UTC", "GMT"].iter().find_map(|it| upper_case.strip_prefix(it));
+    let offset = without_prefix.unwrap_or(&upper_case).trim();
+    let (sign, digits) = match offset.split_at_checked(1) {
+        Some(("+", digits)) => (1, digits),
+        Some(("-", digits)) => (-1, digits),
+        _ => return TimeZone::get(name).ok().filter(|zone| !zone.is_unknown()),
+    };
+    let (hours, minutes) = match digits.split_once(':') {
+        Some(both) => both,
+        None if digits.len() == 4 => digits.split_at_checked(2)?,
+        None => (digits, "0"),
+    };
+    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
+    if hours > 14 || minutes > 59 {
+        return None;
+    }
+    let seconds = sign * (i32::from(hours) * 3_600 + i32::from(minutes) * 60);
+    Offset::from_seconds(seconds).ok().map(TimeZone::fixed)
+}

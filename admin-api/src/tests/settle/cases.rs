@@ -1,0 +1,317 @@
+//! What a file does to one stuck key. Each case runs as CSV, xlsx and ods.
+
+use serde_json::{Value, json};
+
+use super::super::world::{SECOND_US, World, derived_key};
+use super::formats::{Format, Sheet};
+use super::requests::{End, request, send, state_of};
+use super::{finish, try_preview};
+use crate::encode_file;
+
+/// What has happened besides the stuck key. All requests are sent at 08:00, and files are read at 08:10.
+#[derive(Clone, Copy)]
+enum Before {
+    Nothing,
+    OrderPaidWithAnotherKey,
+    OrderDeclinedWithAnotherKey,
+    OtherClientPaidItsOrder,
+    /// The stuck key is the order's refund.
+    PaymentOfRefund,
+    /// The order's first instalment was paid at 08:00, and the stuck one is sent at 08:01.
+    EarlierInstalment,
+    /// The stuck key timed out at 08:00, so the upstream could work until 08:05.
+    Timeout,
+}
+
+#[derive(Clone, Copy)]
+enum Wanted {
+    Resolved,
+    Released,
+    /// The key stays held, and a row has this text.
+    Held(&'static str),
+}
+
+struct Case {
+    name: &'static str,
+    order: &'static str,
+    before: Before,
+    header: &'static str,
+    /// `@07:00` stands for that time today, and `@upstream` for the upstream's key.
+    lines: &'static str,
+    second_sheet: Option<Sheet<'static>>,
+    choices: Value,
+    wanted: Wanted,
+}
+
+use Wanted::{Held, Released, Resolved};
+
+const TIMED: &str = "id;order;status;Created (UTC)";
+const TYPED: &str = "id;order;status;type;amount";
+
+fn case(name: &'static str, lines: &'static str, wanted: Wanted) -> Case {
+    let choices = json!({
+        "template": "{order}", "column": "status", "exported_at": "now",
+        "paid": ["Paid", "Settled"], "unpaid": ["Failed"],
+    });
+    let (order, before, header) = ("A1", Before::Nothing, "id;order;status");
+    Case { name, order, before, header, lines, second_sheet: None, choices, wanted }
+}
+
+impl Case {
+    fn header(self, header: &'static str) -> Self {
+        Self { header, ..self }
+    }
+
+    fn order(self, order: &'static str) -> Self {
+        Self { order, ..self }
+    }
+
+    fn after(self, before: Before) -> Self {
+        Self { before, ..self }
+    }
+
+    fn sheet(self, text: &'static str, is_hidden: bool) -> Self {
+        Self { second_sheet: Some(Sheet { text, is_hidden }), ..self }
+    }
+
+    fn with(mut self, choice: &str, value: impl Into<Value>) -> Self {
+        self.choices[choice] = value.into();
+        self
+    }
+
+    fn undated(self) -> Self {
+        self.with("exported_at", "")
+    }
+
+    fn only(self, value: &str) -> Self {
+        self.with("only", json!({ "column": "type", "values": [value] }))
+    }
+
+    fn text(&self) -> String {
+        let lines =
+            self.lines.replace("@upstream", &derived_key("stuck")).replace('@', "2027-01-15 ");
+        format!("{}\n{lines}\n", self.header)
+    }
+
+    async fn check(&self, format: Format) {
+        let world = World::start().await;
+        let (mut stuck, mut other) = (request("stuck", self.order), request("other", self.order));
+        let (mut other_end, mut end) = (Some(End::Status(201)), End::Lost);
+        match self.before {
+            Before::Nothing => other_end = None,
+            Before::OrderPaidWithAnotherKey => {}
+            Before::OrderDeclinedWithAnotherKey => other_end = Some(End::Status(402)),
+            Before::OtherClientPaidItsOrder => other.subject.client = "globex".to_owned(),
+            Before::PaymentOfRefund => stuck.subject.rule = "refunds".to_owned(),
+            Before::EarlierInstalment => {
+                (stuck.terms.label_repeats, other.terms.label_repeats) = (true, true);
+            }
+            Before::Timeout => (other_end, end) = (None, End::TimedOut),
+        }
+        if let Some(other_end) = other_end {
+            assert!(send(&world, &other, other_end).await);
+        }
+        let pause_s = if matches!(self.before, Before::EarlierInstalment) { 60 } else { 0 };
+        world.clock.advance(pause_s * SECOND_US);
+        assert!(send(&world, &stuck, end).await);
+        world.clock.advance((600 - pause_s) * SECOND_US);
+
+        let text = self.text();
+        let mut sheets = vec![Sheet { text: &text, is_hidden: false }];
+        sheets.extend(self.second_sheet.as_ref().map(|sheet| Sheet { ..*sheet }));
+        let file = format.write(&sheets);
+        let response = try_preview(&world, &file, &self.choices).await;
+        let place = format!("{}, as {format:?}: {}", self.name, response.text);
+        assert_eq!(response.status, 200, "{place}");
+        let preview = response.json();
+        let start = json!({
+            "name": "export", "file": encode_file(&file), "reason": "a test",
+            "choices": preview["choices"], "seen": preview["seen"],
+        });
+        if world.post("/settlements", &start).await.status == 200 {
+            finish(&world).await;
+        }
+        let wanted_state = match self.wanted {
+            Resolved => "completed",
+            Released => "retryable",
+            Held(why) => {
+                assert!(preview["rows"].to_string().contains(why), "{place}");
+                "held"
+            }
+        };
+        assert_eq!(state_of(&world, &stuck).await, wanted_state, "{place}");
+    }
+}
+
+async fn check_all(cases: impl IntoIterator<Item = Case>) {
+    for case in cases {
+        for format in Format::ALL {
+            if format != Format::Csv || case.second_sheet.is_none() {
+                case.check(format).await;
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_needs_a_time_that_is_surely_after_the_last_attempt() {
+    let (asks_for_time, too_old) = (Held("--exported-at"), Held("an earlier attempt"));
+    let without_zone = "id;order;status;Created";
+    check_all([
+        case("exported now", "p1;A1;Failed", Released),
+        case("no time at all", "p1;A1;Failed", asks_for_time).undated(),
+        case("exported before", "p1;A1;Failed", too_old).with("exported_at", "2027-01-15T07:59Z"),
+        case("a later line", "p1;A1;Failed;@08:00:01", Released).header(TIMED).undated(),
+        case("an older line", "p1;A1;Failed;@07:00:00", too_old).header(TIMED),
+        case("the latest failure", "p1;A1;Failed;@07:00:00\np2;A1;Failed;@08:00:01", Released)
+            .header(TIMED)
+            .undated(),
+        case("no zone", "p1;A1;Failed;@08:05:00", asks_for_time).header(without_zone).undated(),
+        case("a chosen zone", "p1;A1;Failed;@09:05:00", Released)
+            .header(without_zone)
+            .with("time_zone", "Europe/Berlin")
+            .undated(),
+        case("older in its zone", "p1;A1;Failed;@08:05:00", too_old)
+            .header(without_zone)
+            .with("time_zone", "Europe/Berlin"),
+        case("only a day", "p1;A1;Failed;2027-01-15", asks_for_time).header(TIMED).undated(),
+        case("the future", "p1;A1;Failed;@09:00:00", asks_for_time).header(TIMED).undated(),
+        case("while it worked", "p1;A1;Failed", too_old)
+            .after(Before::Timeout)
+            .with("exported_at", "2027-01-15T08:02Z"),
+        case("after it worked", "p1;A1;Failed", Released).after(Before::Timeout),
+        case("a payment needs none", "p1;A1;Paid", Resolved).undated(),
+        case("an older payment", "p1;A1;Paid;@07:00:00", too_old).header(TIMED),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_that_could_be_about_another_key_decides_nothing() {
+    let another_client = Held("another client's key");
+    check_all([
+        case("a deposit", "p1;A1;Paid", Held("paid with another key"))
+            .after(Before::OrderPaidWithAnotherKey),
+        case("paid meanwhile", "p1;A1;Failed", Held("paid with another key"))
+            .after(Before::OrderPaidWithAnotherKey),
+        case("the exact name", "p1;@upstream;Paid", Resolved)
+            .after(Before::OrderPaidWithAnotherKey)
+            .with("by", "upstream_key"),
+        case("a decline", "p1;A1;Failed", Released).after(Before::OrderDeclinedWithAnotherKey),
+        case("its payment", "p1;A1;Paid", Held("another rule")).after(Before::PaymentOfRefund),
+        case("their payment", "p1;A1;Paid", another_client).after(Before::OtherClientPaidItsOrder),
+        case("their failure", "p1;A1;Failed", another_client)
+            .after(Before::OtherClientPaidItsOrder),
+        case("each client's line", "p1;A1;Paid;globex\np2;A1;Failed;acme", Released)
+            .header("id;order;status;merchant")
+            .after(Before::OtherClientPaidItsOrder)
+            .with("client", "{merchant}"),
+        case("two instalments", "p1;A1;Paid;@08:00:00\np2;A1;Paid;@08:01:00", Resolved)
+            .header(TIMED)
+            .after(Before::EarlierInstalment),
+        case("the first instalment", "p1;A1;Paid;@08:00:00", Held("could be about another key"))
+            .header(TIMED)
+            .after(Before::EarlierInstalment),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lines_of_one_order_are_its_history() {
+    let twice = Held("paid_twice");
+    check_all([
+        case("a second attempt", "p1;A1;Failed\np2;A1;Paid", Resolved),
+        case("the newest first", "p2;A1;Paid\np1;A1;Failed", Resolved),
+        case("steps", "p1;A1;Received\np1;A1;Paid\np1;A1;Settled", Resolved),
+        case("a copy", "p1;A1;Paid\np1;A1;Paid", Resolved),
+        case("two ids", "p1;A1;Paid\np2;A1;Paid", twice),
+        case("two ids and values", "p1;A1;Paid\np2;A1;Settled", twice),
+        case("two unknown ids", "p1;A1;Paid\np2;A1;Paid", twice).header("receipt;order;status"),
+        case("cancelled", "p1;A1;Paid;@08:00:01\np1;A1;Failed;@08:00:05", Held("a later step"))
+            .header(TIMED),
+        case("tried again", "p1;A1;Failed;@08:00:01\np1;A1;Paid;@08:00:05", Resolved).header(TIMED),
+        case("no meaning", "p1;A1;Received\np1;A1;Failed", Held("--ignore")),
+        case("ignored", "p1;A1;Received\np1;A1;Failed", Released).with("ignore", ["received"]),
+        case(
+            "still open",
+            "p1;A1;Failed;@08:00:01\np2;A1;Received;@08:00:05",
+            Held("no result yet"),
+        )
+        .header(TIMED)
+        .with("ignore", ["received"]),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn refunds_and_fees_decide_no_payment() {
+    let (no_payment, was_paid) = (Held("does not look like a payment"), Held("may have been paid"));
+    let failed_refund = "p1;A1;Paid;sale;12.50\nr1;A1;Failed;refund;-12.50";
+    let typed = [
+        case("a refund", "r1;A1;Paid;Payment Refund;12.50", no_payment),
+        case("negative", "r1;A1;Paid;other;-$12.50", no_payment),
+        case("in brackets", "r1;A1;Paid;other;(12.50)", no_payment),
+        case("a declined refund", "r1;A1;Failed;credit;12.50", no_payment),
+        case("a fee", "f1;A1;Paid;fee;0.30", no_payment),
+        case("refunded", "p1;A1;Refunded;sale;12.50", no_payment).with("unpaid", ["Refunded"]),
+        case("paid and refunded", "p1;A1;Paid;sale;12.50\nr1;A1;Paid;refund;-12.50", Resolved),
+        case("failed and refunded", "p1;A1;Failed;sale;1\nr1;A1;Paid;refund;-1", was_paid)
+            .only("sale"),
+        case("failed with a fee", "p1;A1;Failed;sale;12.50\nf1;A1;Paid;fee;-0.30", Released),
+        case("not selected", "p1;A1;Failed;verify;0", Held("did not select")).only("sale"),
+        case("paid, not selected", "p1;A1;Failed;sale;1\np2;A1;Paid;capture;1", was_paid)
+            .only("sale"),
+        case("refunds without a rule", "r1;A1;Paid;refund;-12.50", no_payment).only("refund"),
+        case("refunds on purpose", failed_refund, Released)
+            .after(Before::PaymentOfRefund)
+            .only("refund")
+            .with("rule", "refunds"),
+    ];
+    check_all(typed.map(|case| case.header(TYPED))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_line_that_may_mean_a_key_blocks_it() {
+    let (blocked, on_sheet) = (Held("may be about this key too"), Held("of the sheet"));
+    let failures = "p1;A1;Failed\np3;B2;Failed";
+    check_all([
+        case("lower case", "p1;A1;Failed\np2;a1;Paid", blocked),
+        case("a mark", "p1;A1;Failed\np2;#A-1;Paid", blocked),
+        case("in a text", "p1;A1;Failed\np2;Order A1;Paid", blocked),
+        case("a second payment", "p1;A1;Paid\np2;a1;Paid", blocked),
+        case("lost zeros", "p1;0070;Failed\np2;70;Paid", blocked).order("0070"),
+        case("rounded", "p1;1234567890123456;Failed\np2;1.23457E+15;Paid", blocked)
+            .order("1234567890123456"),
+        case("another column", "p1;A1;Failed\nA1;;Paid", blocked),
+        case("no client", "p1;A1;Failed;acme\np2;A1;Paid;", blocked)
+            .header("id;order;status;merchant")
+            .with("client", "{merchant}"),
+        case("too wide", "p1;70;Failed\np2;Inc.;70;Paid", blocked).order("70"),
+        case("too narrow", "p1;A1;Failed\nA1;Paid", blocked),
+        case("another order", "p1;A1;Failed\np2;A11;Paid\np3;A1-2;Paid", Released),
+        case("an amount", "p1;70;Failed;sale;5\np2;71;Paid;sale;70", Released)
+            .order("70")
+            .header(TYPED),
+        case("a sheet", failures, on_sheet).sheet("id;order;status\np2;A1;Paid", false),
+        case("a sheet of notes", failures, on_sheet).sheet("a1 was paid by phone", false),
+        case("a cover sheet", failures, Released).sheet("Report for December", false),
+        case("a hidden sheet", "p1;A1;Paid", Resolved)
+            .sheet("id;order;status\np1;A1;Failed\np3;B2;Failed", true),
+        case("a chosen sheet", "p3;B2;Failed\np4;B3;Failed", Resolved)
+            .sheet("id;order;status\np2;A1;Paid", false)
+            .with("sheet", "sheet2"),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn contains_finds_a_name_only_as_a_whole_word_without_a_rival() {
+    let cases = [
+        case("a word", "p1;Order A1, thank you;Paid", Resolved),
+        case("a longer word", "p1;Order A11;Paid", Held("not_in_file")),
+        case("two orders", "p1;Order B7 replaces A1;Paid", Held("could name")),
+        case("a count", "p1;Order 1001, part 2;Paid", Held("could name")).order("2"),
+    ];
+    check_all(cases.map(|case| case.with("contains", true))).await;
+    check_all([case("not chosen", "p1;Order A1;Paid", Held("--contains"))]).await;
+}
