@@ -7,6 +7,7 @@ mod chain;
 mod clients;
 mod contract;
 mod deprecated;
+mod doubts;
 mod failures;
 mod figures;
 mod growth;

@@ -2,6 +2,7 @@
 //! wrong, random histories, and an exhaustive model with gateways, servers and a store.
 
 mod claim_table;
+mod doubts;
 mod fixture;
 mod handover;
 mod late_answers;

@@ -3,6 +3,7 @@
 use latchkey_api::Named as _;
 use latchkey_api::access::Me;
 use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::doubts;
 use latchkey_api::gateways::GatewayList;
 use latchkey_api::keys::is_identity;
 
@@ -114,13 +115,19 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
         let subject = if !wide && is_identity(&subject) { short(&subject) } else { subject };
         let force = if entry.force { " --force" } else { "" };
         let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
+        let kinds: Vec<_> = doubts::kinds(&entry.despite).iter().map(|kind| kind.name()).collect();
+        let despite = if kinds.is_empty() {
+            String::new()
+        } else {
+            format!(" --despite {}", kinds.join(","))
+        };
         let reason = &entry.reason;
         let mut cells = vec![
             entry.number.to_string(),
             text::time(entry.at_us),
             entry.who(),
             entry.address.clone(),
-            format!("{}{force}{days}", entry.action.name()),
+            format!("{}{force}{days}{despite}", entry.action.name()),
             subject,
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },

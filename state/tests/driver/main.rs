@@ -13,6 +13,7 @@ mod expiries;
 mod formats;
 mod histories;
 mod index;
+mod labels;
 mod listing;
 mod losses;
 mod names;

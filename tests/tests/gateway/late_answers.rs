@@ -91,6 +91,9 @@ async fn an_operator_is_warned_of_the_open_call_and_its_success_stops_the_releas
         let identity = key["identity"].as_str().context("no identity")?;
         let release = ["keys", "release", identity, "--reason", "not in the ledger", "--yes"];
         let (code, output) = run(act, &operator.token, &release)?;
+        ensure!(code == Some(1) && output.contains("may still be working"), "{output}");
+        let release = [&release[..], &["--despite", "still_working"]].concat();
+        let (code, output) = run(act, &operator.token, &release)?;
         ensure!(code == Some(0) && output.contains("listening until"), "{output}");
         ensure!(output.contains("Warning, timed out (1)"), "{output}");
         ensure!(output.contains("If its late answer comes before that retry"), "{output}");

@@ -10,6 +10,7 @@ mod client_libraries;
 mod clients;
 mod cors;
 mod crowds;
+mod doubts;
 mod duplicates;
 mod envoy_config;
 mod events;

@@ -1,0 +1,266 @@
+//! What speaks against a decision, for records that real transitions have made.
+
+use super::fixture::{
+    HOLD, REEXECUTE, SECOND, Store, completed, failure, held, held_by_lost_lease, live, lost,
+    retryable,
+};
+use crate::doubt::{
+    Case, Decision, Doubt, Evidence, Gap, NamedBy, OtherKey, OtherKeys, SERVICE_WORKS_US,
+    TimeRange, doubts,
+};
+use crate::identity::Identity;
+use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
+use crate::operation::{Fail, FailKind, FilterEvent, Timing};
+use crate::time::StoreTime;
+
+const PAID: Decision = Decision::Resolve { status: 201 };
+const DECLINED: Decision = Decision::Resolve { status: 402 };
+const HOUR: u64 = 3_600 * SECOND;
+
+const fn name(doubt: &Doubt) -> &'static str {
+    match doubt {
+        Doubt::StillWorking { .. } => "still working",
+        Doubt::OtherKeySucceeded(_) => "other succeeded",
+        Doubt::OtherKeyOpen(_) => "other open",
+        Doubt::LineFitsOtherKey(_) => "line fits other",
+        Doubt::EvidenceTooOld { .. } => "too old",
+        Doubt::EvidenceUndated { .. } => "undated",
+        Doubt::CannotCheck(_) => "cannot check",
+    }
+}
+
+fn against(
+    store: &Store,
+    decision: Decision,
+    evidence: Option<Evidence>,
+    others: &OtherKeys,
+) -> Vec<&'static str> {
+    let case = Case { record: store.the_record(), decision, evidence, others };
+    doubts(&case, store.env.now).iter().map(name).collect()
+}
+
+fn alone(store: &Store, decision: Decision) -> Vec<&'static str> {
+    against(store, decision, None, &OtherKeys::default())
+}
+
+/// A key of the same client, rule and label, which got its standing just now.
+fn sibling(store: &Store, standing: Standing) -> OtherKey {
+    OtherKey {
+        shares: NamedBy::Label,
+        is_same_namespace: true,
+        is_same_client: true,
+        is_same_rule: true,
+        standing,
+        at: store.env.now,
+        identity: None,
+    }
+}
+
+fn only(key: OtherKey) -> OtherKeys {
+    OtherKeys { keys: vec![key], gap: None }
+}
+
+/// A line without a time that names its key by the label.
+const UNDATED: Evidence = Evidence {
+    names_key_by: NamedBy::Label,
+    line_time: None,
+    exported_at: None,
+    is_limited_to_client: false,
+    is_limited_to_rule: false,
+};
+
+const fn line_between(earliest: u64, latest: u64) -> Evidence {
+    let range = TimeRange { earliest: StoreTime(earliest), latest: StoreTime(latest) };
+    Evidence { line_time: Some(range), ..UNDATED }
+}
+
+const fn exported_at(at: u64) -> Evidence {
+    Evidence { exported_at: Some(StoreTime(at)), ..UNDATED }
+}
+
+fn held_after(timing: Timing, status: Option<u16>) -> Store {
+    let (mut store, ticket) = live(HOLD);
+    let fail = Fail { timing, status, ..failure(&ticket, FailKind::Ambiguous) };
+    store.filter(FilterEvent::Fail(fail));
+    store
+}
+
+#[test]
+fn a_service_that_nobody_saw_finish_may_work_for_five_more_minutes() {
+    let stores = [
+        held_after(Timing::HungUp, None),
+        held_after(Timing::TimedOut { listens_us: SECOND }, None),
+        held_after(Timing::InTime, Some(504)),
+        held_after(Timing::InTime, Some(524)),
+        lost(HOLD).0,
+        held_by_lost_lease().0,
+    ];
+    for mut store in stores {
+        assert_eq!(alone(&store, Decision::Release), ["still working"], "{store:?}");
+        assert_eq!(alone(&store, DECLINED), ["still working"]);
+        assert!(alone(&store, PAID).is_empty());
+        store.pass(SERVICE_WORKS_US);
+        assert!(alone(&store, Decision::Release).is_empty(), "{store:?}");
+    }
+}
+
+#[test]
+fn the_doubt_lasts_as_long_as_a_gateway_listens() {
+    let mut store = held_after(Timing::TimedOut { listens_us: 2 * SERVICE_WORKS_US }, None);
+    store.pass(SERVICE_WORKS_US + SECOND);
+    assert_eq!(alone(&store, Decision::Release), ["still working"]);
+}
+
+#[test]
+fn a_service_that_has_answered_is_no_doubt() {
+    assert!(alone(&held_after(Timing::InTime, Some(500)), Decision::Release).is_empty());
+
+    let (mut store, ticket) = live(HOLD);
+    let fail = failure(&ticket, FailKind::Ambiguous);
+    let timing = Timing::TimedOut { listens_us: SERVICE_WORKS_US };
+    store.filter(FilterEvent::Fail(Fail { timing, ..fail.clone() }));
+    store.filter(FilterEvent::Fail(Fail { timing: Timing::Late, status: Some(500), ..fail }));
+    assert!(alone(&store, Decision::Release).is_empty());
+}
+
+#[test]
+fn another_key_of_the_order_counts_by_what_it_has_done() {
+    let (store, _) = held();
+    let table: [(Standing, &[&str], &[&str]); 5] = [
+        (Standing::Succeeded, &["other succeeded"], &["other succeeded"]),
+        (Standing::Running, &["other open"], &["other open"]),
+        (Standing::Unknown, &["other open"], &["other open"]),
+        (Standing::WaitsForRetry, &["other open"], &[]),
+        (Standing::Declined, &[], &[]),
+    ];
+    for (standing, against_release, against_paid) in table {
+        let others = only(sibling(&store, standing));
+        assert_eq!(against(&store, Decision::Release, None, &others), against_release);
+        assert_eq!(against(&store, PAID, None, &others), against_paid);
+        assert!(against(&store, DECLINED, None, &others).is_empty());
+    }
+}
+
+#[test]
+fn another_clients_order_with_the_same_number_counts_only_against_a_line() {
+    let (store, _) = held();
+    let others = only(OtherKey { is_same_client: false, ..sibling(&store, Standing::Succeeded) });
+    assert!(against(&store, Decision::Release, None, &others).is_empty());
+    assert_eq!(against(&store, PAID, Some(UNDATED), &others), ["line fits other"]);
+    let limited = Evidence { is_limited_to_client: true, ..UNDATED };
+    assert!(against(&store, PAID, Some(limited), &others).is_empty());
+}
+
+#[test]
+fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_instalment() {
+    let (mut store, _) = held();
+    store.record.as_mut().unwrap().terms.label_repeats = true;
+    let now = store.env.now.0;
+    let last_month = StoreTime(now - 720 * HOUR);
+    let others = only(OtherKey { at: last_month, ..sibling(&store, Standing::Succeeded) });
+    assert!(against(&store, Decision::Release, None, &others).is_empty());
+    assert!(against(&store, PAID, Some(line_between(now, now)), &others).is_empty());
+    assert_eq!(against(&store, PAID, Some(UNDATED), &others), ["line fits other"]);
+    let old_line = line_between(last_month.0, last_month.0);
+    assert_eq!(against(&store, PAID, Some(old_line), &others), ["line fits other", "too old"]);
+}
+
+#[test]
+fn a_line_with_the_upstreams_key_may_always_resolve() {
+    let (store, _) = held();
+    let keys = vec![sibling(&store, Standing::Succeeded)];
+    let others = OtherKeys { keys, gap: Some(Gap::Unreadable) };
+    let evidence = Evidence { names_key_by: NamedBy::UpstreamKey, ..line_between(0, 0) };
+    assert!(against(&store, PAID, Some(evidence), &others).is_empty());
+    assert!(against(&store, Decision::Release, Some(evidence), &others).contains(&"too old"));
+}
+
+#[test]
+fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
+    let (mut store, _) = held();
+    let began = store.the_record().fence.0;
+    store.pass(HOUR);
+    let table: [(Evidence, &[&str]); 7] = [
+        (UNDATED, &["undated"]),
+        (line_between(began - SECOND, began - 1), &["too old"]),
+        (line_between(began - HOUR, began + HOUR), &["undated"]),
+        (line_between(began, began + SECOND), &[]),
+        (exported_at(began - SECOND), &["too old"]),
+        (exported_at(began + SECOND), &[]),
+        (
+            Evidence { exported_at: Some(store.env.now), ..line_between(began - HOUR, began - 1) },
+            &["too old"],
+        ),
+    ];
+    for (evidence, expected) in table {
+        let found = against(&store, Decision::Release, Some(evidence), &OtherKeys::default());
+        assert_eq!(found, expected, "{evidence:?}");
+    }
+}
+
+#[test]
+fn a_line_about_the_first_attempt_does_not_release_the_second() {
+    let (mut store, _) = held();
+    let about_first = line_between(store.env.now.0, store.env.now.0);
+    store.pass(HOUR);
+    store.release(false);
+    let ticket = store.claimed(2, HOLD);
+    store.fail(&ticket, FailKind::Ambiguous);
+    let found = against(&store, Decision::Release, Some(about_first), &OtherKeys::default());
+    assert_eq!(found, ["too old"]);
+}
+
+#[test]
+fn a_payment_from_before_the_key_does_not_resolve_it() {
+    let (store, _) = held();
+    let yesterday = store.env.now.0 - 24 * HOUR;
+    for evidence in [line_between(yesterday, yesterday), exported_at(yesterday)] {
+        assert_eq!(against(&store, PAID, Some(evidence), &OtherKeys::default()), ["too old"]);
+    }
+}
+
+#[test]
+fn keys_that_cannot_be_checked_are_a_doubt() {
+    let (store, _) = held();
+    for gap in [Gap::Unreadable, Gap::TooManyKeys] {
+        let others = OtherKeys { keys: Vec::new(), gap: Some(gap) };
+        assert_eq!(against(&store, Decision::Release, None, &others), ["cannot check"]);
+        assert_eq!(against(&store, PAID, None, &others), ["cannot check"]);
+    }
+}
+
+#[test]
+fn a_release_that_changes_nothing_has_no_doubts() {
+    for (store, _) in [completed(), retryable(HOLD), retryable(REEXECUTE)] {
+        let others = only(sibling(&store, Standing::Succeeded));
+        assert!(against(&store, Decision::Release, None, &others).is_empty());
+    }
+}
+
+#[test]
+fn a_labels_history_keeps_the_latest_note_whatever_the_order() {
+    let (mut store, ticket) = live(HOLD);
+    let running = LabelledKey::of(Identity([1; 32]), store.the_record());
+    store.complete(&ticket);
+    let succeeded = LabelledKey::of(Identity([1; 32]), store.the_record());
+    for notes in [[&running, &succeeded], [&succeeded, &running]] {
+        let mut history = LabelHistory::default();
+        for note in notes {
+            history.add(note);
+        }
+        assert_eq!(history.keys, std::slice::from_ref(&succeeded));
+    }
+}
+
+#[test]
+fn a_label_that_all_payments_share_stops_changing() {
+    let (store, _) = live(HOLD);
+    let mut history = LabelHistory::default();
+    let mut changes = 0;
+    for key in 0..=255 {
+        changes +=
+            usize::from(history.add(&LabelledKey::of(Identity([key; 32]), store.the_record())));
+    }
+    assert_eq!((changes, history.keys.len()), (KEYS_MAX + 1, KEYS_MAX));
+    assert!(history.overflows_until_us.is_some());
+}
