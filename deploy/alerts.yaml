@@ -80,7 +80,8 @@ groups:
   # A rule that had 10 claims in half an hour now has none, and unguarded requests rose by a half to
   # three times that number. A larger rise has another cause, such as a wave of logins. A rule that
   # was also quiet at this time yesterday does not count. The alert stays until the rule has a claim.
-  # It needs the server's setting `statistics`, which is on by default.
+  # Servers count the claims, and gateways the unguarded requests. Gateways in a Kubernetes namespace
+  # without servers belong to the servers of their job, which is the second case.
   # CHANGE: if your unguarded requests vary by more than a rule has claims, it can miss that rule, or
   # take its pause for a fault. Give their routes the rule `off`, so that they are not counted.
   - alert: LatchkeyRuleUnused
@@ -94,6 +95,15 @@ groups:
             unless sum by (job, namespace, rule) (increase(latchkey_claims_total[30m] offset 1d)) == 0
         ) > 0.5 < 3
         unless on (job, namespace) ALERTS{alertname="LatchkeyProtectionLost"}
+        or sum by (job) (
+          increase(latchkey_unmatched[30m]) - increase(latchkey_unmatched[1h] offset 45m) / 2
+            + increase(latchkey_unkeyed[30m]) - increase(latchkey_unkeyed[1h] offset 45m) / 2
+          unless on (job, namespace) last_over_time(latchkey_build_info[4d])
+          unless on (job, namespace) ALERTS{alertname="LatchkeyProtectionLost"}
+        ) / on (job) group_right () (
+          sum by (job, namespace, rule) (increase(latchkey_claims_total[1h] offset 45m)) / 2 >= 10
+            unless sum by (job, namespace, rule) (increase(latchkey_claims_total[30m] offset 1d)) == 0
+        ) > 0.5 < 3
         or (
           max by (job, namespace, rule) (last_over_time(ALERTS{alertname="LatchkeyRuleUnused", alertstate="firing"}[10m]))
           and sum by (job, namespace, rule) (increase(latchkey_claims_total[4d])) > 0

@@ -113,6 +113,28 @@ def hours_and_days():
             yield from on_cases(names, is_days=False)
 
 
+def gateways_in_another_namespace():
+    """In Kubernetes, Prometheus gives servers and gateways different labels `namespace`."""
+    names = ["ProtectionLost", "RuleUnused"]
+    rules, begin, interval = "".join(RULES[it] for it in names), 100, 4
+    for title in ["a small rule stops matching", "a small rule pauses", "a small rule pauses during a wave of logins", "a rule stops matching"]:
+        case = CASES[title]
+        repair = begin + sum(minutes for _, minutes in case.fault)
+        end = repair + AFTER + interval
+        inputs, tests = [], []
+        for key, values in stretch(((case.healthy, begin), *case.fault, (case.healthy, end - repair + 1)), rules).items():
+            namespace = "servers" if 'instance="server' in key[1] else "gateways"
+            inputs += labelled({key: values}, f'job="job-0", namespace="{namespace}"')
+        for name in names:
+            labels = f'alertname="Latchkey{name}"'
+            if name in case.fires:
+                queries = mistakes(case.fires[name], labels, begin, repair, end, interval)
+            else:
+                queries = [("must not fire", firing(labels, 0, end), end)]
+            tests += [{"expr": f"# {title}, in two namespaces: {name} {it}\n{query}", "eval_time": f"{at}m"} for it, query, at in queries]
+        yield test_file(rules, inputs, tests, interval)
+
+
 def with_texts(name, rule):
     """As labels, the texts are in `ALERTS`, where a query can search them."""
     return re.sub(r"    for: .*\n", "", rule) + "    labels:\n" + ANNOTATIONS[name]
@@ -175,7 +197,7 @@ def evaluate(files):
                 yield re.sub(r"Unit Testing: .*\n|  SUCCESS\n|^\n", "", output, flags=re.M) or "promtool failed"
 
 
-problems = list(evaluate([*hours_and_days(), *texts(), *links()]))
+problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *texts(), *links()]))
 problems += faults.check((ROOT / "docs/guarantees.md").read_text(), CASES)
 for name in RULES:
     if all(name not in it.fires for it in CASES.values()):
