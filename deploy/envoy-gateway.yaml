@@ -150,9 +150,16 @@ spec:
         common_lb_config: { healthy_panic_threshold: { value: 1 } }
         load_assignment:
           cluster_name: latchkey
+          # One ready server of the first name is enough.
+          policy: { overprovisioning_factor: 10000 }
           endpoints:
+          # The chart's headless Service has the address of each server.
+          - lb_endpoints:
+            - endpoint: { address: { socket_address: { address: latchkey-headless.latchkey.svc.cluster.local, port_value: 7070 } } }
+          # The chart's usual Service takes over while DNS lags behind a rollout, or if the first name is missing.
           - lb_endpoints:
             - endpoint: { address: { socket_address: { address: latchkey.latchkey.svc.cluster.local, port_value: 7070 } } }
+            priority: 1
   # Envoy executes guarded requests through this listener, with the Gateway's own routes. CHANGE: add the filters
   # that follow Latchkey before the router.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener

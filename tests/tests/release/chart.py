@@ -23,7 +23,7 @@ def files(values, name="latchkey", namespace="latchkey"):
 
 def objects(values, **release):
     texts = [text for name, text in files(values, **release).items() if name.endswith(".yaml")]
-    return {it["kind"]: it for text in texts for it in yaml.load_all(text, LOADER) if it}
+    return {helm.kind(it): it for text in texts for it in yaml.load_all(text, LOADER) if it}
 
 
 def render(values):
@@ -43,7 +43,7 @@ def probe(values):
     return containers[0]["readinessProbe"]
 
 
-assert set(render({})) == {"Deployment", "Service", "PodDisruptionBudget"}
+assert set(render({})) == {"Deployment", "Service", "HeadlessService", "PodDisruptionBudget"}
 assert probe({})["httpGet"]["scheme"] == "HTTP"
 assert probe({"tlsSecret": "tls"})["httpGet"]["scheme"] == "HTTPS"
 # Probes have no certificate.
@@ -57,6 +57,12 @@ pod = resources["Deployment"]["spec"]["template"]["spec"]
 assert pod["imagePullSecrets"] == private["imagePullSecrets"]
 assert resources["Service"]["spec"]["ports"][-1]["port"] == 7072
 assert len(render({"settings": {"admin_listen": "off"}})["Service"]["spec"]["ports"]) == 2
+
+# Envoy Gateway finds each server under the name in its manifest. Prometheus must not find them twice.
+headless = resources["HeadlessService"]
+assert f"address: {headless['metadata']['name']}.latchkey.svc" in (ROOT / "deploy/envoy-gateway.yaml").read_text()
+assert headless["spec"]["selector"] == resources["Service"]["spec"]["selector"]
+assert headless["spec"]["ports"] == resources["Service"]["spec"]["ports"][:1]
 
 # A pod goes on serving until its Service has dropped it.
 assert pod["containers"][0]["lifecycle"]["preStop"]["sleep"]["seconds"] > 0

@@ -171,7 +171,7 @@ def check(version):
 
     own = ["--set", "image.repository=127.0.0.1:5000/latchkey"]
     helm("upgrade", *own, "--set", "replicas=null")
-    assert len(get(KINDS, "--selector=app.kubernetes.io/instance=latchkey")["items"]) == 3
+    assert len(get(KINDS, "--selector=app.kubernetes.io/instance=latchkey")["items"]) == 4
     scale(5)
     for upgrader in [version, 7 - version, version]:
         helm("upgrade", *own, "--set", f"replicas=null,image.tag=helm{upgrader}", version=upgrader)

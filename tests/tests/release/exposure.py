@@ -63,7 +63,7 @@ def chart(root, path):
     import yaml
 
     texts = helm.render(path, {}, name="latchkey", namespace="latchkey")
-    objects = {it["kind"]: it for name, text in texts.items() if name.endswith(".yaml") for it in yaml.safe_load_all(text) if it}
+    objects = {helm.kind(it): it for name, text in texts.items() if name.endswith(".yaml") for it in yaml.safe_load_all(text) if it}
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     [container], [volume] = pod["containers"], pod["volumes"]
     loopback()

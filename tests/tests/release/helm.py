@@ -24,3 +24,8 @@ def render(chart, values, name, namespace):
     flags = ["--namespace", namespace, "--values=-", "--dry-run=client", "--output=json"]
     release = json.loads(run("install", name, chart, *flags, stdin=json.dumps(values)))
     return {"manifest.yaml": release["manifest"], "NOTES.txt": release["info"]["notes"]}
+
+
+def kind(resource):
+    """The kind of an object. It tells the chart's two Services apart."""
+    return "HeadlessService" if resource.get("spec", {}).get("clusterIP") == "None" else resource["kind"]

@@ -122,6 +122,17 @@ spec:
   - { name: admin, port: {{ . }}, targetPort: admin }
   {{- end }}
 ---
+# Its name leads to the address of each ready server, so Envoy can check them one by one.
+apiVersion: v1
+kind: Service
+{{ include "latchkey.metadata" (list . (dict "suffix" "-headless")) }}
+spec:
+  clusterIP: None
+  selector: {{ include "latchkey.selector" . }}
+  # With the port `metrics`, the ServiceMonitor would scrape each server twice.
+  ports:
+  - { name: state, port: 7070, targetPort: state, appProtocol: {{ ternary "https" "http" (ne .Values.tlsSecret "") }} }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 {{ include "latchkey.metadata" (list . dict) }}

@@ -26,6 +26,12 @@ const TLS_DIRECTORY: &str = "/etc/envoy/state-tls";
 /// Before the lines of a template that only TLS to the state needs.
 const TLS: &str = "$tls ";
 
+/// Before the lines of a template that only servers of the chart need.
+const CHART: &str = "$chart ";
+
+/// The port of the state endpoint in the chart's Services.
+const CHART_PORT: u16 = 7070;
+
 /// The end of the internal listener, which has the control plane's routes instead.
 const OWN_ROUTES: &str = "route_config:\n";
 
@@ -111,6 +117,10 @@ pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<Stri
     let execute =
         if execute.is_some() { with_execution(execute_template, &routes) } else { String::new() };
     let text = with_tls(template, &state.host, state_tls.as_deref());
+    let text = match headless_service(state) {
+        Some(headless) => text.replace(CHART, "").replace("$headless", &string(&headless)),
+        None => replace_line(&text, CHART, ""),
+    };
     let text = replace_line(&text, "$patches", ISTIO_FILTER);
     let text = replace_line(&text, "$log", &log_fields());
     let text = replace_line(&text, "$execute", &execute);
@@ -162,6 +172,15 @@ fn with_execution(template: &str, routes: &str) -> String {
          {indent}  config_source: {{ ads: {{}}, initial_fetch_timeout: 0s, resource_api_version: V3 }}\n"
     );
     replace_line(&replace_line(template, "$manager", &manager), "$cluster", &item(cluster))
+}
+
+/// The name of the chart's headless Service, if `state` looks like its usual Service:
+/// `RELEASE.NAMESPACE.svc`, perhaps with the cluster's domain.
+fn headless_service(state: &Endpoint) -> Option<String> {
+    let (release, rest) = state.host.split_once('.')?;
+    let is_service = rest.split('.').nth(1) == Some("svc");
+    let is_chart = is_service && state.port == CHART_PORT && !release.ends_with("-headless");
+    is_chart.then(|| format!("{release}-headless.{rest}"))
 }
 
 /// The template with or without TLS to the state.

@@ -166,3 +166,33 @@ fn an_istio_gateway_asks_for_the_cluster_of_the_state() {
     let services = &filter["metadata"]["annotations"]["envoyfilter.istio.io/referenced-services"];
     assert_eq!(services, "latchkey.latchkey.svc.cluster.local");
 }
+
+#[test]
+fn envoy_gateway_prefers_the_address_of_each_server_to_the_service_of_the_chart() {
+    let hosts_by_priority = |state: &str| {
+        let values = Manifests { state: state.parse().unwrap(), ..values(Platform::EnvoyGateway) };
+        let printed = manifests(&values, None).stdout;
+        let policy = printed.split("\n---\n").find(|it| it.contains("kind: EnvoyPatchPolicy"));
+        let policy: Value = serde_saphyr::from_str(policy.unwrap()).unwrap();
+        let groups =
+            policy.pointer("/spec/jsonPatches/3/operation/value/load_assignment/endpoints");
+        let mut hosts = Vec::new();
+        for (priority, group) in (0..).zip(groups.unwrap().as_array().unwrap()) {
+            assert_eq!(group["priority"].as_u64().unwrap_or(0), priority);
+            let host = group.pointer("/lb_endpoints/0/endpoint/address/socket_address/address");
+            hosts.push(host.unwrap().as_str().unwrap().to_owned());
+        }
+        hosts
+    };
+    assert_eq!(
+        hosts_by_priority(STATE_SERVICE),
+        ["latchkey-headless.latchkey.svc.cluster.local", "latchkey.latchkey.svc.cluster.local"]
+    );
+    assert_eq!(
+        hosts_by_priority("keys.shop.svc:7070"),
+        ["keys-headless.shop.svc", "keys.shop.svc"]
+    );
+    assert_eq!(hosts_by_priority("keys-headless.shop.svc:7070"), ["keys-headless.shop.svc"]);
+    assert_eq!(hosts_by_priority("keys.shop.svc:80"), ["keys.shop.svc"]);
+    assert_eq!(hosts_by_priority("127.0.0.1:7070"), ["127.0.0.1"]);
+}

@@ -132,9 +132,16 @@ spec:
         common_lb_config: { healthy_panic_threshold: { value: 1 } }
         load_assignment:
           cluster_name: latchkey
+          $chart # One ready server of the first name is enough.
+          $chart policy: { overprovisioning_factor: 10000 }
           endpoints:
+          $chart # The chart's headless Service has the address of each server.
+          $chart - lb_endpoints:
+          $chart   - endpoint: { address: { socket_address: { address: $headless, port_value: $port } } }
+          $chart # The chart's usual Service takes over while DNS lags behind a rollout, or if the first name is missing.
           - lb_endpoints:
             - endpoint: { address: { socket_address: { address: $host, port_value: $port } } }
+            $chart priority: 1
         $tls $socket
   $execute
 ---
