@@ -28,6 +28,6 @@ pub async fn add(
 
 /// The namespaces in the store.
 pub(crate) async fn all(driver: &Driver) -> Result<BTreeSet<String>, StoreError> {
-    let texts = driver.texts(Collection::Namespaces, None, NAMESPACES_MAX).await?;
-    Ok(texts.into_iter().map(|(_, namespace)| namespace).collect())
+    let texts = driver.listed_texts(Collection::Namespaces, None, NAMESPACES_MAX).await?;
+    Ok(texts.into_iter().filter_map(|entry| entry.text.ok()).collect())
 }

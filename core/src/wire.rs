@@ -33,6 +33,9 @@ use crate::operation::Reply;
 /// Where filters call. It changes with the messages, so that an older server does not ignore a part of them.
 pub const BATCH_PATH: &str = "/state/v2/batch";
 
+/// A server's 503 has this header if none of the batch's operations has reached the store.
+pub const NOT_APPLIED_HEADER: &str = "x-latchkey-not-applied";
+
 /// Where filters report requests that they only observe, and events that they refuse.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 

@@ -33,6 +33,7 @@ use latchkey_admin_api::{AdminPlane, AuditLog, GatewaySecrets, LOCAL_NAME};
 mod connection;
 mod connections;
 mod door;
+mod dropped;
 mod error;
 mod expiries;
 mod files;
@@ -273,7 +274,7 @@ impl Server {
         let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics);
         let health = Arc::new(StoreHealth::up());
         tasks.spawn(timeouts::follow(driver.clone(), endpoint.clone()));
-        tasks.spawn(keeper::ping(driver.clone(), health.clone()));
+        tasks.spawn(keeper::ping(driver.clone(), endpoint.clone(), health.clone()));
         tasks.spawn_on(losses::watch(driver.clone(), endpoint.clone(), health.clone()), others);
         tasks.spawn_on(keeper::probe(driver.clone(), health.clone()), others);
         if let Some(file) = config.token_file.clone() {
@@ -283,7 +284,8 @@ impl Server {
         tasks.spawn_on(sweep::sweep(driver.clone(), log, config.audit_retention), others);
         tasks.spawn_on(strangers::trim(driver.clone()), others);
         tasks.spawn_on(keeper::revoked(driver.clone()), others);
-        tasks.spawn_on(keeper::deposit(endpoint.clone()), others);
+        tasks.spawn_on(keeper::deposit(endpoint.clone(), driver.clone()), others);
+        tasks.spawn_on(dropped::warn_regularly(endpoint.clone()), others);
         tasks.spawn_on(keeper::flush(endpoint.clone()), others);
         tasks.spawn_on(keeper::namespaces(endpoint.clone(), driver.clone()), others);
         let plane = |admin: &AdminConfig| {

@@ -19,6 +19,7 @@ use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Operation, Reply, Verdict};
 
+use crate::dropped::Dropped;
 use crate::{Applied, Driver, Incident, StoreError};
 use known::Known;
 use priced::Priced;
@@ -34,6 +35,9 @@ pub use raises::{Raise, Raises};
 /// How often first executions are written to the store. With windows of a few seconds, one may
 /// count in the next slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The most deposits in one request to the store. Retries wait while it writes them.
+const DEPOSITS_AT_ONCE: usize = 100;
 
 /// From this round trip on, in µs, other operations would notice that they wait for a retry.
 const FAR_US: u64 = 10_000;
@@ -109,8 +113,21 @@ impl Budgets {
             let posting = Posting { limits, firsts, entry: Entry::Deposit };
             (id, posting)
         };
-        let posted = self.driver.post(pending.into_iter().map(deposit).collect()).await;
-        posted.into_iter().try_for_each(|posted| posted.map(drop))
+        let deposits: Vec<_> = pending.into_iter().map(deposit).collect();
+        let mut result = Ok(());
+        for chunk in deposits.chunks(DEPOSITS_AT_ONCE) {
+            let posted = self.driver.post(chunk.to_vec()).await;
+            let is_store_away = posted.iter().all(Result::is_err);
+            result = result.and(posted.into_iter().try_for_each(|posted| posted.map(drop)));
+            if is_store_away {
+                break;
+            }
+        }
+        result
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.known.dropped.named("budget_list")
     }
 
     /// Tells the store which budgets are in use, and learns which are raised.

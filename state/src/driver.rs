@@ -43,10 +43,11 @@ use latchkey_core::link::WRITE_LIVES_US;
 use latchkey_core::operation::Reply;
 use latchkey_core::time::StoreTime;
 
+use crate::dropped::Dropped;
 use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
 
 pub use clocks::{Moment, SILENCE_US};
-pub use entries::Text;
+pub use entries::{ListedText, Text};
 pub use expiries::Expiry;
 pub use index::Indexed;
 pub use open_keys::{OpenRecords, ReadLimits};
@@ -154,10 +155,12 @@ impl Driver {
     /// If no part of the store answers.
     pub async fn ping(&self) -> Result<StoreTime, StoreError> {
         let names: Vec<_> = (0..Name::SHARDS).map(Name::first_in).collect();
-        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let questions = names.iter().map(|name| self.ping_question(*name)).collect();
         let mut earliest = Err(busy());
         let began = self.clocks.ours.now();
-        for (name, answer) in names.iter().zip(self.store.swap(Collection::Records, checks).await) {
+        for (name, answer) in
+            names.iter().zip(self.store.swap(Collection::Records, questions).await)
+        {
             let now = answer.map(|answer| self.clocks.heard(name, answer.now).now);
             earliest = match (earliest, now) {
                 (Ok(earliest), Ok(now)) => Ok(now.min(earliest)),
@@ -166,6 +169,31 @@ impl Driver {
             };
         }
         earliest.inspect(|_| self.clocks.round_trip().observe(self.clocks.ours.now().since(began)))
+    }
+
+    /// A read. But a Postgres that waits for its standby still answers reads. So while the stamp cannot
+    /// be written, a ping takes the way of a write, and fails like one.
+    fn ping_question(&self, mut name: Name) -> Write {
+        if !self.stamps.is_failing() {
+            return Write::read(name, None);
+        }
+        // Postgres is slow for a name that has many dead rows.
+        fastrand::fill(&mut name.0[1..]);
+        Write::check(name, None)
+    }
+
+    /// What the driver's buffers have dropped instead of writing it.
+    pub(crate) fn buffer_drops(&self) -> [Dropped; 3] {
+        [
+            self.index.dropped.named("search_index"),
+            self.label_notes.dropped.named("label_results"),
+            self.leftovers.overflow(),
+        ]
+    }
+
+    /// How many parts of the store can fail on their own.
+    pub(crate) fn parts(&self) -> usize {
+        self.store.parts()
     }
 
     /// How long a ping takes, in µs.

@@ -30,6 +30,7 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::budgets::Budgets;
+use crate::dropped::Dropped;
 use crate::observations::Observations;
 use crate::refusals::Refusals;
 use crate::statistics::Statistics;
@@ -39,6 +40,7 @@ mod batch;
 mod body;
 mod caller;
 mod gateways;
+mod last_ping;
 mod meters;
 mod problem;
 mod refusal;
@@ -56,6 +58,7 @@ pub use problem::problem;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
 use batch::Batch;
+use last_ping::LastPing;
 use refusal::Refusal;
 use tokens::Access;
 
@@ -106,9 +109,10 @@ struct Inner {
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
-    /// Whether statistics are kept.
+    /// Whether statistics are stored. Metrics do not depend on it.
     notes: bool,
     bodies: BodyReader,
+    last_ping: LastPing,
     /// Each change ends the open streams. True also ends later ones.
     going_away: watch::Sender<bool>,
 }
@@ -135,6 +139,7 @@ impl Endpoint {
             statistics: Statistics::default(),
             notes,
             bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
+            last_ping: LastPing::default(),
             going_away: watch::Sender::new(false),
         }))
     }
@@ -213,6 +218,16 @@ impl Endpoint {
             budgets.exchange(),
         );
         <[_; 7]>::from(flushed).into_iter().collect()
+    }
+
+    /// What each buffer has dropped instead of writing it.
+    #[must_use]
+    pub fn dropped(&self) -> Vec<Dropped> {
+        let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
+        let mut dropped = statistics.rejections().dropped().to_vec();
+        dropped.extend([statistics.dropped(), observations.dropped(), budgets.dropped()]);
+        dropped.extend(driver.buffer_drops());
+        dropped
     }
 
     fn tokens(&self) -> Tokens {
@@ -300,11 +315,18 @@ impl Endpoint {
         if let Some(gateway) = gateway {
             self.0.gateways.note(gateway, Instant::now());
         }
-        let (pending, operations) = batch.split(self.0.notes);
-        let started = Instant::now();
-        let applied = timeout(STORE_TIMEOUT, self.0.budgets.apply(operations)).await;
-        let took = started.elapsed();
-        self.0.meters.store_took(took);
+        self.refuse_while_store_is_lost().await?;
+        let (pending, operations) = batch.split();
+        let heartbeat = operations.is_empty().then(|| self.heartbeat_from_last_ping()).flatten();
+        let (applied, took) = if let Some(heartbeat) = heartbeat {
+            (Ok(Ok(heartbeat)), Duration::ZERO)
+        } else {
+            let started = Instant::now();
+            let applied = timeout(STORE_TIMEOUT, self.0.budgets.apply(operations)).await;
+            let took = started.elapsed();
+            self.0.meters.store_took(took);
+            (applied, took)
+        };
         match applied {
             Ok(Ok(mut applied)) => {
                 let now = applied.now;
@@ -318,10 +340,17 @@ impl Endpoint {
                         unguarded,
                     );
                     self.0.statistics.note_incidents(now, &incidents);
+                } else {
+                    self.0.statistics.count_for_metrics(&notes, &incidents);
                 }
                 Ok(reply)
             }
-            Ok(Err(error)) => Err(Refusal::Unavailable(error.to_string())),
+            Ok(Err(error)) => {
+                if matches!(error, StoreError::Unavailable(_)) {
+                    self.note_failed_batch(&error.to_string());
+                }
+                Err(Refusal::Unavailable(error.to_string()))
+            }
             Err(_) => {
                 Err(Refusal::Unavailable(format!("no answer within {} s", STORE_TIMEOUT.as_secs())))
             }

@@ -12,6 +12,7 @@ mod allowances;
 pub mod budgets;
 pub mod clock;
 pub mod driver;
+pub mod dropped;
 pub mod endpoint;
 #[cfg(feature = "faulty")]
 pub mod faulty;

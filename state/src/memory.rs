@@ -57,7 +57,7 @@ impl Inner {
             return Swapped::Changed(present.cloned());
         }
         match change {
-            Change::Nothing => {}
+            Change::Nothing | Change::Read => {}
             Change::Put(value, kept) => drop(self.entries.insert(name, (value, kept))),
             Change::Delete => drop(self.entries.remove(&name)),
         }

@@ -20,6 +20,7 @@ pub use list::{LISTED_MAX, Listed, What};
 
 use crate::allowances::{Allowances, Share};
 use crate::driver::Text;
+use crate::dropped::Dropped;
 use crate::pending::Pending;
 use crate::statistics::{Statistic, Statistics, seconds};
 use crate::{Collection, Driver, Kept, Name, StoreError};
@@ -48,6 +49,10 @@ impl Observations {
     /// If the store cannot be reached.
     pub async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
         Ok(self.findings.read(driver, &[]).await?.list())
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.0.dropped("observations")
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {

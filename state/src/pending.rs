@@ -1,7 +1,8 @@
 //! Evidence that servers gather in memory, and add to shared entries in the background.
 //!
 //! No request waits for the store, and a restart deletes nothing. A crash loses what has not waited long
-//! enough to be written.
+//! enough to be written. A write whose answer is lost is repeated, and then counts twice. So the numbers
+//! are approximate.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,9 +13,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::driver::Text;
+use crate::dropped::{DropCounter, Dropped};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// The most entries of one kind that wait for the store. Further ones are not counted.
+/// The most entries of one kind that wait for the store. Further ones are dropped.
 const UNWRITTEN_MAX: usize = 20_000;
 
 /// The most that one flush writes. The others go on adding up.
@@ -43,6 +45,7 @@ pub(crate) struct Pending<T> {
     unwritten: Mutex<BTreeMap<Vec<u8>, (StoreTime, T)>>,
     /// Readers must not look while evidence is on its way.
     turn: tokio::sync::Mutex<()>,
+    dropped: DropCounter,
 }
 
 impl<T: Evidence> Pending<T> {
@@ -52,7 +55,14 @@ impl<T: Evidence> Pending<T> {
             change(known);
         } else if unwritten.len() < UNWRITTEN_MAX {
             change(&mut unwritten.entry(subject.to_vec()).or_insert((now, T::default())).1);
+        } else {
+            self.dropped.count_one();
         }
+    }
+
+    /// The additions that found no room, or an unreadable entry in the store.
+    pub(crate) fn dropped(&self, buffer: &'static str) -> Dropped {
+        self.dropped.named(buffer)
     }
 
     /// Writes what has waited longest, and with `is_last` also what is not due. After an error, the next
@@ -71,12 +81,14 @@ impl<T: Evidence> Pending<T> {
             });
             let mut result = Ok(());
             for (written, (subject, (since, earlier))) in written.await.into_iter().zip(&due) {
-                if let Err(error @ StoreError::Unavailable(_)) = written {
+                if let Err(error @ StoreError::Unavailable(_)) = written.clone() {
                     self.add(subject, *since, |later| {
                         let later_ones = std::mem::replace(later, earlier.clone());
                         later.merge(&later_ones, *since);
                     });
                     result = Err(error);
+                } else if written.is_err() {
+                    self.dropped.count_one();
                 }
             }
             if !is_last || result.is_err() || due.len() < WRITTEN_AT_ONCE {

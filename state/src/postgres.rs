@@ -4,8 +4,12 @@ mod batch;
 mod connection;
 mod connections;
 mod error;
+mod old_snapshots;
 mod pool;
 mod primary;
+mod reads;
+mod request;
+mod scans;
 mod schema;
 mod settings;
 
@@ -16,8 +20,11 @@ use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use self::batch::Batch;
-use self::connections::{Connections, parameter};
+use self::connections::Connections;
+use self::old_snapshots::OldSnapshots;
 use self::pool::Weight;
+use self::request::{Statement, parameter};
+use self::scans::{Scan, Scans};
 use self::settings::Settings;
 use crate::link::TimeLimit;
 use crate::store::KEPT_LONGER_US;
@@ -31,6 +38,8 @@ use crate::{
 pub struct PostgresStore {
     connections: Connections,
     schema: String,
+    scans: Scans,
+    old_snapshots: OldSnapshots,
 }
 
 impl PostgresStore {
@@ -42,7 +51,18 @@ impl PostgresStore {
         let settings = Settings::read(url)?;
         let schema = settings.schema.clone();
         let connections = Connections::open(settings).await?;
-        Ok(Self { connections, schema })
+        let (scans, old_snapshots) = (Scans::default(), OldSnapshots::default());
+        Ok(Self { connections, schema, scans, old_snapshots })
+    }
+
+    async fn read(
+        &self,
+        collection: Collection,
+        reads: &[Write],
+    ) -> Result<Vec<SwapResult>, StoreError> {
+        let lock_timeout = self.connections.lock_timeout();
+        let script = reads::script(&self.schema, lock_timeout, collection, reads);
+        reads::answers(reads, &self.connections.send(script, Weight::Swap).await?)
     }
 }
 
@@ -57,6 +77,12 @@ impl Store for PostgresStore {
         if count == 0 {
             return Vec::new();
         }
+        if writes.iter().all(Write::only_reads) {
+            return match self.read(collection, &writes).await {
+                Ok(answers) => answers.into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(error); count],
+            };
+        }
         let call = format!(
             "CALL {}.swap('{}ms', $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, '{{}}', '{{}}')",
             self.schema,
@@ -64,7 +90,7 @@ impl Store for PostgresStore {
         );
         let weight = if writes.iter().any(Write::is_large) { Weight::Large } else { Weight::Swap };
         let (batch, parameters) = Batch::new(collection, writes);
-        match self.connections.send(call, parameters, weight).await {
+        match self.connections.send(Statement { text: call, parameters }, weight).await {
             Ok(rows) => batch.answers(&rows[0]),
             Err(error) => vec![Err(error); count],
         }
@@ -79,12 +105,15 @@ impl Store for PostgresStore {
         let list = format!("SELECT name, version, value FROM {}.list($1, $2, $3)", self.schema);
         // The empty name is before all others.
         let after = after.map_or_else(Vec::new, |name| name.0.to_vec());
-        let parameters = vec![
-            parameter(collection as i16, Type::INT2),
-            parameter(after, Type::BYTEA),
-            parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
-        ];
-        self.connections.query(list, parameters).await?.iter().map(named).collect()
+        let statement = || Statement {
+            text: list.clone(),
+            parameters: vec![
+                parameter(collection as i16, Type::INT2),
+                parameter(after.clone(), Type::BYTEA),
+                parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
+            ],
+        };
+        self.scan_rows(Scan::List(collection), statement).await?.iter().map(named).collect()
     }
 
     fn time_limit(&self) -> Option<&TimeLimit> {
@@ -113,7 +142,8 @@ impl Store for PostgresStore {
     async fn counts(&self) -> Result<Counts, StoreError> {
         let select = format!("SELECT split_part(counter, '#', 1), n FROM {}.counts", self.schema);
         let mut counts = Counts::default();
-        for row in self.connections.query(select, Vec::new()).await? {
+        let statement = || Statement { text: select.clone(), parameters: Vec::new() };
+        for row in self.scan_rows(Scan::Counts, statement).await? {
             let name: &str = row.get(0);
             if let Some(counter) = Counter::ALL.into_iter().find(|it| it.name() == name) {
                 counts.add(counter, row.get::<_, i64>(1).cast_unsigned());
@@ -127,15 +157,25 @@ impl Store for PostgresStore {
         // Several servers do this at once: each takes other entries.
         let delete = format!(
             "DELETE FROM {schema}.entries WHERE ctid = ANY (ARRAY(
-                 SELECT ctid FROM {schema}.entries WHERE until < (SELECT {schema}.clock() - $1)
+                 SELECT ctid FROM {schema}.entries
+                 WHERE until >= (SELECT $3) AND until < (SELECT {schema}.clock() - $1)
                  ORDER BY until LIMIT $2 FOR UPDATE SKIP LOCKED
-             )) RETURNING 1"
+             )) RETURNING until"
         );
-        let parameters = vec![
-            parameter(KEPT_LONGER_US.cast_signed(), Type::INT8),
-            parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
-        ];
-        Ok(self.connections.query(delete, parameters).await?.len())
+        let start_us = self.scans.expiry_start_us();
+        let statement = || Statement {
+            text: delete.clone(),
+            parameters: vec![
+                parameter(KEPT_LONGER_US.cast_signed(), Type::INT8),
+                parameter(i64::try_from(limit).unwrap_or(i64::MAX), Type::INT8),
+                parameter(start_us, Type::INT8),
+            ],
+        };
+        let deleted = self.scan_rows(Scan::Expiry, statement).await?;
+        if let Some(last_end_us) = deleted.iter().map(|row| row.get::<_, i64>(0)).max() {
+            self.scans.note_expired_until(last_end_us);
+        }
+        Ok(deleted.len())
     }
 
     async fn space(&self) -> Result<Space, StoreError> {

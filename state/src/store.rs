@@ -7,7 +7,7 @@
 //!    all.
 //! 2. Answers to a swap are current, never from a replica or an older snapshot.
 //! 3. A write cannot appear after its `void_after`, by the store's own clock. A swap waits for writes
-//!    in progress on the same name.
+//!    in progress on the same name, except with [`Change::Read`].
 //! 4. Nothing is sent twice. A request that was sent before a failover never runs after it.
 //! 5. Only entries with an end are dropped, at the earliest [`KEPT_LONGER_US`] after it.
 //! 6. The clock runs at normal speed.
@@ -255,6 +255,9 @@ pub struct Write {
 pub enum Change {
     /// Nothing. The write only compares.
     Nothing,
+    /// Like [`Self::Nothing`], but the store need not wait for writes in progress. The answer has every
+    /// write that was acknowledged. It does not prove that a write without an answer has failed.
+    Read,
     /// It gets this value.
     Put(Value, Kept),
     /// It is deleted.
@@ -449,7 +452,21 @@ impl Write {
         matches!(&self.change, Change::Put(value, _) if value.bytes.len() > LARGE_BYTES)
     }
 
-    /// Compares and changes nothing: a way to read.
+    /// Whether it has no effect, and no deadline.
+    pub(crate) fn only_reads(&self) -> bool {
+        matches!(self.change, Change::Read)
+            && self.counts == Counts::default()
+            && self.void_after == StoreTime(u64::MAX)
+    }
+
+    /// Reads an entry, unless it has the `known` version. No store writes anything for this.
+    #[must_use]
+    pub fn read(name: Name, known: Option<Version>) -> Self {
+        Self { change: Change::Read, ..Self::check(name, known) }
+    }
+
+    /// Waits for writes in progress, compares, and changes nothing. If the entry is missing, that costs
+    /// Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
     #[must_use]
     pub fn check(name: Name, expected: Option<Version>) -> Self {
         let (void_after, counts) = (StoreTime(u64::MAX), Counts::default());

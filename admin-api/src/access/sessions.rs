@@ -151,9 +151,11 @@ impl Sessions {
     pub(super) async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
         let (mut open, mut after) = (Vec::new(), None);
         loop {
-            let page = driver.texts(Collection::Sessions, after, PAGE).await?;
-            after = page.get(PAGE - 1).map(|(name, _)| *name);
-            for (name, text) in page {
+            let page = driver.listed_texts(Collection::Sessions, after, PAGE).await?;
+            after = page.get(PAGE - 1).map(|entry| entry.name);
+            for entry in page {
+                // A newer server may have written an unreadable session, and ends it.
+                let (name, Ok(text)) = (entry.name, entry.text) else { continue };
                 match Session::read(&text, &name, &Signer::default()) {
                     Some(it) if it.is_open(driver.moment().now) => {
                         let Session { proof, used_at_us, address, .. } = it;

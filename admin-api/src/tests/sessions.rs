@@ -17,7 +17,7 @@ use super::world::{Response, SECOND_US, World, defaults};
 use crate::access::tokens::create;
 use crate::{AdminPlane, AdminSettings, Peer, Signer, remove_token, token_texts};
 use latchkey_state::faulty::{Fault, Faulty};
-use latchkey_state::{Collection, Kept, Name};
+use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 fn plain(method: &str, path: &str) -> axum::http::request::Builder {
     Request::builder().method(method).uri(path).header("host", "127.0.0.1:7072")
@@ -72,6 +72,17 @@ async fn an_operator_lists_sessions_and_ends_one_on_all_servers() {
     sign_in(&world, &world.viewer).await;
     let stored = world.driver.texts(latchkey_state::Collection::Sessions, None, 9).await.unwrap();
     assert_eq!(stored.len(), 1, "the idle one is deleted");
+}
+
+#[tokio::test]
+async fn a_session_of_a_newer_server_is_not_deleted() {
+    let world = World::start().await;
+    let change = Change::Put(Value::new(b"\x02{}".to_vec()), Kept::Listed);
+    let newer = Write { change, ..Write::check(Name([7; 32]), None) };
+    world.store.swap(Collection::Sessions, vec![newer]).await;
+    assert_eq!(sign_in(&world, &world.viewer).await.status, 200);
+    assert_eq!(world.get("/sessions").await["sessions"].as_array().unwrap().len(), 1);
+    assert_eq!(world.store.list(Collection::Sessions, None, 9).await.unwrap().len(), 2);
 }
 
 #[tokio::test]

@@ -24,8 +24,12 @@ const PING_MARGIN: Duration = Duration::from_millis(100);
 /// How many different reasons for one outage are logged.
 const REASONS_MAX: usize = 5;
 
-/// Pings the store and updates `health`.
-pub(super) async fn ping(driver: Arc<Driver>, health: Arc<StoreHealth>) {
+/// Deposits wait this many times as long as the store has worked on the last ones, up to a limit.
+const DEPOSIT_PAUSE_FACTOR: u32 = 10;
+const DEPOSIT_PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// Pings the store and updates `endpoint` and `health`.
+pub(super) async fn ping(driver: Arc<Driver>, endpoint: Endpoint, health: Arc<StoreHealth>) {
     let (mut due, mut reasons, mut answered) =
         (every(PING_INTERVAL), BTreeSet::new(), Instant::now());
     loop {
@@ -36,11 +40,11 @@ pub(super) async fn ping(driver: Arc<Driver>, health: Arc<StoreHealth>) {
             .clamp(PING_INTERVAL, READY);
         let began = Instant::now();
         let pinged = match timeout(limit, driver.ping()).await {
-            Ok(pinged) => {
-                pinged.map(|_| answered = Instant::now()).map_err(|error| error.to_string())
-            }
+            Ok(pinged) => pinged.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no answer within {} ms", limit.as_millis())),
         };
+        endpoint.note_ping(pinged.clone());
+        let pinged = pinged.map(|_| answered = Instant::now());
         // Gateways repeat their calls, so a few late packets cost no request.
         let is_only_late = began.elapsed() > limit / 2 && answered.elapsed() < READY;
         let why = pinged.clone().err().filter(|_| !is_only_late).unwrap_or_default();
@@ -85,11 +89,18 @@ pub(super) async fn probe(driver: Arc<Driver>, health: Arc<StoreHealth>) {
 }
 
 /// Writes the numbers of first executions to the store. Lost numbers make budgets smaller for a while.
-pub(super) async fn deposit(endpoint: Endpoint) {
+pub(super) async fn deposit(endpoint: Endpoint, driver: Arc<Driver>) {
     let mut due = every(DEPOSIT_INTERVAL);
     loop {
         due.tick().await;
-        report(endpoint.budgets().flush().await);
+        let began = Instant::now();
+        let flushed = endpoint.budgets().flush().await;
+        // While an old snapshot is open, Postgres keeps every version of an account, and each write
+        // makes the next one slower. Fewer, larger deposits leave its time to claims.
+        let on_the_way = 2 * Duration::from_micros(driver.round_trip_us());
+        let work = began.elapsed().saturating_sub(on_the_way);
+        report(flushed);
+        sleep((work * DEPOSIT_PAUSE_FACTOR).min(DEPOSIT_PAUSE_MAX)).await;
     }
 }
 

@@ -107,6 +107,12 @@ const DROPPED_KEYS: Family = Family(
     "Keys that this server dropped at `stranger_keys_max`, by rule and kind: `refused`, `failed` or `held`.",
 );
 
+const BUFFER_DROPS: Family = Family(
+    "latchkey_buffer_dropped_total",
+    "counter",
+    "What this server gathered for reports and searches, and dropped instead of storing it, by buffer.",
+);
+
 const REFUSED_EVENTS: Family = Family(
     "latchkey_refused_events_total",
     "counter",
@@ -231,6 +237,10 @@ impl Metrics {
         for dropped in self.driver.dropped_stranger_keys() {
             let labels = [("rule", dropped.rule.as_str()), ("kind", dropped.leftover.name())];
             text.sample(&DROPPED_KEYS, &labels, dropped.count);
+        }
+        text.family(&BUFFER_DROPS);
+        for dropped in self.endpoint.dropped() {
+            text.sample(&BUFFER_DROPS, &[("buffer", dropped.buffer)], dropped.count);
         }
     }
 }

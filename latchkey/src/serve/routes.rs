@@ -46,10 +46,12 @@ async fn ready(
     }
     match ready {
         Ok(()) => "the store answers\n".into_response(),
-        Err(why) => problem(
-            StatusCode::SERVICE_UNAVAILABLE,
-            &format!("Not ready: {}.", why.trim_end_matches('.')),
-        ),
+        Err(why) => {
+            let detail = format!("Not ready: {}.", why.trim_end_matches('.'));
+            // Behind one address for all servers, Envoy's next check can then reach another server.
+            ([("connection", "close")], problem(StatusCode::SERVICE_UNAVAILABLE, &detail))
+                .into_response()
+        }
     }
 }
 

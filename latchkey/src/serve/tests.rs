@@ -75,7 +75,8 @@ async fn event_streams_are_not_compressed() {
 async fn the_store_is_asked_every_interval_also_after_failures() {
     let (store, driver) = start().await;
     let health = Arc::new(StoreHealth::up());
-    let task = tokio::spawn(keeper::ping(driver, health.clone()));
+    let endpoint = Endpoint::new(driver.clone(), Tokens::default());
+    let task = tokio::spawn(keeper::ping(driver, endpoint, health.clone()));
     tokio::time::sleep(PING_INTERVAL * 3 + PING_INTERVAL / 2).await;
     assert_eq!(store.swaps.load(Ordering::SeqCst), 4, "at once, and after each interval");
     store.fail(0, usize::MAX);

@@ -4,7 +4,8 @@ use latchkey_core::classify::{Origin, Route, origin};
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{
-    Message, RawReply, encode_operation, read_reply, read_result, state_v1 as wire,
+    Message, NOT_APPLIED_HEADER, RawReply, encode_operation, read_reply, read_result,
+    state_v1 as wire,
 };
 
 use super::execution::{Need, Op, Stage};
@@ -21,11 +22,18 @@ const OPERATIONS_MAX: usize = 256;
 /// largest kind it stays below the server's cap of 4 MiB.
 const BATCH_BYTES_MAX: usize = 900_000;
 
+/// The longest pause after [`Lost::Refused`] while a client waits, in µs. By default that allows about
+/// 15 tries, and costs servers 10 connections a second for each worker if all have lost their store.
+const REFUSED_PAUSE_MAX_US: u64 = 100_000;
+
 /// What is known of a call whose operations were not answered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Lost {
     /// It did not reach the state: a copy may go out at once.
     NeverSent,
+    /// A server without a store has refused it: a copy may go out at once. A proxy on the way may have
+    /// retried the call, so an earlier copy can have reached another server.
+    Refused,
     /// It came too late. The network may have delivered it twice, and the first copy in time.
     Void,
     /// It may have reached the state, or may still reach it.
@@ -167,7 +175,7 @@ impl Engine {
                 self.warn(now_us, &format!("a call to the state failed: {why}"), out);
                 // It is tried again in halves; one that was alone stays alone.
                 let (first, second) = match lost {
-                    Lost::NeverSent | Lost::Void => (None, None),
+                    Lost::NeverSent | Lost::Refused | Lost::Void => (None, None),
                     Lost::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
                 };
                 let half = batch.executions.len() / 2;
@@ -198,7 +206,11 @@ impl Engine {
         execution.tries = execution.tries.saturating_add(1);
         let paused_us = now_us.saturating_add(execution.pause_us());
         let until_us = match lost {
-            Lost::NeverSent | Lost::Void => paused_us,
+            // Each copy may meet another server, and a client that waits has little time.
+            Lost::Refused if execution.stream.is_some() => {
+                paused_us.min(now_us.saturating_add(REFUSED_PAUSE_MAX_US))
+            }
+            Lost::NeverSent | Lost::Refused | Lost::Void => paused_us,
             Lost::Unknown => paused_us.max(execution.void_us),
         };
         execution.op = Op::Waiting { until_us, group };
@@ -241,7 +253,9 @@ fn read(answer: CallResult) -> Result<RawReply, (Lost, String)> {
             "status 504, no answer within `state.timeout_ms`. Long or slow links need more"
                 .to_owned(),
         )),
-        CallResult::Ended { status: Some(status), body, .. } => {
+        CallResult::Ended { status: Some(status), headers, body } => {
+            let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
+            let lost = if is_not_applied { Lost::Refused } else { lost };
             Err((lost, format!("status {status}{}", reason(&body).unwrap_or_default())))
         }
         CallResult::Ended { status: None, .. } => Err((lost, "no answer".to_owned())),

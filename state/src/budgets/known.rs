@@ -7,7 +7,8 @@ use latchkey_core::budget::{AccountId, Limits};
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::driver::Text;
+use crate::driver::{ListedText, Text};
+use crate::dropped::DropCounter;
 use crate::statistics::Width;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
@@ -28,6 +29,8 @@ const CHUNK: usize = 200;
 pub(super) struct Known {
     written: Mutex<BTreeMap<AccountId, (Limits, StoreTime)>>,
     unwritten: Mutex<BTreeMap<AccountId, Limits>>,
+    /// Uses of budgets for which the list had no room.
+    pub(super) dropped: DropCounter,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -58,6 +61,8 @@ impl Known {
             if written.get(id).map_or(has_room, |it| !is_current(it)) {
                 written.insert(id.clone(), (limits, now));
                 unwritten.insert(id.clone(), limits);
+            } else if !written.contains_key(id) {
+                self.dropped.count_one();
             }
         }
     }
@@ -108,8 +113,8 @@ impl Known {
 pub async fn sweep(driver: &Driver) -> Result<(), StoreError> {
     let after = Name(std::array::from_fn(|_| fastrand::u8(..)));
     let after = Some(after).filter(|_| fastrand::u8(..) > 15);
-    for (name, text) in driver.texts(Collection::Budgets, after, CHUNK).await? {
-        if read(&text, driver.moment().now).is_none() {
+    for ListedText { name, text } in driver.listed_texts(Collection::Budgets, after, CHUNK).await? {
+        if text.is_ok_and(|text| read(&text, driver.moment().now).is_none()) {
             driver.delete(Collection::Budgets, name).await?;
         }
     }

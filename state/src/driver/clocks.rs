@@ -92,6 +92,14 @@ impl Clocks {
         moment
     }
 
+    /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an outage too.
+    pub(super) fn note_failing_writes(&self, name: &Name) {
+        let ours = self.ours.now();
+        let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shard = &mut shards[name.shard()];
+        shard.last.resumed_at = shard.estimate(ours).now;
+    }
+
     /// What the clock of `name`'s shard should read now.
     pub(super) fn estimate(&self, name: &Name) -> Moment {
         let ours = self.ours.now();

@@ -62,7 +62,7 @@ impl Driver {
     ) -> Vec<Result<T, StoreError>> {
         let mut turns = Vec::new();
         for (at, name) in names.iter().enumerate() {
-            let mut turn = Turn { write: Write::check(*name, None), decided: None, ended: None };
+            let mut turn = Turn { write: Write::read(*name, None), decided: None, ended: None };
             let moment = self.clocks.estimate(name);
             if let Some(value) = known.get(name)
                 && let (Some(change), answer) = decide(at, read(value).ok(), moment)
@@ -147,7 +147,7 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn delete(&self, collection: Collection, name: Name) -> Result<bool, StoreError> {
-        let mut write = Write::check(name, None);
+        let mut write = Write::read(name, None);
         for _ in 0..ROUNDS_MAX {
             let existed = write.expected.is_some();
             match self.ask(collection, write).await? {
@@ -157,13 +157,35 @@ impl Driver {
                     write =
                         Write { expected: Some(value.version), ..Text::Delete.write(name, now) };
                 }
-                (_, Swapped::Void) => write = Write::check(name, None),
+                (_, Swapped::Void) => write = Write::read(name, None),
             }
         }
         Err(busy())
     }
 
-    /// Up to `limit` listed texts after `after`, by name. Unreadable ones are in the log.
+    /// Up to `limit` listed entries after `after`, by name.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn listed_texts(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<ListedText>, StoreError> {
+        let mut texts = Vec::new();
+        for (name, value) in self.store.list(collection, after, limit).await? {
+            let text = read(&value).map(str::to_owned);
+            if let Err(error) = &text {
+                tracing::error!(collection = collection.name(), ?name, %error, "unreadable entry");
+            }
+            texts.push(ListedText { name, text });
+        }
+        Ok(texts)
+    }
+
+    /// Like [`Self::listed_texts`], but an unreadable entry has an empty text. Never delete or replace an
+    /// entry because of what this returns: a newer server may need it.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -173,16 +195,18 @@ impl Driver {
         after: Option<Name>,
         limit: usize,
     ) -> Result<Vec<(Name, String)>, StoreError> {
-        let listed = self.store.list(collection, after, limit).await?;
-        let text = |(name, value): (Name, Value)| match read(&value) {
-            Ok(text) => (name, text.to_owned()),
-            Err(error) => {
-                tracing::error!(collection = collection.name(), ?name, %error, "unreadable entry");
-                (name, String::new())
-            }
-        };
-        Ok(listed.into_iter().map(text).collect())
+        let listed = self.listed_texts(collection, after, limit).await?;
+        Ok(listed.into_iter().map(|entry| (entry.name, entry.text.unwrap_or_default())).collect())
     }
+}
+
+/// An entry in a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedText {
+    /// Its name.
+    pub name: Name,
+    /// Its text, or why this version cannot read it.
+    pub text: Result<String, StoreError>,
 }
 
 /// One of several entries that change at once.
@@ -211,7 +235,7 @@ impl<T> Turn<T> {
             (Swapped::Done, None) => None,
             (Swapped::Changed(present), _) => present,
             (Swapped::Void, _) => {
-                self.write = Write::check(name, None);
+                self.write = Write::read(name, None);
                 return Ok(());
             }
         };

@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::successes::IndexedSuccess;
 use super::{Driver, Text};
+use crate::dropped::DropCounter;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// The start of a name's digest, and an identity. A digest, because a key opens its response.
@@ -54,6 +55,7 @@ pub(super) struct Index {
     /// How many fresh entries this server has written since it sorted them.
     fresh: tokio::sync::Mutex<usize>,
     replayed: Mutex<Replayed>,
+    pub(super) dropped: DropCounter,
 }
 
 /// The keys that this server has indexed on their replay, each by its first name.
@@ -117,6 +119,8 @@ impl Index {
         let mut unwritten = self.lock();
         if unwritten.len() < UNWRITTEN_MAX {
             unwritten.extend(names);
+        } else {
+            self.dropped.count_one();
         }
     }
 
@@ -186,7 +190,9 @@ impl Driver {
             self.index.lock().drain(..chunk.len());
         }
         while *fresh >= SORTED_AT_ONCE {
-            let entries = self.page(name(FRESH, StoreTime(0), 0), SORTED_AT_ONCE).await?;
+            let mut entries = self.page(name(FRESH, StoreTime(0), 0), SORTED_AT_ONCE).await?;
+            // A newer server sorts the entries that have its format.
+            entries.retain(|(_, value)| value.bytes.starts_with(&[FORMAT]));
             let all = entries.iter().flat_map(|(name, value)| {
                 items(value).iter().map(move |item| (until(name), *item))
             });

@@ -13,6 +13,7 @@ use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
 
 use super::{Driver, ROUNDS_MAX, Text, busy};
+use crate::dropped::DropCounter;
 use crate::{Collection, Kept, Name, StoreError};
 
 /// The most notes that wait for the store.
@@ -49,19 +50,24 @@ pub(super) struct DroppedKey {
 
 /// The notes that no request waits for.
 #[derive(Debug, Default)]
-pub(super) struct UnwrittenNotes(Mutex<Vec<LabelNote>>);
+pub(super) struct UnwrittenNotes {
+    notes: Mutex<Vec<LabelNote>>,
+    pub(super) dropped: DropCounter,
+}
 
 impl UnwrittenNotes {
     pub(super) fn add(&self, note: LabelNote) {
         let mut notes = self.lock();
         if notes.len() < UNWRITTEN_MAX {
             notes.push(note);
+        } else {
+            self.dropped.count_one();
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<LabelNote>> {
         // Notes are independent, so a poisoned lock is safe to use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

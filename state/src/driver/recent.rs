@@ -89,7 +89,8 @@ impl Written {
     }
 
     fn check(&self) -> Write {
-        Write::check(self.name, Some(self.version))
+        // The store has acknowledged the write, so no write in progress matters.
+        Write::read(self.name, Some(self.version))
     }
 
     /// What the answer to [`Self::check`] says, with the record if it has changed.

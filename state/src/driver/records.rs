@@ -242,7 +242,7 @@ impl Driver {
     /// If the store cannot be reached, or the record is unreadable.
     pub async fn get(&self, identity: Identity) -> Result<Option<Record>, StoreError> {
         let name = Name(identity.0);
-        let (moment, result) = self.ask(Collection::Records, Write::check(name, None)).await?;
+        let (moment, result) = self.ask(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
         let record = read(&name, &value)?.record();
         Ok(record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)))

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use latchkey_core::stamp::{Cause, Loss, Sighting, Stamp};
 use latchkey_core::time::StoreTime;
 
-use super::{Driver, Moment, Text, entries};
+use super::{Driver, Moment, PING_INTERVAL, SILENCE_US, Text, entries};
 use crate::{Collection, Entry, Kept, Name, Store, StoreError};
 
 /// Why a store that is half filled is not used.
@@ -15,6 +15,10 @@ pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. 
 
 /// How many sightings of gateways wait for the next check. Others come again with their next call.
 const REPORTS_MAX: usize = 256;
+
+/// Writes that have failed for this long are an outage, in µs. A server can see another server's last
+/// write one interval late.
+const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 
 /// A gateway's sighting, and its namespace if it has rights for some only.
 type Report = (Sighting, Option<String>);
@@ -26,10 +30,18 @@ pub(super) struct Stamps(Mutex<Known>);
 struct Known {
     /// By part.
     last: BTreeMap<usize, Stamp>,
+    /// By part: when this server last saw a new time in the stamp, by its own clock.
+    advanced_at: BTreeMap<usize, StoreTime>,
+    /// Whether the last regular look could read or write no stamp.
+    is_failing: bool,
     reports: Vec<Report>,
 }
 
 impl Stamps {
+    pub(super) fn is_failing(&self) -> bool {
+        self.known().is_failing
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
         // Nothing panics while it is locked.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -45,19 +57,34 @@ impl Driver {
     /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
-        self.inspect(&parts, true)
-            .await
-            .into_iter()
-            .map(|it| it.map(drop))
-            .reduce(Result::or)
-            .unwrap_or(Ok(()))
+        let stamps = self.inspect(&parts, true).await;
+        let is_unavailable =
+            |part: &usize| matches!(stamps[*part], Err(StoreError::Unavailable(_)));
+        self.stamps.known().is_failing = parts.iter().all(is_unavailable);
+        for part in parts.into_iter().filter(is_unavailable) {
+            self.note_failed_stamp(part);
+        }
+        stamps.into_iter().map(|it| it.map(drop)).reduce(Result::or).unwrap_or(Ok(()))
+    }
+
+    /// Pings only read, so it is the stamp that shows an outage of writes.
+    fn note_failed_stamp(&self, part: usize) {
+        let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
+        if advanced_at.is_some_and(|at| self.clocks.ours.now().since(at) <= FAILING_WRITES_US) {
+            return;
+        }
+        for name in (0..Name::SHARDS).map(Name::first_in) {
+            if self.part(&name) == part {
+                self.clocks.note_failing_writes(&name);
+            }
+        }
     }
 
     /// Takes a gateway's sighting, and returns the one that it should remember. The gateway keeps
     /// its own until this server has compared it with the store.
     pub fn sighted(&self, seen: Option<Sighting>, only: Option<String>) -> Option<Sighting> {
         let mut known = self.stamps.known();
-        let Known { last, reports } = &mut *known;
+        let Known { last, reports, .. } = &mut *known;
         let stamp = last.get(&0);
         let is_checked = |it: &Report| {
             stamp.is_some_and(|stamp| reported(stamp, it).is_none_or(|loss| stamp.knows(&loss)))
@@ -185,9 +212,13 @@ impl Driver {
         if last.is_some_and(|last| last.at_us > stamp.at_us) {
             return;
         }
+        let has_advanced = last.is_none_or(|last| last.at_us < stamp.at_us);
         let until = |stamp: &Stamp| stamp.loss.as_ref().map(|loss| loss.until_us);
         self.recent.stamped(part, stamp.at_us, last.and_then(until) != until(stamp));
         known.last.insert(part, stamp.clone());
+        if has_advanced {
+            known.advanced_at.insert(part, self.clocks.ours.now());
+        }
     }
 }
 

@@ -26,6 +26,7 @@ use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
 
 use super::Driver;
 use crate::allowances::{Allowances, Share};
+use crate::dropped::{DropCounter, Dropped};
 use crate::statistics::{NO_RULE, RULES_MAX};
 use crate::store::KEPT_LONGER_US;
 use crate::{Name, StoreError, Version};
@@ -66,6 +67,8 @@ struct Notes {
     /// The queues that may be too long.
     due: BTreeSet<QueueId>,
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
+    /// Items that found no room in `unwritten`.
+    overflow: DropCounter,
 }
 
 impl Leftovers {
@@ -131,6 +134,10 @@ impl Leftovers {
         self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
     }
 
+    pub(super) fn overflow(&self) -> Dropped {
+        self.lock().overflow.named("stranger_queues")
+    }
+
     fn lock(&self) -> MutexGuard<'_, Notes> {
         // Notes are independent, so a poisoned lock is safe to use.
         self.notes.lock().unwrap_or_else(PoisonError::into_inner)
@@ -144,6 +151,8 @@ impl Notes {
             let batch = self.unwritten.entry(id).or_default();
             batch.items_max = items_max;
             batch.items.push(item);
+        } else {
+            self.overflow.count_one();
         }
     }
 

@@ -65,15 +65,12 @@ impl Batch {
         Err(refusal)
     }
 
-    /// The operations for the store, and what is kept meanwhile. Owners are only kept for
-    /// statistics.
-    pub(super) fn split(self, notes: bool) -> (Pending, Vec<Operation>) {
+    /// The operations for the store, and what is kept meanwhile.
+    pub(super) fn split(self) -> (Pending, Vec<Operation>) {
         let mut good = Vec::with_capacity(self.operations.len());
         let remember = |operation: Result<Operation, WireError>| {
             operation.map(|operation| {
-                let counted =
-                    if notes { CountedOperation::of(&operation) } else { CountedOperation::Other };
-                let what = (OperationKind::of(&operation), counted);
+                let what = (OperationKind::of(&operation), CountedOperation::of(&operation));
                 good.push(operation);
                 what
             })

@@ -1,8 +1,9 @@
 //! Why a whole batch is rejected.
 
-use axum::http::header::{RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use latchkey_core::wire::NOT_APPLIED_HEADER;
 
 use super::tokens::Denied;
 use super::{
@@ -33,6 +34,8 @@ pub(crate) enum Refusal {
     Undecodable(String),
     /// The store could not be asked, or did not answer.
     Unavailable(String),
+    /// This server has lost its store, and has not sent the batch there.
+    StoreLost(String),
 }
 
 // === impl Refusal ===
@@ -63,7 +66,7 @@ impl Refusal {
             | Self::TooMany
             | Self::BrokenOff
             | Self::Undecodable(_) => BatchResult::Invalid,
-            Self::TooSlow | Self::Unavailable(_) => BatchResult::Unavailable,
+            Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => BatchResult::Unavailable,
         }
     }
 
@@ -74,7 +77,9 @@ impl Refusal {
             Self::WrongMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::TooLarge | Self::TooMany => StatusCode::PAYLOAD_TOO_LARGE,
             Self::BrokenOff | Self::Undecodable(_) => StatusCode::BAD_REQUEST,
-            Self::TooSlow | Self::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
         }
     }
 
@@ -104,6 +109,7 @@ impl Refusal {
             Self::Unavailable(why) => {
                 format!("The result of the operations is unknown: {why}. Retry.")
             }
+            Self::StoreLost(why) => format!("Nothing was applied: {why}. Retry."),
         }
     }
 }
@@ -113,7 +119,7 @@ impl IntoResponse for Refusal {
         let mut response = problem(self.status(), &self.detail());
         let header = match self {
             Self::Unauthorised => Some((WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"))),
-            Self::TooSlow | Self::Unavailable(_) => {
+            Self::TooSlow | Self::Unavailable(_) | Self::StoreLost(_) => {
                 Some((RETRY_AFTER, HeaderValue::from_static("1")))
             }
             Self::Browser
@@ -124,7 +130,15 @@ impl IntoResponse for Refusal {
             | Self::BrokenOff
             | Self::Undecodable(_) => None,
         };
-        response.headers_mut().extend(header);
+        let headers = response.headers_mut();
+        headers.extend(header);
+        if matches!(self, Self::Unavailable(_) | Self::StoreLost(_)) {
+            // Behind one address for all servers, only a new connection can lead to another server.
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
+        if matches!(self, Self::StoreLost(_)) {
+            headers.insert(NOT_APPLIED_HEADER, HeaderValue::from_static("true"));
+        }
         response
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONNECTION, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
@@ -46,6 +46,9 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     if let Err(refusal) = check(&head, &endpoint.tokens(), GRPC) {
         return refusal.into_response();
     }
+    if let Err(refusal) = endpoint.refuse_while_store_is_lost().await {
+        return refusal.into_response();
+    }
     let mut going_away = endpoint.0.going_away.subscribe();
     if *going_away.borrow() {
         going_away.mark_changed();
@@ -55,7 +58,8 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     // With an async closure, optimised builds fail with a cycle (E0391).
     let replies = unfold(calls, |mut calls| async move { Some((calls.next().await?, calls)) });
     let messages = iter([message(200, &[])]).chain(replies).map(Ok::<_, Infallible>);
-    ([(CONTENT_TYPE, GRPC)], Body::from_stream(messages)).into_response()
+    // A stream ends so that Envoy picks a server again. Behind one address, that needs a new connection.
+    ([(CONTENT_TYPE, GRPC), (CONNECTION, "close")], Body::from_stream(messages)).into_response()
 }
 
 impl Calls {

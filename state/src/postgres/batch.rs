@@ -5,7 +5,7 @@ use latchkey_core::time::StoreTime;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use super::connections::{Parameter, parameter};
+use super::request::{Parameter, parameter};
 use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// How many rows each counter has. A row stays locked until its commit has reached the standby.
@@ -36,7 +36,7 @@ impl Batch {
         for (nth, (place, write)) in (1_i32..).zip(writes) {
             let expected = write.expected.map_or(0, |version| version.0.cast_signed());
             let (new, value, end) = match write.change {
-                Change::Nothing => (expected, Vec::new(), None),
+                Change::Nothing | Change::Read => (expected, Vec::new(), None),
                 Change::Delete => (0, Vec::new(), None),
                 Change::Put(value, kept) => {
                     let end = match kept {

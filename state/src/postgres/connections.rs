@@ -6,24 +6,17 @@ use std::time::{Duration, Instant};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error, Row};
 
 use super::connection::Connection;
 use super::error::{locked, reason, stalled, unavailable};
 use super::pool::{Place, Pool, Weight};
 use super::primary::{self, Primary};
+use super::request::{Parameter, Request, Statement};
 use super::schema;
 use super::settings::Settings;
 use crate::StoreError;
 use crate::link::{IF_FAR, TimeLimit, keep_renewing};
-
-/// A value for a statement.
-pub(super) type Parameter = (Box<dyn ToSql + Sync + Send>, Type);
-
-pub(super) fn parameter(value: impl ToSql + Sync + Send + 'static, kind: Type) -> Parameter {
-    (Box::new(value), kind)
-}
 
 /// How long requests fail at once after a connection failed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -37,7 +30,10 @@ const GRACE: Duration = Duration::from_secs(1);
 /// For how long a lock explains why other requests are late.
 const LOCK_REMEMBERED: Duration = Duration::from_secs(3);
 
-#[derive(Debug)]
+/// The time limit of [`Weight::Slow`].
+const SLOW_SCAN_LIMIT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Debug)]
 pub(super) struct Connections(Arc<Inner>);
 
 struct Inner {
@@ -50,6 +46,8 @@ struct Inner {
     changed: Notify,
     /// Large writes leave half of the connections to the others.
     large: Arc<Semaphore>,
+    /// Slow scans take a quarter.
+    slow: Arc<Semaphore>,
     state: Mutex<State>,
 }
 
@@ -81,6 +79,7 @@ impl Connections {
                 line: tokio::sync::Mutex::default(),
                 changed: Notify::new(),
                 large: Arc::new(Semaphore::new(settings.connections.div_ceil(2))),
+                slow: Arc::new(Semaphore::new(settings.connections.div_ceil(4))),
                 state: Mutex::default(),
             });
             inner.add(client).await.map(|()| inner)
@@ -100,43 +99,55 @@ impl Connections {
         self.0.settings.timeout.get() * 3 / 4
     }
 
+    /// The quickest recent answer.
+    pub(super) fn round_trip(&self) -> Duration {
+        self.0.state().pool.round_trip()
+    }
+
+    /// Whether claims have a connection left while a slow scan runs.
+    pub(super) fn has_room_for_slow_scans(&self) -> bool {
+        self.0.settings.connections > 1
+    }
+
     /// Sends a statement, once.
     pub(super) async fn query(
         &self,
         statement: String,
         parameters: Vec<Parameter>,
     ) -> Result<Vec<Row>, StoreError> {
-        self.send(statement, parameters, Weight::Query).await
+        self.send(Statement { text: statement, parameters }, Weight::Query).await
     }
 
-    pub(super) async fn send(
+    pub(super) async fn send<R: Request>(
         &self,
-        statement: String,
-        parameters: Vec<Parameter>,
+        request: R,
         weight: Weight,
-    ) -> Result<Vec<Row>, StoreError> {
-        let limit = self.0.settings.timeout.get();
+    ) -> Result<Vec<R::Row>, StoreError> {
+        let limit = self.0.limit(weight);
         let place = async {
-            let large =
-                Arc::clone(&self.0.large).acquire_many_owned((weight == Weight::Large).into());
-            (large.await, self.0.place(weight).await)
+            let permit = match weight {
+                Weight::Large => Arc::clone(&self.0.large).acquire_owned().await.ok(),
+                Weight::Slow => Arc::clone(&self.0.slow).acquire_owned().await.ok(),
+                Weight::Swap | Weight::Query => None,
+            };
+            (permit, self.0.place(weight).await)
         };
-        let request = async {
+        let answer = async {
             // In a rush, requests that are sent at their last moment would only make the others late too.
-            let Ok((large, place)) = tokio::time::timeout(limit * 3 / 4, place).await else {
+            let Ok((permit, place)) = tokio::time::timeout(limit * 3 / 4, place).await else {
                 return std::future::pending().await;
             };
             let (inner, place) = (Arc::clone(&self.0), place?);
             // It continues if the caller gives up: its place is not free until Postgres answers.
-            let request = self.0.runtime.spawn(async move {
-                let rows = inner.request(&place, &statement, &parameters).await;
-                drop((place, large));
+            let running = self.0.runtime.spawn(async move {
+                let rows = inner.request(&place, &request, weight).await;
+                drop((place, permit));
                 inner.changed.notify_waiters();
                 rows
             });
-            request.await.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string())))
+            running.await.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string())))
         };
-        tokio::time::timeout(limit, request).await.unwrap_or_else(|_| {
+        tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
             let locked =
                 self.0.state().locked.clone().filter(|(at, _)| at.elapsed() < LOCK_REMEMBERED);
             Err(locked.map_or_else(|| late(limit), |(_, error)| error))
@@ -147,17 +158,20 @@ impl Connections {
 // === impl Inner ===
 
 impl Inner {
-    async fn request(
+    fn limit(&self, weight: Weight) -> Duration {
+        let limit = self.settings.timeout.get();
+        if weight == Weight::Slow { limit.max(SLOW_SCAN_LIMIT) } else { limit }
+    }
+
+    async fn request<R: Request>(
         &self,
         place: &Place,
-        statement: &str,
-        values: &[Parameter],
-    ) -> Result<Vec<Row>, StoreError> {
-        let (client, began, limit) =
-            (place.connection(), Instant::now(), self.settings.timeout.get());
-        let values: Vec<_> = values.iter().map(|(it, kind)| (&**it as _, kind.clone())).collect();
+        request: &R,
+        weight: Weight,
+    ) -> Result<Vec<R::Row>, StoreError> {
+        let (client, began, limit) = (place.connection(), Instant::now(), self.limit(weight));
         let exchange = async {
-            match client.client.query_typed(statement, &values).await {
+            match request.run(&client.client).await {
                 Ok(rows) => Ok(rows),
                 Err(error) => Err(self.explain(&client.client, &error).await),
             }
@@ -168,7 +182,7 @@ impl Inner {
             self.state().has_abandoned = true;
             // A session that waits for a lock does not notice that its client is gone. Swaps limit that
             // wait themselves, and one that is cancelled would not wait for a synchronous standby.
-            if !statement.starts_with("CALL") && place.is_alone() {
+            if matches!(weight, Weight::Query | Weight::Slow) && place.is_alone() {
                 let _may_be_gone = tokio::time::timeout(GRACE, client.cancel()).await;
             }
             return Err(late(limit));

@@ -23,6 +23,8 @@ pub(super) enum Weight {
     Query,
     /// Nothing follows it.
     Large,
+    /// A scan that can take seconds. Nothing follows it either.
+    Slow,
 }
 
 #[derive(Default)]
@@ -68,6 +70,10 @@ impl Pool {
         }));
     }
 
+    pub(super) const fn round_trip(&self) -> Duration {
+        self.round_trip
+    }
+
     pub(super) fn answered(&mut self, took: Duration) {
         self.round_trip = self.round_trip.min(took);
     }
@@ -88,7 +94,7 @@ impl Pool {
         let load = match weight {
             Weight::Swap => 1,
             Weight::Query => depth.div_ceil(4),
-            Weight::Large => DEPTH_MAX,
+            Weight::Large | Weight::Slow => DEPTH_MAX,
         };
         on.load.fetch_add(load, Ordering::Relaxed);
         Some(Place { on: Arc::clone(on), load, is_first: before == 0 })

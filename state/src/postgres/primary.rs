@@ -4,15 +4,16 @@
 //! "Timelines"), so the one with the highest is the latest.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
-use tokio_postgres::Client;
 use tokio_postgres::config::TargetSessionAttrs;
+use tokio_postgres::{Client, Error};
 
 use super::connection::Connection;
+use super::error::reason;
 use super::settings::Settings;
 use crate::StoreError;
 
@@ -24,7 +25,15 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const TIMELINE: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN '0'
                         ELSE left(pg_walfile_name(pg_current_wal_lsn()), 8) END, system_identifier FROM pg_control_system()";
 
-pub(super) struct Primary(Vec<Host>);
+/// The classes of errors that pass: connection, rollback, resources and operator's intervention (Postgres'
+/// manual, appendix A).
+const PASSING_ERROR_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
+
+pub(super) struct Primary {
+    hosts: Vec<Host>,
+    /// Whether Postgres has refused to tell its timeline. Then no host is asked again.
+    is_refused: AtomicBool,
+}
 
 /// A host's last answer, with 0 for what is unknown.
 #[derive(Default)]
@@ -38,11 +47,13 @@ struct Host {
 impl Primary {
     /// Polls all hosts until it is dropped.
     pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
-        let this = Arc::new(Self(settings.url.hosts.iter().map(|_| Host::default()).collect()));
-        if this.0.len() < 2 {
+        let hosts = settings.url.hosts.iter().map(|_| Host::default()).collect();
+        let this = Arc::new(Self { hosts, is_refused: AtomicBool::new(false) });
+        if this.hosts.len() < 2 {
             return this;
         }
-        let first = join_all((0..this.0.len()).map(|host| this.ask(settings, host, None))).await;
+        let first =
+            join_all((0..this.hosts.len()).map(|host| this.ask(settings, host, None))).await;
         for (host, mut link) in first.into_iter().enumerate() {
             if link.is_none() {
                 let (host, port) = &settings.url.hosts[host];
@@ -57,9 +68,12 @@ impl Primary {
                 loop {
                     sleep(INTERVAL).await;
                     let Some(this) = this.upgrade() else { return };
+                    if this.is_refused.load(Ordering::Relaxed) {
+                        return;
+                    }
                     let before = this.timeline();
                     link = this.ask(&settings, host, link).await;
-                    let timeline = this.0[host].timeline.load(Ordering::Relaxed);
+                    let timeline = this.hosts[host].timeline.load(Ordering::Relaxed);
                     if timeline > before && timeline == this.timeline() {
                         tracing::warn!(
                             host = settings.url.hosts[host].0,
@@ -73,12 +87,16 @@ impl Primary {
         this
     }
 
-    /// The latest one, or 0 if the hosts have no common history, as with logical replication.
+    /// The latest one, or 0 if the hosts have no common history, as with logical replication, or
+    /// do not tell it.
     pub(super) fn timeline(&self) -> u32 {
+        if self.is_refused.load(Ordering::Relaxed) {
+            return 0;
+        }
         let mut systems =
-            self.0.iter().map(|it| it.system.load(Ordering::Relaxed)).filter(|it| *it != 0);
+            self.hosts.iter().map(|it| it.system.load(Ordering::Relaxed)).filter(|it| *it != 0);
         let is_one = systems.next().is_some_and(|first| systems.all(|it| it == first));
-        self.0
+        self.hosts
             .iter()
             .map(|it| it.timeline.load(Ordering::Relaxed))
             .max()
@@ -89,8 +107,8 @@ impl Primary {
     /// A connection to a host with the latest timeline.
     pub(super) async fn connect(&self, settings: &Settings) -> Result<Connection, StoreError> {
         let timeline = self.timeline();
-        let hosts: Vec<_> = (0..self.0.len())
-            .filter(|at| self.0[*at].timeline.load(Ordering::Relaxed) >= timeline)
+        let hosts: Vec<_> = (0..self.hosts.len())
+            .filter(|at| self.hosts[*at].timeline.load(Ordering::Relaxed) >= timeline)
             .collect();
         let mut connection =
             Connection::open(settings, &hosts, TargetSessionAttrs::ReadWrite).await?;
@@ -112,17 +130,41 @@ impl Primary {
             };
             match link.client.query_typed_one(TIMELINE, &[]).await {
                 Ok(row) => {
-                    let Host { timeline, system } = &self.0[host];
+                    let Host { timeline, system } = &self.hosts[host];
                     system.store(row.get(1), Ordering::Relaxed);
                     timeline.store(u32::from_str_radix(row.get(0), 16).ok()?, Ordering::Relaxed);
                 }
-                // Services with a storage of their own may lack these functions.
-                Err(error) => _ = error.as_db_error()?,
+                Err(error) => {
+                    error.as_db_error()?;
+                    if is_lasting(&link.client, &error).await {
+                        self.stop_asking(&error);
+                    }
+                }
             }
             Some(link)
         };
         timeout(PATIENCE, ask).await.ok()?
     }
+
+    fn stop_asking(&self, error: &Error) {
+        if !self.is_refused.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                why = reason(error),
+                "Postgres does not tell its timeline, so this server cannot tell an old primary from \
+                 the new one. Make sure that a failover stops the old primary, or let Latchkey's user \
+                 call `pg_current_wal_lsn`, `pg_walfile_name` and `pg_control_system`, and restart the server"
+            );
+        }
+    }
+}
+
+/// Whether a host will always refuse [`TIMELINE`]. Users may lack the right, and services with a storage
+/// of their own may lack the functions.
+async fn is_lasting(client: &Client, error: &Error) -> bool {
+    let code = error.code().map_or("", |code| code.code());
+    let passes = PASSING_ERROR_CLASSES.iter().any(|class| code.starts_with(class));
+    // With `serializable` as the default, a standby refuses every query, but only until its promotion.
+    !passes && client.query_typed_one("SELECT 1", &[]).await.is_ok()
 }
 
 /// Warns if there is a standby, and the primary does not wait for it.

@@ -81,7 +81,7 @@ impl Call {
 /// The new entry, and how long it is kept.
 fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
     let (new, kept) = match change {
-        Change::Nothing => (Vec::new(), "unchanged".to_owned()),
+        Change::Nothing | Change::Read => (Vec::new(), "unchanged".to_owned()),
         Change::Delete => (Vec::new(), "deleted".to_owned()),
         Change::Put(value, kept) => {
             let mut new = value.version.0.to_be_bytes().to_vec();

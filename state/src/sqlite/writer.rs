@@ -238,7 +238,7 @@ fn swap(
                 transaction.prepare_cached("SELECT version, value FROM entries WHERE id = ?1")?;
             return Ok(Swapped::Changed(Some(select.query_row([id], |row| value(row, 0))?)));
         }
-        (_, Change::Nothing) | (None, Change::Delete) => {}
+        (_, Change::Nothing | Change::Read) | (None, Change::Delete) => {}
         (Some((id, _)), Change::Delete) => {
             transaction.prepare_cached("DELETE FROM entries WHERE id = ?1")?.execute([id])?;
         }

@@ -14,6 +14,7 @@ use latchkey_statistics::latency::bucket;
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
 use super::{NO_RULE, Names, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
+use crate::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
 /// The most pairs of rule and client that are counted separately in a minute. As many again are if they
@@ -46,6 +47,7 @@ pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
     rejections: Rejections,
     incidents: Incidents,
+    dropped_minutes: DropCounter,
     /// Separates this server's entries from those of others, and from its own before a restart.
     server: u64,
 }
@@ -69,6 +71,7 @@ impl Default for Statistics {
             spans: Mutex::default(),
             rejections: Rejections::default(),
             incidents: Incidents::default(),
+            dropped_minutes: DropCounter::default(),
             server: fastrand::u64(..),
         }
     }
@@ -105,14 +108,14 @@ impl Statistics {
         if notes.is_empty() {
             return;
         }
+        self.count_for_metrics(notes, &[]);
         self.rejections.note(now, notes);
         let at_s = seconds(now);
         let mut spans = self.lock();
-        let span = open(&mut spans, at_s);
+        let span = self.open(&mut spans, at_s);
         for Note { counted, what } in notes {
             let (names, time) = match counted {
                 CountedOperation::Claim(who) => {
-                    self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
                     (who.names(), Some(Statistic::ClaimTime(bucket(took))))
                 }
                 CountedOperation::Complete(who, _) => {
@@ -149,8 +152,24 @@ impl Statistics {
             if what == Statistic::Duplicates {
                 self.rejections.note_duplicate(now, incident);
             }
+        }
+        self.count_for_metrics(&[], incidents);
+    }
+
+    /// Counts only in memory, for [`Self::incidents`]. A server that stores no statistics calls just this.
+    pub(crate) fn count_for_metrics(&self, notes: &[Note], incidents: &[Incident]) {
+        for Note { counted, what } in notes {
+            if let CountedOperation::Claim(who) = counted {
+                self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
+            }
+        }
+        for incident in incidents {
             self.incidents.add(incident);
         }
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.dropped_minutes.named("statistics")
     }
 
     /// What happened since the start of this server, by rule.
@@ -161,7 +180,7 @@ impl Statistics {
 
     /// Counts `what` another `n` times, at `at_s` by the store's clock.
     pub fn add(&self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
-        open(&mut self.lock(), at_s).add(at_s, names, what, n);
+        self.open(&mut self.lock(), at_s).add(at_s, names, what, n);
     }
 
     /// Counts a gateway's requests without a claim: those without a key, and those that could not
@@ -185,19 +204,22 @@ impl Statistics {
         &self.rejections
     }
 
+    /// The minute that `at_s` is in. The oldest one makes room.
+    fn open<'s>(&self, spans: &'s mut BTreeMap<u64, Span>, at_s: u64) -> &'s mut Span {
+        let start_s = SPAN.start(at_s);
+        if !spans.contains_key(&start_s)
+            && spans.len() >= SPANS_MAX
+            && spans.pop_first().is_some_and(|(_, oldest)| oldest.changed)
+        {
+            self.dropped_minutes.count_one();
+        }
+        spans.entry(start_s).or_default()
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Span>> {
         // Nothing panics while it is held, and a sum is never half added.
         self.spans.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The minute that `at_s` is in. The oldest one makes room.
-fn open(spans: &mut BTreeMap<u64, Span>, at_s: u64) -> &mut Span {
-    let start_s = SPAN.start(at_s);
-    if !spans.contains_key(&start_s) && spans.len() >= SPANS_MAX {
-        spans.pop_first();
-    }
-    spans.entry(start_s).or_default()
 }
 
 // === impl Span ===

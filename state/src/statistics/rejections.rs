@@ -9,6 +9,7 @@ use super::history::Histories;
 use super::note::{CountedOperation, Who};
 use super::{Blocked, Clash, HISTORY_DAYS, History, Note, Statistic};
 use crate::allowances::{Allowances, Share};
+use crate::dropped::Dropped;
 use crate::pending::{Evidence as _, Pending};
 use crate::{Driver, Incident, StoreError};
 
@@ -105,6 +106,14 @@ impl Rejections {
         let clash =
             Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
         self.clashes.add(&[], now, |it| it.add(identity, clash));
+    }
+
+    pub(crate) fn dropped(&self) -> [Dropped; 3] {
+        [
+            self.clashes.dropped("conflicts"),
+            self.clients.dropped("client_reports"),
+            self.keys.dropped("rejected_retries"),
+        ]
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {

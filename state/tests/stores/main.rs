@@ -25,6 +25,7 @@ macro_rules! suite_of_all {
             swaps {
                 an_entry_is_put_only_if_it_is_as_expected,
                 a_check_returns_what_is_there_and_changes_nothing,
+                reads_return_the_latest_version_of_each_name,
                 a_deleted_entry_can_be_made_again,
                 what_comes_too_late_does_nothing,
                 counts_are_added_by_the_writes_that_are_done,
@@ -63,6 +64,7 @@ mod postgres {
     mod locks;
     mod outages;
     mod setup;
+    mod snapshots;
     mod tls;
 
     suite_of_all!(crate::support::postgres::Postgres);

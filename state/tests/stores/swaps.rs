@@ -37,6 +37,33 @@ pub(crate) async fn a_check_returns_what_is_there_and_changes_nothing(fixture: i
     assert_eq!(listed(&*store, Collection::Records, 10).await, [(name(1), first)]);
 }
 
+pub(crate) async fn reads_return_the_latest_version_of_each_name(fixture: impl Fixture) {
+    let store = fixture.store();
+    let (old, new, empty) = (value("old"), value("new \0 '"), value(""));
+    swap(&*store, put(1, None, &old, Kept::Listed)).await;
+    swap(&*store, put(1, Some(old.version), &new, Kept::Until(EVER))).await;
+    swap(&*store, put(2, None, &empty, Kept::Listed)).await;
+    swap(&*store, put(3, None, &old, Kept::Listed)).await;
+    swap_in(&*store, Collection::Tokens, put(4, None, &old, Kept::Listed)).await;
+    let reads = vec![
+        Write::read(name(5), Some(old.version)),
+        Write::read(name(4), None),
+        Write::read(name(3), Some(old.version)),
+        Write::read(name(2), None),
+        Write::read(name(1), Some(old.version)),
+    ];
+    let answers = store.swap(Collection::Records, reads).await;
+    let results: Vec<_> = answers.into_iter().map(|answer| answer.unwrap().result).collect();
+    let expected = [
+        Swapped::Changed(None),
+        Swapped::Done,
+        Swapped::Done,
+        Swapped::Changed(Some(empty)),
+        Swapped::Changed(Some(new)),
+    ];
+    assert_eq!(results, expected);
+}
+
 pub(crate) async fn a_deleted_entry_can_be_made_again(fixture: impl Fixture) {
     let store = fixture.store();
     let (first, second) = (value("1"), value("2"));

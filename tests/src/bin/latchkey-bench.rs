@@ -75,6 +75,9 @@ enum Other {
     Strangers(bench::StrangersPlan),
     /// Measures what many gateways cost servers and their store.
     Scale(Scale),
+    /// Pays on two Postgres at once, one of them with an old snapshot open. Fails if a payment gets an
+    /// error, or p99 doubles.
+    Snapshot(bench::SnapshotPlan),
     /// Measures how long operators wait for the admin API, with few and with many keys, and what
     /// statistics cost.
     Store(Store),
@@ -173,6 +176,11 @@ async fn main() -> ExitCode {
                 Ok(ExitCode::SUCCESS)
             }
             Some(Other::Scale(arguments)) => scale(arguments).await,
+            Some(Other::Snapshot(plan)) => {
+                let report = bench::snapshot(&plan).await?;
+                println!("{report}");
+                Ok(if report.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
             Some(Other::Store(arguments)) => store(arguments).await,
             Some(Other::Stuck(plan)) => {
                 let is_quick = bench::stuck(&plan, |row| println!("{row}")).await?;

@@ -60,9 +60,9 @@ async fn envoy_logs_why_the_server_cannot_answer() {
         until("Envoy's log has the server's reason", async || {
             act.send(&pay("/payments", "no-store")).await?;
             let log = act.stage.first_gateway().process().log()?;
-            Ok(log
-                .contains("status 503: The result of the operations is unknown: the store is")
-                .then_some(()))
+            let has_reason =
+                |line: &str| line.contains("status 503: ") && line.contains(": the store is");
+            Ok(log.lines().any(has_reason).then_some(()))
         })
         .await
     })

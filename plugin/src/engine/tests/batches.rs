@@ -1,7 +1,7 @@
 //! Group commit, and calls that fail for some or all of their operations.
 
 use latchkey_core::operation::Verdict;
-use latchkey_core::wire::{Message, encode_operation};
+use latchkey_core::wire::{Message, NOT_APPLIED_HEADER, encode_operation};
 
 use super::fixture::{Fixture, LEASE, MS, SECOND_CALL, TIMEOUT, answered};
 use super::replies::*;
@@ -274,6 +274,25 @@ fn a_call_that_did_not_reach_the_state_goes_out_again_as_a_whole() {
         assert_eq!(it.call().keys(), ["k1", "k2", "k3", "k4"]);
         assert_eq!(it.counts, [Metric::StateCallsFailed]);
     }
+}
+
+#[test]
+fn a_claim_that_servers_without_a_store_refuse_has_time_for_ten_of_them() {
+    let mut it = Fixture::greeted();
+    let stream = it.submit("k1");
+    for _ in 0..10 {
+        let mut refusal = answered(503, b"");
+        if let CallResult::Ended { headers, .. } = &mut refusal {
+            headers.push((NOT_APPLIED_HEADER.to_owned(), b"true".to_vec()));
+        }
+        let call = it.call();
+        it.end(&call, refusal);
+        it.pass(100 * MS);
+    }
+    let call = it.call();
+    it.reply(&call, vec![claimed(&call, LEASE)]);
+    it.sent();
+    assert!(it.waits(stream));
 }
 
 #[test]

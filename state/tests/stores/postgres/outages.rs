@@ -120,3 +120,18 @@ async fn a_missing_standby_is_named_and_does_not_use_up_connections() {
         server.run("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'").await.len() <= 4
     );
 }
+
+#[tokio::test]
+async fn hosts_that_refuse_to_tell_their_timeline_are_not_asked_again() {
+    let server = PostgresServer::start();
+    server.run("CREATE ROLE limited LOGIN; CREATE SCHEMA latchkey AUTHORIZATION limited").await;
+    server.run("REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC").await;
+    let hosts = format!("127.0.0.1:{0},127.0.0.1:{0}", server.port);
+    let options = "sslmode=disable&timeout_ms=60000&connections=1";
+    let store = connect(&format!("postgres://limited@{hosts}/postgres?{options}")).await.unwrap();
+    put_one(&store, name(1)).await.unwrap();
+    let asking = "SELECT 1 FROM pg_stat_activity WHERE usename = 'limited'
+                  AND (query = 'SELECT 1' OR query LIKE '%pg_walfile_name%')";
+    eventually(async || server.run(asking).await.is_empty()).await;
+    assert_eq!(server.log().matches("permission denied for function").count(), 2);
+}

@@ -1,0 +1,119 @@
+//! What the server's last ping says about batches, before the store is asked.
+//!
+//! * **After a ping that was answered**, a heartbeat gets the time of that ping. So idle gateways cost
+//!   the store nothing, however many there are.
+//! * **After a ping or a whole batch has failed**, batches wait a moment for an extra ping. If the store
+//!   does not answer it, the server says that it has applied nothing. The gateway then need not wait
+//!   until the batch is void, and has time to try several other servers.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use latchkey_core::time::StoreTime;
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+
+use super::{Endpoint, Refusal, STORE_TIMEOUT};
+use crate::driver::PING_INTERVAL;
+use crate::{Applied, Driver};
+
+/// For how long heartbeats reuse a ping. The next one is overdue by then.
+const REUSED_FOR: Duration = PING_INTERVAL.saturating_mul(2);
+
+/// From this round trip on, gateways space their calls by it. Their heartbeats must then measure it.
+const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
+
+/// How long a batch waits for the extra ping, besides two round trips.
+const EXTRA_PING_WAIT: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Default)]
+pub(super) struct LastPing {
+    result: watch::Sender<Ping>,
+    /// Held during the extra ping. All batches share one, so a slow store gets no more work.
+    extra_ping: Arc<Mutex<()>>,
+}
+
+#[derive(Clone, Debug, Default)]
+enum Ping {
+    #[default]
+    None,
+    Answered {
+        store_time: StoreTime,
+        at: Instant,
+    },
+    Failed {
+        why: String,
+    },
+}
+
+impl Endpoint {
+    /// Takes the result of a ping: the store's time, or why it failed.
+    pub fn note_ping(&self, result: Result<StoreTime, String>) {
+        let has_failed = result.is_err();
+        let before = self.0.last_ping.result.send_replace(match result {
+            Ok(store_time) => Ping::Answered { store_time, at: Instant::now() },
+            Err(why) => Ping::Failed { why },
+        });
+        if has_failed && !matches!(before, Ping::Failed { .. }) {
+            self.end_streams(false);
+        }
+    }
+
+    /// The store has failed a whole batch. The next regular ping may be a second away, and a client
+    /// waits for only three calls.
+    pub(super) fn note_failed_batch(&self, why: &str) {
+        // If one master of a Redis Cluster hangs, each ping waits for it, but other keys still work.
+        if self.0.driver.parts() == 1 {
+            self.note_ping(Err(why.to_owned()));
+        }
+    }
+
+    /// The result of a batch without operations, if the last ping can stand for it.
+    pub(super) fn heartbeat_from_last_ping(&self) -> Option<Applied> {
+        let Ping::Answered { store_time, at } = *self.0.last_ping.result.borrow() else {
+            return None;
+        };
+        let age = at.elapsed();
+        if age > REUSED_FOR || round_trip(&self.0.driver) >= FAR_ROUND_TRIP {
+            return None;
+        }
+        // Gateways need a lower bound of the store's clock, and the store read its clock before `at`.
+        let now = store_time.plus(age.as_micros() as u64);
+        Some(Applied { now, results: Vec::new(), incidents: Vec::new() })
+    }
+
+    /// Fails if the last ping has failed, and the store still does not answer.
+    pub(super) async fn refuse_while_store_is_lost(&self) -> Result<(), Refusal> {
+        let has_failed = matches!(*self.0.last_ping.result.borrow(), Ping::Failed { .. });
+        // All servers of a store on this machine share its fate, so waiting is the gateway's best chance.
+        if !has_failed || self.0.driver.time_limit().is_none() {
+            return Ok(());
+        }
+        let mut results = self.0.last_ping.result.subscribe();
+        self.start_extra_ping();
+        let wait = EXTRA_PING_WAIT + 2 * round_trip(&self.0.driver);
+        let _may_be_late = timeout(wait, results.changed()).await;
+        let result = results.borrow().clone();
+        match result {
+            Ping::Failed { why } => Err(Refusal::StoreLost(why)),
+            Ping::None | Ping::Answered { .. } => Ok(()),
+        }
+    }
+
+    /// The ping goes on when batches stop waiting for it, so a store that is only slow is soon used again.
+    fn start_extra_ping(&self) {
+        let Ok(turn) = Arc::clone(&self.0.last_ping.extra_ping).try_lock_owned() else { return };
+        let endpoint = self.clone();
+        tokio::spawn(async move {
+            let pinged = timeout(STORE_TIMEOUT, endpoint.0.driver.ping()).await;
+            drop(turn);
+            if let Ok(result) = pinged {
+                endpoint.note_ping(result.map_err(|error| error.to_string()));
+            }
+        });
+    }
+}
+
+fn round_trip(driver: &Driver) -> Duration {
+    Duration::from_micros(driver.round_trip_us())
+}

@@ -1,0 +1,115 @@
+//! Names the snapshot that makes scans slow, in the log.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::connections::Connections;
+
+/// A snapshot is old if it is still the oldest one after this time. Postgres hides when the
+/// transactions of other users began, so their age in seconds cannot decide.
+const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
+
+/// How often Postgres is asked at most, and how often the log repeats the same snapshot.
+const LOOK_INTERVAL: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(600);
+
+/// What keeps Postgres from removing dead rows for the longest: a session, a replication slot, or a
+/// prepared transaction. Younger snapshots inherit the horizon of an open write, so the writer wins a
+/// tie. Autovacuum has no user, and our own scans are not to blame.
+const OLDEST: &str = "
+    SELECT pid, application, horizon::text, extract(epoch FROM now() - began)::bigint, age(horizon)
+    FROM (
+        SELECT pid, application_name AS application, xact_start AS began, true AS writes,
+               backend_xid AS horizon
+        FROM pg_stat_activity WHERE usename IS NOT NULL AND application_name <> 'latchkey'
+        UNION ALL
+        SELECT pid, application_name, xact_start, false, backend_xmin
+        FROM pg_stat_activity WHERE usename IS NOT NULL AND application_name <> 'latchkey'
+                                AND (datname IS NULL OR datname = current_database())
+        UNION ALL
+        SELECT active_pid, 'replication slot ' || slot_name, NULL, false, xmin FROM pg_replication_slots
+        UNION ALL
+        SELECT NULL, 'prepared transaction ' || gid, prepared, true, transaction FROM pg_prepared_xacts
+    ) AS holders
+    WHERE horizon IS NOT NULL ORDER BY age(horizon) DESC, writes DESC, began LIMIT 1";
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct OldSnapshots(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    looked_at: Option<Instant>,
+    last_warning: Option<Warning>,
+}
+
+#[derive(Debug)]
+struct Warning {
+    holder: Holder,
+    at: Instant,
+}
+
+/// Who has a snapshot open.
+#[derive(Debug, PartialEq, Eq)]
+struct Holder {
+    pid: Option<i32>,
+    application: String,
+    /// The oldest transaction whose rows the snapshot keeps.
+    horizon: String,
+}
+
+struct Snapshot {
+    holder: Holder,
+    /// Unknown for sessions of other users, unless ours has the role `pg_read_all_stats`.
+    age_s: Option<i64>,
+    age_transactions: i32,
+}
+
+impl OldSnapshots {
+    /// A scan was slow. Logs a warning if an old snapshot explains that.
+    pub(super) fn look_in_background(&self, connections: &Connections) {
+        let mut state = self.state();
+        if state.looked_at.is_some_and(|at| at.elapsed() < LOOK_INTERVAL) {
+            return;
+        }
+        state.looked_at = Some(Instant::now());
+        let (this, connections) = (self.clone(), connections.clone());
+        tokio::spawn(async move {
+            let Some(first) = oldest(&connections).await else { return };
+            tokio::time::sleep(CONFIRMATION_PAUSE).await;
+            if let Some(second) = oldest(&connections).await
+                && second.holder == first.holder
+            {
+                this.warn(second);
+            }
+        });
+    }
+
+    fn warn(&self, Snapshot { holder, age_s, age_transactions }: Snapshot) {
+        let mut state = self.state();
+        let is_repeated =
+            |last: &Warning| last.holder == holder && last.at.elapsed() < WARNING_INTERVAL;
+        if state.last_warning.as_ref().is_some_and(is_repeated) {
+            return;
+        }
+        tracing::warn!(
+            pid = holder.pid,
+            application = holder.application,
+            age_s,
+            age_transactions,
+            "lists and expiry are slow, and an old snapshot keeps Postgres from removing dead rows. \
+             Let it finish, or end it with `SELECT pg_terminate_backend(PID)`"
+        );
+        state.last_warning = Some(Warning { holder, at: Instant::now() });
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Each field is valid even if a thread panicked.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn oldest(connections: &Connections) -> Option<Snapshot> {
+    let row = connections.query(OLDEST.to_owned(), Vec::new()).await.ok()?.pop()?;
+    let holder = Holder { pid: row.get(0), application: row.get(1), horizon: row.get(2) };
+    Some(Snapshot { holder, age_s: row.get(3), age_transactions: row.get(4) })
+}

@@ -1,0 +1,120 @@
+//! Statements that pass over many rows: lists, expiry and counts.
+//!
+//! Each claim leaves a dead entry in the index `listed`, and each expired key one in `ends`. While an
+//! old snapshot is open, as during `pg_dump`, Postgres cannot remove them, and scans take seconds.
+//!
+//! A scan first gets the time limit of a claim, so that an outage is reported quickly. If the scan is
+//! slow although Postgres answers, it is repeated as [`Weight::Slow`]: with a longer limit, and on few
+//! connections, so that claims do not wait for it. Later scans of its kind start that way.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio_postgres::Row;
+
+use super::PostgresStore;
+use super::pool::Weight;
+use super::request::Statement;
+use crate::{Collection, StoreError};
+
+/// For how long a kind of scan counts as slow. Lists have pages, so one quick scan proves nothing.
+const SLOW_REMEMBERED: Duration = Duration::from_secs(300);
+
+/// How often a slow expiry starts at the earliest end again. A restore can add entries there.
+const EXPIRY_RESTART_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A kind of scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Scan {
+    List(Collection),
+    Expiry,
+    Counts,
+}
+
+/// What earlier scans have shown.
+#[derive(Debug, Default)]
+pub(super) struct Scans(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    last_slow_at: HashMap<Scan, Instant>,
+    expiry_restarted_at: Option<Instant>,
+    /// The end of the last entry that expiry has deleted, in µs.
+    expired_until_us: i64,
+}
+
+// === impl Scans ===
+
+impl Scans {
+    /// The end, in µs, at which expiry starts. While it is slow, it skips the rows that it has deleted.
+    pub(super) fn expiry_start_us(&self) -> i64 {
+        let is_slow = self.is_slow(Scan::Expiry);
+        let mut state = self.state();
+        let is_restart_due =
+            state.expiry_restarted_at.is_none_or(|at| at.elapsed() > EXPIRY_RESTART_INTERVAL);
+        if !is_slow || is_restart_due {
+            state.expiry_restarted_at = Some(Instant::now());
+            state.expired_until_us = 0;
+        }
+        state.expired_until_us
+    }
+
+    pub(super) fn note_expired_until(&self, end_us: i64) {
+        self.state().expired_until_us = end_us;
+    }
+
+    fn is_slow(&self, scan: Scan) -> bool {
+        self.state().last_slow_at.get(&scan).is_some_and(|at| at.elapsed() < SLOW_REMEMBERED)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Each field is valid even if a thread panicked.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+// === impl PostgresStore ===
+
+impl PostgresStore {
+    /// Runs `statement`, perhaps twice.
+    pub(super) async fn scan_rows(
+        &self,
+        scan: Scan,
+        statement: impl Fn() -> Statement,
+    ) -> Result<Vec<Row>, StoreError> {
+        let can_be_slow = self.connections.has_room_for_slow_scans();
+        if !can_be_slow || !self.scans.is_slow(scan) {
+            let (began, limit) = (Instant::now(), self.connections.time_limit().get());
+            let rows = self.connections.send(statement(), Weight::Query).await;
+            let is_late = rows.is_err() && began.elapsed() >= limit;
+            if rows.is_ok() || is_late && !can_be_slow {
+                self.note_duration(scan, began.elapsed());
+            }
+            if !is_late || !can_be_slow {
+                return rows;
+            }
+            self.check_that_it_answers().await?;
+            self.note_duration(scan, began.elapsed());
+        } else {
+            self.check_that_it_answers().await?;
+        }
+        let began = Instant::now();
+        let rows = self.connections.send(statement(), Weight::Slow).await;
+        self.note_duration(scan, began.elapsed());
+        rows
+    }
+
+    /// Fails within the limit of a claim if Postgres is away, or its table is locked.
+    async fn check_that_it_answers(&self) -> Result<(), StoreError> {
+        self.read(Collection::Stamps, &[]).await.map(drop)
+    }
+
+    fn note_duration(&self, scan: Scan, took: Duration) {
+        let work = took.saturating_sub(self.connections.round_trip());
+        if work > self.connections.time_limit().get() / 4 {
+            self.scans.state().last_slow_at.insert(scan, Instant::now());
+            self.old_snapshots.look_in_background(&self.connections);
+        }
+    }
+}

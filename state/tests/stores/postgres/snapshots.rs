@@ -1,0 +1,79 @@
+//! An old snapshot keeps every dead row, so reads must leave none, and scans may be slow.
+
+use std::sync::Arc;
+
+use latchkey_core::identity::Identity;
+use latchkey_core::time::StoreTime;
+use latchkey_state::{Collection, Driver, Kept, Store as _, StoreClock, Swapped, Write};
+
+use crate::support::postgres::{SHARED, connect, eventually, new_schema};
+use crate::support::{name, put, swap, value};
+
+fn schema_in(options: &str) -> &str {
+    options.rsplit('=').next().unwrap()
+}
+
+/// Runs `body` for each row that is written. A sequence counts also what is rolled back.
+async fn on_each_write(schema: &str, body: &str) {
+    let statements = format!(
+        "CREATE SEQUENCE {schema}.writes;
+         CREATE FUNCTION {schema}.on_write() RETURNS trigger LANGUAGE plpgsql
+             AS $$ BEGIN {body}; RETURN NULL; END $$;
+         CREATE TRIGGER on_write AFTER INSERT OR UPDATE OR DELETE ON {schema}.entries
+             FOR EACH ROW EXECUTE FUNCTION {schema}.on_write()"
+    );
+    SHARED.run(&statements).await;
+}
+
+#[tokio::test]
+async fn pings_and_reads_write_no_row_and_the_stamp_writes_one() {
+    let options = new_schema();
+    let schema = schema_in(&options);
+    let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
+    let driver = Driver::new(Arc::new(store), StoreClock::system());
+    on_each_write(schema, &format!("PERFORM nextval('{schema}.writes')")).await;
+    let count =
+        format!("SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM {schema}.writes");
+
+    driver.ping().await.unwrap();
+    driver.apply(Vec::new()).await.unwrap();
+    assert_eq!(driver.get(Identity([7; 32])).await, Ok(None));
+    assert_eq!(driver.text(Collection::Tokens, name(1)).await, Ok(None));
+    assert_eq!(driver.delete(Collection::Tokens, name(1)).await, Ok(false));
+    assert_eq!(SHARED.run(&count).await, ["0"]);
+
+    driver.watch().await.unwrap();
+    assert_eq!(SHARED.run(&count).await, ["1"]);
+}
+
+#[tokio::test]
+async fn expiry_goes_on_if_it_takes_longer_than_a_claim_may() {
+    let options = new_schema().replace("60000", "1000");
+    let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
+    let expired = put(1, None, &value("expired"), Kept::Until(StoreTime(1)));
+    eventually(async || store.swap(Collection::Records, vec![expired.clone()]).await[0].is_ok())
+        .await;
+    // The first try is cancelled at the limit, so only one with a longer limit can delete the entry.
+    on_each_write(schema_in(&options), "PERFORM pg_sleep(3)").await;
+    eventually(async || store.drop_expired(10).await == Ok(1)).await;
+}
+
+#[tokio::test]
+async fn a_read_finds_the_current_version_among_those_that_a_snapshot_keeps() {
+    let options = new_schema();
+    let store = Arc::new(connect(&SHARED.url("postgres", &options)).await.unwrap());
+    let url = SHARED.url("postgres", "sslmode=disable");
+    let (dump, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
+    tokio::spawn(connection);
+    let mut current = value("first");
+    swap(&*store, put(1, None, &current, Kept::Listed)).await;
+    dump.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
+    for number in 0..20 {
+        // Four of these fill a page, so the versions get several entries in the index.
+        let next = value(&format!("{number:1800}"));
+        swap(&*store, put(1, Some(current.version), &next, Kept::Listed)).await;
+        let read = swap(&*store, Write::read(name(1), Some(current.version))).await;
+        assert_eq!(read, Swapped::Changed(Some(next.clone())));
+        current = next;
+    }
+}
