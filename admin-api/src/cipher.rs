@@ -32,6 +32,11 @@ impl Cipher {
         Ok(Self { secrets: secrets.collect(), identity: Identity(name.0), fingerprint })
     }
 
+    /// The same secrets for another entry, without reading their file again.
+    pub(crate) fn for_entry(self, name: Name) -> Self {
+        Self { identity: Identity(name.0), ..self }
+    }
+
     pub(crate) const fn has_secret(&self) -> bool {
         !self.secrets.is_empty()
     }

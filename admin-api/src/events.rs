@@ -149,6 +149,7 @@ async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
         let (open, now_us) = (last.open.clone(), last.now_us);
         open != event.open
             && open.stuck == event.open.stuck
+            && open.needs_approval == event.open.needs_approval
             && Event { open, now_us, ..event.clone() } == last
     });
     if is_only_busy && !has_new_listener && !admin.events.busy.count(&BUSY) {

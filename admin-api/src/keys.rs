@@ -53,10 +53,12 @@ impl Admin {
             it.response
                 .take_if(|_| !actor.is_signed || !actor.changes().has(&record.subject.namespace));
         }
+        let mut detail = self.view().detail(&identity, &record, acts, blocked.unwrap_or_default());
+        detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
         Ok(KeyDetail {
             proposal,
             doubts: doubts::of_key(self, &actor.sees(), identity, &record).await,
-            ..self.view().detail(&identity, &record, acts, blocked.unwrap_or_default())
+            ..detail
         })
     }
 }

@@ -63,6 +63,7 @@ pub(super) async fn list(
 const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
     match (query.stuck, query.state) {
         (Some(true), _) => WaitingKeys::Skipped,
+        _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
         (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
         (_, Some(_)) => WaitingKeys::Skipped,
         (None, None) => WaitingKeys::Some,
@@ -83,6 +84,7 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
     let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
     query.state.is_none_or(|state| key.state == state)
         && query.stuck.is_none_or(|stuck| key.stuck == stuck)
+        && query.needs_approval.is_none_or(|wanted| key.proposed_by.is_some() == wanted)
         && query.cause.is_none_or(|cause| key.cause == Some(cause))
         && query.rule.as_ref().is_none_or(|rule| key.rule == *rule)
         && query.client.as_ref().is_none_or(|client| key.client == *client)

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::Admin;
 use super::list::urgency;
+use super::operate::proposal;
 use super::problem::ApiResult;
 use super::scope::Scope;
 
@@ -89,6 +90,7 @@ impl OpenKeys {
             exhausted: all.exhausted + it.exhausted,
             held: all.held + it.held,
             stuck: all.stuck + it.stuck,
+            needs_approval: all.needs_approval + it.needs_approval,
             oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
             more: all.more,
         })
@@ -167,8 +169,11 @@ impl Admin {
         let mut has_dropped_keys = false;
         while let Some(page) = records.next().await? {
             let view = self.view();
+            let stuck: Vec<_> = page.iter().filter(|(_, record)| view.is_stuck(record)).collect();
+            let mut authors = proposal::authors(self, &stuck).await?;
             for (identity, record) in &page {
-                let key = view.summary(identity, record);
+                let mut key = view.summary(identity, record);
+                key.proposed_by = authors.remove(identity);
                 count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
                 keys.push(key);
             }
@@ -202,6 +207,7 @@ fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
 
 fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
     open.stuck += u64::from(key.stuck);
+    open.needs_approval += u64::from(key.proposed_by.is_some());
     *match key.state {
         KeyState::InProgress => {
             let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;

@@ -83,6 +83,7 @@ impl View {
             state: self.state(record),
             cause: self.cause(record),
             stuck: self.is_stuck(record),
+            proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
             sent: record.sent,

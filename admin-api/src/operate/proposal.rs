@@ -3,6 +3,8 @@
 //! The first operator's change is only stored. It is made when another operator sends the same one. So this
 //! works for one key, for a selection and for a file alike.
 
+use std::collections::HashMap;
+
 use latchkey_api::operations::Proposal;
 use latchkey_core::hex;
 use latchkey_core::identity::Identity;
@@ -71,7 +73,42 @@ pub(crate) async fn read(
     let name = Name(identity.0);
     let Some(text) = admin.driver.text(Collection::Proposals, name).await? else { return Ok(None) };
     let cipher = Cipher::new(admin, name).await?;
-    let Some((until_us, tokens, StoredProposal { proposal, proof, .. })) = decode(&cipher, &text)
+    waiting(admin, &cipher, &text, record).await
+}
+
+/// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
+pub(crate) async fn authors(
+    admin: &Admin,
+    keys: &[&(Identity, Record)],
+) -> ApiResult<HashMap<Identity, String>> {
+    let mut authors = HashMap::new();
+    let mut keys = keys.to_vec();
+    keys.retain(|(_, record)| record.terms.second_person);
+    let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
+    let Some(first_name) = names.first() else { return Ok(authors) };
+    // Lists must work while the secret's file is missing. Nobody can approve during that time.
+    let Ok(mut cipher) = Cipher::new(admin, *first_name).await else { return Ok(authors) };
+    let only_read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
+    let texts = admin.driver.update_all(Collection::Proposals, &names, only_read).await;
+    for ((identity, record), text) in keys.into_iter().zip(texts) {
+        // One unreadable proposal must not hide all stuck keys. Its key's page shows the error.
+        let Ok(Some(text)) = text else { continue };
+        cipher = cipher.for_entry(Name(identity.0));
+        if let Some(proposal) = waiting(admin, &cipher, &text, record).await? {
+            authors.insert(*identity, proposal.actor);
+        }
+    }
+    Ok(authors)
+}
+
+/// The proposal in the stored `text`, unless it has ended.
+async fn waiting(
+    admin: &Admin,
+    cipher: &Cipher,
+    text: &str,
+    record: &Record,
+) -> ApiResult<Option<Proposal>> {
+    let Some((until_us, tokens, StoredProposal { proposal, proof, .. })) = decode(cipher, text)
     else {
         return Ok(None);
     };

@@ -53,6 +53,35 @@ async fn its_author_withdraws_a_proposal_and_another_operator_declines_it() {
 }
 
 #[tokio::test]
+async fn a_list_shows_which_keys_wait_for_an_approval_until_their_proposals_end() {
+    for end_of_it in ["decline", "approve", "revoke", "expire"] {
+        let anna = World::start().await;
+        anna.hold("no-second-person").await;
+        let ben = hold(&anna, "no-proposal").await;
+        hold(&anna, "a").await;
+        let id = propose(&anna.for_visitor("lea", 1_000).await).await;
+
+        let waiting = ben.get("/keys?needs_approval=true").await;
+        assert_eq!((&waiting["total"], &waiting["keys"][0]["key"]), (&json!(1), &json!("a")));
+        assert_eq!(waiting["keys"][0]["proposed_by"], "lea");
+        assert_eq!(key(&ben).await["proposed_by"], "lea");
+        assert_eq!(ben.get("/keys?needs_approval=false").await["total"], 2);
+        assert_eq!(ben.get("/statistics").await["open"]["needs_approval"], 1);
+        let carla = anna.for_user("carla", only("cards", Role::Operator)).await;
+        assert_eq!(carla.get("/statistics").await["open"]["needs_approval"], 0);
+
+        match end_of_it {
+            "decline" => assert_eq!(end(&ben, "decline", &id).await.status, 200),
+            "approve" => assert_eq!(change(&ben, "release", json!({})).await, "released"),
+            "revoke" => anna.revoke("lea").await,
+            _ => anna.clock.advance(1_001 * SECOND_US),
+        }
+        anna.driver.ping().await.unwrap();
+        assert_eq!(ben.get("/keys?needs_approval=true").await["total"], 0, "{end_of_it}");
+    }
+}
+
+#[tokio::test]
 async fn only_the_proposal_that_you_saw_ends_and_only_in_your_namespaces() {
     let anna = World::start().await;
     let ben = hold(&anna, "a").await;

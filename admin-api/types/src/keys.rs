@@ -68,6 +68,9 @@ pub struct KeySummary {
     pub cause: Option<Cause>,
     /// Whether the key needs you: it is held, lost, exhausted, or running for too long.
     pub stuck: bool,
+    /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed_by: Option<String>,
     /// Whether the request may have run twice.
     pub suspected_duplicate: bool,
     /// The number of the latest execution, from 1.

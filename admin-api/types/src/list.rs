@@ -21,6 +21,9 @@ pub struct KeyQuery {
     /// Only keys that need you, or only the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stuck: Option<bool>,
+    /// Only stuck keys with a change that waits for a second operator, or only the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs_approval: Option<bool>,
     /// Only keys whose last attempt ended for this reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]

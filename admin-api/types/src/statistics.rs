@@ -181,6 +181,9 @@ pub struct Open {
     pub held: u64,
     /// How many of these keys need you: they are held, lost, exhausted, or running for too long.
     pub stuck: u64,
+    /// How many stuck keys have a change that waits for a second operator.
+    #[serde(default)]
+    pub needs_approval: u64,
     /// The age of the oldest running request, in s.
     pub oldest_in_progress_s: Option<u64>,
     /// Whether the store has more keys than the server counted.

@@ -51,6 +51,7 @@ mod tests {
             cursor: None,
             state: Some(KeyState::Held),
             stuck: Some(true),
+            needs_approval: Some(true),
             cause: Some(Cause::GatewayLost),
             rule: Some("pay & go".into()),
             client: Some(String::new()),

@@ -24,6 +24,7 @@ pub(crate) mod tests {
             cause: None,
             suspected_duplicate: false,
             stuck: state == KeyState::Held,
+            proposed_by: None,
             attempt: 1,
             sent: 1,
             attempts_max: 3,

@@ -109,6 +109,10 @@ pub struct ListArguments {
     #[arg(long)]
     pub stuck: bool,
 
+    /// Only stuck keys with a change that waits for a second operator
+    #[arg(long)]
+    pub needs_approval: bool,
+
     /// Sort by this column
     #[arg(long, value_name = "COLUMN", value_parser = named::<SortBy>())]
     pub sort: Option<SortBy>,

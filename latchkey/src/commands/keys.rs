@@ -18,6 +18,7 @@ pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
     let filters = find::query(&arguments.filters);
     let query = KeyQuery {
         stuck: arguments.stuck.then_some(true),
+        needs_approval: arguments.needs_approval.then_some(true),
         sort: arguments.sort,
         reverse: arguments.reverse.then_some(true),
         page: arguments.page,

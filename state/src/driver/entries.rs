@@ -43,7 +43,7 @@ impl Driver {
     }
 
     /// The same for several entries at once. `decide` also gets the place of the name in `names`.
-    pub(crate) async fn update_all<T>(
+    pub async fn update_all<T>(
         &self,
         collection: Collection,
         names: &[Name],
