@@ -23,13 +23,17 @@ use super::scope::Scope;
 use super::slots::Slot;
 
 mod chain;
+mod link;
 mod page;
-mod uncovered;
+mod report;
+mod snapshot;
+mod trim;
 mod verify;
+mod vouch;
 
 pub use chain::AuditLog;
-pub use uncovered::Uncovered;
-pub use verify::{Flaw, FlawKind, Integrity, Verified};
+pub use report::{Flaw, FlawKind, Integrity, Uncovered, Verified};
+pub use verify::VerifyOptions;
 
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 500;

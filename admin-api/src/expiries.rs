@@ -10,6 +10,10 @@ use crate::{Actor, AuditLog, COMMAND_ADDRESS, audit};
 /// How many entries are written at once: as many as of a bulk change.
 const CHUNK: usize = latchkey_api::operations::BULK_MAX;
 
+/// A server for gateways only may lack the secret, and `audit verify` reports unsigned entries. So such a
+/// server gives the servers with the secret this time to write the entries, in µs.
+const UNSIGNED_DELAY_US: u64 = 60 * 60 * 1_000_000;
+
 const REASON: &str =
     "Nobody decided the key before it expired. Its request may have had an effect.";
 
@@ -18,7 +22,8 @@ const REASON: &str =
 /// # Errors
 /// If the store cannot be reached. The keys' notes stay, so a later call writes their entries.
 pub async fn audit_expiries(driver: &Driver, log: &AuditLog) -> Result<usize, StoreError> {
-    let expiries = driver.take_expiries(CHUNK).await?;
+    let age_us = if log.lacks_secret().await? { UNSIGNED_DELAY_US } else { 0 };
+    let expiries = driver.take_expiries_of_age(age_us, CHUNK).await?;
     let entries: Vec<_> = expiries.iter().map(|expiry| entry(driver, expiry.clone())).collect();
     log.append(&entries).await?;
     driver.finish_expiries(&expiries).await?;
@@ -37,7 +42,6 @@ fn entry(driver: &Driver, expiry: Expiry) -> AuditEntry {
         created_at_us,
         ..
     } = expiry;
-    // Like a command, a server for gateways only may lack the secret that signs the audit log.
     let server = Actor::without_token("server", COMMAND_ADDRESS);
     AuditEntry {
         phase: Phase::Outcome,

@@ -1,6 +1,7 @@
 //! The gateways' secrets, and signatures with them.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
@@ -15,7 +16,62 @@ pub enum GatewaySecrets {
     /// In a variable of the environment.
     Text(String),
     /// In a file, which is read whenever they are needed. So they can be replaced at any time.
-    File(PathBuf),
+    File(SecretFile),
+}
+
+/// A file with secrets. While it is missing or empty, as in the middle of a replacement, its last secrets stay in use.
+/// Otherwise the server would write unsigned entries and sessions, and reject signed tokens.
+#[derive(Clone)]
+pub struct SecretFile {
+    path: PathBuf,
+    last: Arc<Mutex<LastRead>>,
+}
+
+struct LastRead {
+    /// The last content that had a secret.
+    secrets: Option<String>,
+    has_warned: bool,
+}
+
+impl SecretFile {
+    /// Reads the file for the first time.
+    #[must_use]
+    pub fn open(path: PathBuf) -> Self {
+        let secrets = std::fs::read_to_string(&path).ok().filter(|text| !text.trim().is_empty());
+        Self { path, last: Arc::new(Mutex::new(LastRead { secrets, has_warned: false })) }
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    async fn read(&self) -> std::io::Result<String> {
+        let content = tokio::fs::read_to_string(&self.path).await;
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = self.path.display();
+        let why = match &content {
+            Ok(text) if text.trim().is_empty() => "it is empty".to_owned(),
+            Ok(text) => {
+                if last.has_warned {
+                    tracing::info!(%file, "secret_file can be read again");
+                }
+                *last = LastRead { secrets: Some(text.clone()), has_warned: false };
+                return content;
+            }
+            Err(error) => error.to_string(),
+        };
+        if !last.has_warned {
+            last.has_warned = true;
+            if last.secrets.is_some() {
+                tracing::warn!(%file, %why, "cannot read secret_file, so its last secrets stay in use. Restore the file");
+            } else {
+                tracing::warn!(%file, %why, "cannot read secret_file, so audit entries are not signed. Correct the file");
+            }
+        }
+        last.secrets.clone().map_or(content, Ok)
+    }
 }
 
 impl std::fmt::Debug for GatewaySecrets {
@@ -32,6 +88,15 @@ pub struct Signer(Vec<Secret>);
 impl Signer {
     pub(crate) const fn has_secret(&self) -> bool {
         !self.0.is_empty()
+    }
+
+    pub(crate) const fn has_several_secrets(&self) -> bool {
+        self.0.len() > 1
+    }
+
+    /// A signer that accepts only what this one would sign now.
+    pub(crate) fn only_first_secret(&self) -> Self {
+        Self(self.0.iter().take(1).cloned().collect())
     }
 
     /// Adds a signature, if there is a secret.
@@ -57,7 +122,7 @@ impl GatewaySecrets {
         match self {
             Self::None => Ok(String::new()),
             Self::Text(text) => Ok(text.clone()),
-            Self::File(path) => tokio::fs::read_to_string(path).await,
+            Self::File(file) => file.read().await,
         }
     }
 

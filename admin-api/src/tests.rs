@@ -3,7 +3,6 @@
 mod access_log;
 mod approvals;
 mod bodies;
-mod chain;
 mod clients;
 mod contract;
 mod deprecated;

@@ -78,6 +78,7 @@ fn run(command: &OperatorCommand) -> Result<(), Failure> {
         OperatorCommand::Gateways(it) => watch(it, || look::gateways(&it.server)),
         OperatorCommand::Audit(arguments) => match &arguments.command {
             Some(AuditCommand::Verify(it)) => store::block_on(verify::run(it)),
+            Some(AuditCommand::Accept(it)) => store::block_on(verify::accept(it)),
             None => look::audit(arguments),
         },
         OperatorCommand::Session(command) => sessions::run(command),

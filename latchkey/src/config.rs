@@ -7,7 +7,7 @@ use std::time::Duration;
 use latchkey_state::StoreUrl;
 use latchkey_state::endpoint::Tokens;
 
-use latchkey_admin_api::{AdminSettings, GatewaySecrets};
+use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile};
 
 mod deprecated;
 mod settings;
@@ -118,7 +118,9 @@ pub fn resolve(
     }
     let metrics = settings.get("metrics_listen");
     let metrics_listen = metrics.parse(value::address_or_off)?;
-    let admin = admin(&settings, variables, tls.is_some())?.filter(|_| only != Some(Part::State));
+    let secrets = secrets(&settings, variables)?;
+    let admin =
+        admin(&settings, secrets.clone(), tls.is_some())?.filter(|_| only != Some(Part::State));
     if only == Some(Part::Admin) && admin.is_none() {
         return Err(settings.get("only").error("the admin API is off. Set admin_listen."));
     }
@@ -127,7 +129,7 @@ pub fn resolve(
         // With the default, two processes on one machine would use the same port.
         metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
         admin,
-        secrets: secrets(&settings, variables)?,
+        secrets,
         audit_retention: audit_retention(&settings)?,
         statistics: settings.get("statistics").parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
@@ -186,7 +188,7 @@ fn audit_retention(settings: &Settings) -> Result<Duration, ConfigError> {
 
 fn admin(
     settings: &Settings,
-    variables: &Variables,
+    secrets: GatewaySecrets,
     secure: bool,
 ) -> Result<Option<AdminConfig>, ConfigError> {
     let listen = settings.get("admin_listen").parse(value::address_or_off)?;
@@ -195,7 +197,6 @@ fn admin(
         SocketAddr::V4(address) => address.ip().to_string(),
         SocketAddr::V6(address) => format!("[{}]", address.ip()),
     }));
-    let secrets = secrets(settings, variables)?;
     let settings = AdminSettings {
         secrets,
         base_path: settings.get("admin_base_path").parse(value::base_path)?,
@@ -220,7 +221,9 @@ fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets,
             Err(file.error("LATCHKEY_SECRET is set too. Remove one of them."))
         }
         Some(text) => Ok(GatewaySecrets::Text(text.clone())),
-        None if file.is_set() => file.parse(value::readable_file).map(GatewaySecrets::File),
+        None if file.is_set() => {
+            file.parse(value::readable_file).map(SecretFile::open).map(GatewaySecrets::File)
+        }
         None => Ok(GatewaySecrets::None),
     }
 }

@@ -181,7 +181,7 @@ async fn warn_if_exposed(config: &Config) {
 
 fn secret_file(admin: &AdminConfig) -> Option<&Path> {
     match &admin.settings.secrets {
-        GatewaySecrets::File(file) => Some(file),
+        GatewaySecrets::File(file) => Some(file.path()),
         GatewaySecrets::None | GatewaySecrets::Text(_) => None,
     }
 }
@@ -280,9 +280,10 @@ impl Server {
         if let Some(file) = config.token_file.clone() {
             tasks.spawn_on(files::tokens(file, endpoint.clone()), others);
         }
-        let log = AuditLog::new(driver.clone(), config.secrets.clone());
-        tasks.spawn_on(sweep::sweep(driver.clone(), log, config.audit_retention), others);
+        let audit_log = || AuditLog::new(driver.clone(), config.secrets.clone());
+        tasks.spawn_on(sweep::sweep(driver.clone(), audit_log(), config.audit_retention), others);
         tasks.spawn_on(strangers::trim(driver.clone()), others);
+        tasks.spawn_on(audit_log().follow_rotations(), others);
         tasks.spawn_on(keeper::revoked(driver.clone()), others);
         tasks.spawn_on(keeper::deposit(endpoint.clone(), driver.clone()), others);
         tasks.spawn_on(dropped::warn_regularly(endpoint.clone()), others);

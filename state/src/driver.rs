@@ -50,12 +50,14 @@ pub use clocks::{Moment, SILENCE_US};
 pub use entries::{ListedText, Text};
 pub use expiries::Expiry;
 pub use index::Indexed;
+pub use log::LogRow;
+pub(crate) use log::{name as log_name, number as log_number};
 pub use open_keys::{OpenRecords, ReadLimits};
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
 pub use strangers::DroppedKeys;
 pub use successes::PastSuccess;
 pub use sweep::Swept;
-pub(crate) use {entries::value as text_value, log::name as log_name, stored::kept};
+pub(crate) use {entries::value as text_value, stored::kept};
 
 use clocks::Clocks;
 use log::LastEntry;

@@ -7,7 +7,7 @@ use latchkey_core::stamp::{INTERVAL_US, Loss, Stamp};
 use latchkey_core::time::StoreTime;
 
 use crate::clock::wall_time;
-use crate::driver::{INCOMPLETE, stamp_entry, stamps_of};
+use crate::driver::{INCOMPLETE, log_number, stamp_entry, stamps_of};
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
     Write,
@@ -18,6 +18,9 @@ const PAGE: usize = 256;
 
 /// A store that is not stamped for this long has no server.
 const QUIET: Duration = Duration::from_micros(3 * INTERVAL_US);
+
+/// An entry of the audit log gets its link within this time, in µs.
+const LINK_DELAY_US: u64 = 60_000_000;
 
 /// All entries of a store, page by page.
 pub struct Pages<'a> {
@@ -171,6 +174,49 @@ pub async fn put(
         }
     }
     Ok(written)
+}
+
+/// The number of the latest link of the audit log, or 0.
+///
+/// # Errors
+/// If the store cannot be read.
+pub async fn latest_link_number(store: &dyn Store) -> Result<u64, StoreError> {
+    let latest = store.list(Collection::Chain, None, 1).await?;
+    Ok(latest.first().map_or(0, |(name, _)| log_number(name)))
+}
+
+/// Copies what the audit log has gained since [`latest_link_number`] returned `link_number`.
+///
+/// A scan finds only some of the rows that servers write meanwhile. If it finds a link, but not its entry or
+/// the link before, the copy looks as if someone had deleted these.
+///
+/// # Errors
+/// If `from` cannot be read, or `to` cannot be written.
+pub async fn copy_log_since(
+    from: &dyn Store,
+    to: &dyn Store,
+    link_number: u64,
+) -> Result<(), StoreError> {
+    let earliest = link_number.saturating_sub(LINK_DELAY_US);
+    // Links first: the entries of each link that exists now have been written.
+    for collection in [Collection::Chain, Collection::Audit] {
+        let mut after = None;
+        loop {
+            let mut page = Vec::new();
+            for (name, value) in from.list(collection, after, PAGE).await? {
+                if log_number(&name) >= earliest {
+                    after = Some(name);
+                    page.push(Entry { collection, name, value, kept: Kept::Listed });
+                }
+            }
+            let is_last_page = page.len() < PAGE;
+            put(to, page, |_, _| true).await?;
+            if is_last_page {
+                break;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Raises the store's counts to those of its source.

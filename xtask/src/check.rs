@@ -10,7 +10,8 @@ use crate::{Failure, Outcome, fail, scripts, wasm};
 
 /// The test programs that run, next to the unit tests of all libraries. Most tests of the others
 /// need Envoy, a store or a browser. `corpus` tries hundreds of thousands of inputs.
-const PROGRAMS: [&str; 14] = [
+const PROGRAMS: [&str; 15] = [
+    "audit",
     "check",
     "cli",
     "compatibility",

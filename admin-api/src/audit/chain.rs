@@ -1,23 +1,24 @@
 //! Appends to the audit log, and chains what is appended.
 //!
 //! Each append adds a link with the digests of its entries and of the link before, signed with the gateways'
-//! secret. A link's number follows from the one before, so of two servers only one can add it.
+//! secret. `docs/security.md` has the chain's ten rules.
 
 use std::sync::Arc;
 
 use latchkey_api::audit::AuditEntry;
-use latchkey_core::hex;
-use latchkey_state::{Driver, StoreError};
-use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
+use latchkey_state::{Collection, Driver, StoreError};
 
+use super::link::{Digest, Link, Reference, StoredLink, first_link_number};
 use crate::{GatewaySecrets, Signer};
 
 /// How often other servers may be faster.
 const ROUNDS_MAX: usize = 32;
 
-/// Servers that begin a chain within this time compete for the same number, in µs.
-const FIRST_STEP_US: u64 = 10_000_000;
+/// How many links are read at once. One can have 200 entries.
+pub(super) const LINKS_CHUNK: usize = 100;
+
+/// How many of the latest links show whether others sign the chain. A few commands may have lacked the secret too.
+const RECENT_LINKS: usize = 10;
 
 /// The audit log of a store.
 pub struct AuditLog {
@@ -25,23 +26,6 @@ pub struct AuditLog {
     pub(super) secrets: GatewaySecrets,
     /// A server does not compete with itself.
     turn: tokio::sync::Mutex<()>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct Link {
-    /// The digest of the link before. The first link has none.
-    pub(super) previous: Option<String>,
-    /// The number and the digest of each entry.
-    pub(super) entries: Vec<(u64, String)>,
-}
-
-/// An entry as it is stored. Older versions ignore `linked`.
-#[derive(Serialize)]
-struct StoredEntry<'a> {
-    #[serde(flatten)]
-    entry: &'a AuditEntry,
-    /// Always true. It tells an entry that has lost its link from one of an older server, which never had one.
-    linked: bool,
 }
 
 impl AuditLog {
@@ -60,12 +44,15 @@ impl AuditLog {
             return Ok(Vec::new());
         }
         // An entry is texts and numbers, which serialise.
-        let text =
-            |entry| serde_json::to_string(&StoredEntry { entry, linked: true }).unwrap_or_default();
+        let text = |entry| serde_json::to_string(entry).unwrap_or_default();
         let texts: Vec<_> = entries.iter().map(text).collect();
-        let digests: Vec<_> = texts.iter().map(|it| digest(it)).collect();
+        let digests: Vec<_> = texts.iter().map(|text| Digest::of(text)).collect();
         let numbers = self.driver.append(texts).await?;
-        let link = self.chain(numbers.iter().copied().zip(digests).collect()).await?;
+        let mut link = Link::default();
+        for (&number, digest) in numbers.iter().zip(digests) {
+            link.entries.push(Reference { number, digest });
+        }
+        let link = String::from(self.add_link(link).await?);
         // For log systems. The reason stays out, because it can name a client's key.
         for it in entries.iter().filter(|it| it.intent.is_some() || it.outcome.is_some()) {
             let (action, subject) = (<&str>::from(it.action), it.subject.as_deref());
@@ -74,54 +61,49 @@ impl AuditLog {
         Ok(numbers)
     }
 
-    /// Adds a link, and returns its digest.
-    async fn chain(&self, entries: Vec<(u64, String)>) -> Result<String, StoreError> {
+    /// Whether others sign the chain, while this log has no secret. A verification reports what it appends
+    /// as not covered.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn lacks_secret(&self) -> Result<bool, StoreError> {
+        let signer = self.secrets.signer().await;
+        if signer.has_secret() {
+            return Ok(false);
+        }
+        let rows = self.driver.log_rows(Collection::Chain, None, RECENT_LINKS).await?;
+        Ok(rows.iter().any(|row| StoredLink::read(row, &signer).has_signature))
+    }
+
+    /// Signs `link`, adds it after the latest link, and returns its digest.
+    ///
+    /// Two servers that see the same latest link compute the same number, so only one of them succeeds.
+    pub(super) async fn add_link(&self, mut link: Link) -> Result<Digest, StoreError> {
         let (signer, _turn) = (self.secrets.signer().await, self.turn.lock().await);
-        let mut link = Link { previous: None, entries };
         for _ in 0..ROUNDS_MAX {
-            let last = self.driver.links(None, 1).await?.pop();
-            link.previous = last.as_ref().map(|(_, text)| digest(text));
-            let number = match last {
-                Some((number, text)) => {
-                    Link::read(&text, &signer).0.latest().max(number.saturating_add(1))
-                }
-                None => link.latest() / FIRST_STEP_US * FIRST_STEP_US,
+            let latest = self.latest_link(&signer).await?;
+            let number = match &latest {
+                Some(latest) => latest.next_number(),
+                None => first_link_number(self.driver.moment().now.0),
             };
+            link.previous = latest.map(|latest| latest.digest);
+            link.number = Some(number);
             let text = signer.sign(serde_json::to_string(&link).unwrap_or_default());
-            let added = digest(&text);
+            let digest = Digest::of(&text);
             if self.driver.add_link(number, text).await? {
-                return Ok(added);
+                return Ok(digest);
             }
         }
         Err(StoreError::Unavailable(
             "other servers keep writing the audit log. Try again".to_owned(),
         ))
     }
-}
 
-impl Link {
-    /// A link, and whether its signature is valid. A damaged one is empty.
-    pub(super) fn read(text: &str, signer: &Signer) -> (Self, bool) {
-        let (text, is_signed) = signer.verify(text);
-        (serde_json::from_str(text).unwrap_or_default(), is_signed)
+    pub(super) async fn latest_link(
+        &self,
+        signer: &Signer,
+    ) -> Result<Option<StoredLink>, StoreError> {
+        let rows = self.driver.log_rows(Collection::Chain, None, 1).await?;
+        Ok(rows.first().map(|row| StoredLink::read(row, signer)))
     }
-
-    /// The number of its first entry.
-    pub(super) fn first(&self) -> Option<u64> {
-        self.entries.first().map(|(number, _)| *number)
-    }
-
-    /// The number of its latest entry.
-    fn latest(&self) -> u64 {
-        self.entries.iter().map(|(number, _)| *number).max().unwrap_or(0)
-    }
-}
-
-/// Whether the entry with this text says that a link names it.
-pub(super) fn promises_link(text: &str) -> bool {
-    serde_json::from_str::<serde_json::Value>(text).is_ok_and(|entry| entry["linked"] == true)
-}
-
-pub(super) fn digest(text: &str) -> String {
-    hex::encode(&Sha256::digest(text))
 }

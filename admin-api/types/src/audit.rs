@@ -34,6 +34,8 @@ pub enum Action {
     SignOut,
     /// A loss of data in the store was acknowledged.
     AcknowledgeLoss,
+    /// Entries of the audit log that no signed link covered were accepted.
+    AcceptAudit,
     /// A backup was restored.
     Restore,
     /// A settlement from a file was started, stopped, continued or deleted.

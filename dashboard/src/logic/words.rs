@@ -145,6 +145,7 @@ pub const fn action(action: Action) -> &'static str {
         Action::SignIn => "Sign in",
         Action::SignOut => "Sign out",
         Action::AcknowledgeLoss => "Acknowledge data loss",
+        Action::AcceptAudit => "Accept audit log",
         Action::Restore => "Restore backup",
         Action::Settle => "Settle from file",
         Action::RaiseBudget => "Raise budget",

@@ -150,6 +150,26 @@ pub enum AuditCommand {
     /// Find entries that are missing, changed or added, directly in the store or in a backup
     #[command(after_long_help = AFTER_VERIFY)]
     Verify(VerifyArguments),
+
+    /// Sign what `audit verify` reports as not covered, after you have checked it
+    #[command(after_long_help = AFTER_ACCEPT)]
+    Accept(AcceptArguments),
+}
+
+/// The arguments of `audit accept`.
+#[derive(Args, Debug)]
+pub struct AcceptArguments {
+    /// The code that `audit verify` has printed
+    #[arg(value_name = "CODE")]
+    pub code: String,
+
+    /// Reason for the audit log
+    #[arg(long, value_name = "TEXT")]
+    pub reason: String,
+
+    /// The arguments with which `audit verify` ran.
+    #[command(flatten)]
+    pub verify: VerifyArguments,
 }
 
 /// The arguments of `audit verify`.
@@ -175,11 +195,21 @@ audit_retention_days. Keep the link that it prints outside the store, and pass i
 that shows whether the latest entries were deleted.
 
 Exit codes:
-  0  the log is intact, from where its chain begins
-  1  it is not
+  0  the log is intact
+  1  the log contradicts its chain
   2  wrong usage, or an invalid setting
   3  the store is unavailable
-  5  the log has no chain yet, or entries outside it, as servers before 0.3.0 write them";
+  5  no signed link covers a part of the log. Check that part, and run `latchkey audit accept`";
+
+const AFTER_ACCEPT: &str = "\
+This opens the store directly. Use the same settings and flags as for `latchkey audit verify`. From then on,
+the accepted entries count as genuine, and any change to them is found.
+
+Exit codes:
+  0  all is accepted, or there was nothing to accept
+  1  the log is not intact, it has changed since you got the code, or the secret is missing
+  2  wrong usage, or an invalid setting
+  3  the store is unavailable";
 
 /// The commands for browsers that are signed in.
 #[derive(Debug, Subcommand)]

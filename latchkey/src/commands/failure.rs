@@ -19,7 +19,7 @@ pub const EXIT_UNREACHABLE: u8 = 3;
 /// Exit code if it is unknown whether the server changed something.
 pub const EXIT_UNKNOWN: u8 = 4;
 
-/// Exit code if the audit log has entries that its chain does not cover, and no other flaw.
+/// Exit code if the audit log has parts that its signed chain does not cover, and no other flaw.
 pub const EXIT_NOT_COVERED: u8 = 5;
 
 /// Why a command fails.

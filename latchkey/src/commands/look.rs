@@ -168,6 +168,7 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::SignIn
             | Action::SignOut
             | Action::AcknowledgeLoss
+            | Action::AcceptAudit
             | Action::Restore
             | Action::Settle
             | Action::RaiseBudget

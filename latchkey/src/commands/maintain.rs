@@ -29,7 +29,7 @@ pub(super) async fn run(command: &StoreCommand) -> Result<(), Failure> {
 async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Result<(), Failure> {
     let reason = terminal::valid_reason(reason)?;
     let (driver, location) = store::open(arguments, Absent::Tell).await?;
-    let log = store::audit_log(&driver, arguments)?;
+    let log = store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
     let seen = loss::status(&driver).await.map_err(failed)?.loss;
     let mut text = format!("{location} has no loss to acknowledge.\n");

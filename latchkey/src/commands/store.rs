@@ -63,6 +63,22 @@ pub(super) fn audit_log(
     Ok(AuditLog::new(Arc::clone(driver), secrets))
 }
 
+/// The audit log for a command that appends to it. Warns if the command cannot sign its entries.
+pub(super) async fn audit_log_to_append(
+    driver: &Arc<Driver>,
+    arguments: &StoreArguments,
+) -> Result<AuditLog, Failure> {
+    let log = audit_log(driver, arguments)?;
+    // If the store fails, the command itself reports that.
+    if log.lacks_secret().await.unwrap_or(false) {
+        crate::say_aside(
+            "This command has no secret, so `latchkey audit verify` will report its audit entries as not \
+             covered. To sign them, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
+        );
+    }
+    Ok(log)
+}
+
 /// Runs a command that opens a store.
 pub(super) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

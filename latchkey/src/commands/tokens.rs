@@ -62,7 +62,7 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), &process_variables())?;
     let signer = secrets.signer().await;
     let rights = Rights { role: *role, may_see_bodies: *bodies, namespaces: namespaces.clone() };
-    let log = store::audit_log(&opened, store)?;
+    let log = store::audit_log_to_append(&opened, store).await?;
     let (info, secret) = create_token(&opened, &signer, name, rights, expires.0).await?;
     if let Err(error) = audit(&opened, &log, Action::CreateToken, &info).await {
         // No token without an entry in the audit log.
@@ -148,7 +148,8 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
 
 async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
     let (opened, location) = store::open(arguments, store::Absent::Tell).await?;
-    let (log, tokens) = (store::audit_log(&opened, arguments)?, in_doubt(&opened).await?);
+    let (log, tokens) =
+        (store::audit_log_to_append(&opened, arguments).await?, in_doubt(&opened).await?);
     for token in &tokens {
         audit(&opened, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
     }
@@ -182,7 +183,7 @@ pub(super) async fn in_doubt(driver: &Driver) -> Result<Vec<TokenInfo>, Failure>
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
     let RevokeArguments { id, store } = arguments;
     let (opened, location) = store::open(store, store::Absent::Tell).await?;
-    let log = store::audit_log(&opened, store)?;
+    let log = store::audit_log_to_append(&opened, store).await?;
     let known = all(&opened).await?.into_iter().find(|token| token.id == *id);
     if !remove_token(&opened, id).await.map_err(unavailable)? {
         return Err(Failure::NotDone(format!(

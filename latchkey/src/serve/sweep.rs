@@ -33,7 +33,7 @@ pub(super) async fn sweep(driver: Arc<Driver>, log: AuditLog, audit_retention: D
         repeat("finished keys", || finished_keys(driver)),
         repeat("open keys", || open_keys(driver, log)),
         repeat("keys that wait for a retry", || waiting_keys(driver)),
-        repeat("the audit log", || audit_log(driver, audit_retention)),
+        repeat("the audit log", || audit_log(driver, log, audit_retention)),
         repeat("statistics, budgets and the index", || other_collections(driver)),
     );
 }
@@ -100,17 +100,14 @@ async fn pause_after(Swept { dropped, unlisted, .. }: Swept) {
     sleep(if is_busy { BUSY_PAUSE } else { SWEEP_PAUSE }).await;
 }
 
-async fn audit_log(driver: &Driver, retention: Duration) -> Result<(), StoreError> {
+async fn audit_log(driver: &Driver, log: &AuditLog, retention: Duration) -> Result<(), StoreError> {
     let moment = driver.moment();
     if moment.is_clock_in_doubt {
         return Ok(());
     }
     // Entries have their time as their number.
     let oldest = moment.now.0.saturating_sub(retention.as_secs() * 1_000_000);
-    while driver.drop_log_before(oldest, SWEEP_RECORDS).await? == SWEEP_RECORDS {
-        sleep(SWEEP_PAUSE).await;
-    }
-    Ok(())
+    log.trim(oldest).await
 }
 
 async fn other_collections(driver: &Driver) -> Result<(), StoreError> {

@@ -40,6 +40,9 @@ pub struct Expiry {
     pub request_id: String,
     /// When it was first used, in µs.
     pub created_at_us: u64,
+    /// When a server found that the key had expired, in µs.
+    #[serde(default)]
+    noted_at_us: u64,
     /// When a server began to write its audit entry, in µs.
     #[serde(default)]
     taken_at_us: Option<u64>,
@@ -61,6 +64,7 @@ impl Expiry {
             upstream_key: record.candidate.derived_key.clone(),
             request_id: subject.request_id.clone(),
             created_at_us: record.created_at.0,
+            noted_at_us: moment.now.0,
             taken_at_us: None,
         })
     }
@@ -121,11 +125,26 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn take_expiries(&self, limit: usize) -> Result<Vec<Expiry>, StoreError> {
+        self.take_expiries_of_age(0, limit).await
+    }
+
+    /// Like [`Self::take_expiries`], but leaves the notes that are younger than `age_us`.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn take_expiries_of_age(
+        &self,
+        age_us: u64,
+        limit: usize,
+    ) -> Result<Vec<Expiry>, StoreError> {
         let listed = self.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
         let take = |_, text: Option<&str>, moment: Moment| {
             let expiry = text.and_then(|text| serde_json::from_str::<Expiry>(text).ok());
             let Some(mut expiry) = expiry else { return (None, None) };
+            if expiry.noted_at_us.abs_diff(moment.now.0) < age_us {
+                return (None, None);
+            }
             if expiry.taken_at_us.is_some_and(|at_us| at_us.abs_diff(moment.now.0) < TAKEN_US) {
                 return (None, None);
             }

@@ -2,12 +2,42 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use sha2::{Digest as _, Sha256};
+
+use super::entries::read;
 use super::{Driver, Text};
-use crate::{Collection, Kept, Name, StoreError, Swapped, Value, Write};
+use crate::{Collection, Entry, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// The number of this server's last entry, so that its own entries do not compete for numbers.
 #[derive(Debug, Default)]
 pub(super) struct LastEntry(AtomicU64);
+
+/// An entry of the log or a link of its chain, as the store lists it.
+#[derive(Debug)]
+pub struct LogRow {
+    /// Its name, which begins with its number. Several rows can have one number.
+    pub name: Name,
+    /// Its number.
+    pub number: u64,
+    /// Its text. Empty if it is unreadable.
+    pub text: String,
+}
+
+// === impl LogRow ===
+
+impl LogRow {
+    /// Whether it has the name that a server gives to its number.
+    #[must_use]
+    pub fn has_plain_name(&self) -> bool {
+        self.name == name(self.number)
+    }
+
+    /// Whether it has the name that [`Driver::add_displaced_link`] gives it.
+    #[must_use]
+    pub fn has_displaced_name(&self) -> bool {
+        self.name == displaced_name(self.number, &self.text)
+    }
+}
 
 // === impl Driver ===
 
@@ -68,33 +98,28 @@ impl Driver {
         before: Option<u64>,
         limit: usize,
     ) -> Result<Vec<(u64, String)>, StoreError> {
-        self.numbered(Collection::Audit, before, limit).await
+        let rows = self.log_rows(Collection::Audit, before.map(name), limit).await?;
+        Ok(rows.into_iter().map(|row| (row.number, row.text)).collect())
     }
 
-    /// The entries with these numbers, if they exist.
+    /// Up to `limit` rows of the log or of its chain after `after`, the latest first.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn logged(&self, numbers: &[u64]) -> Result<Vec<Option<String>>, StoreError> {
-        let names: Vec<_> = numbers.iter().copied().map(name).collect();
-        let read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
-        let text = |read| match read {
-            Err(StoreError::Unreadable(_)) => Ok(Some(String::new())),
-            read => read,
-        };
-        self.update_all(Collection::Audit, &names, read).await.into_iter().map(text).collect()
-    }
-
-    /// The links of the log's chain, like [`Self::log`]. A link's number is about the time of the one before.
-    ///
-    /// # Errors
-    /// If the store cannot be reached.
-    pub async fn links(
+    pub async fn log_rows(
         &self,
-        before: Option<u64>,
+        collection: Collection,
+        after: Option<Name>,
         limit: usize,
-    ) -> Result<Vec<(u64, String)>, StoreError> {
-        self.numbered(Collection::Chain, before, limit).await
+    ) -> Result<Vec<LogRow>, StoreError> {
+        let row = |(name, text)| LogRow { name, number: number(&name), text };
+        Ok(self.texts(collection, after, limit).await?.into_iter().map(row).collect())
+    }
+
+    /// The name of the entry or link with this number.
+    #[must_use]
+    pub fn log_name(number: u64) -> Name {
+        name(number)
     }
 
     /// Adds a link unless its number is taken. Returns whether it did.
@@ -105,33 +130,42 @@ impl Driver {
         self.add(Collection::Chain, name(number), text, Kept::Listed).await
     }
 
-    async fn numbered(
-        &self,
-        collection: Collection,
-        before: Option<u64>,
-        limit: usize,
-    ) -> Result<Vec<(u64, String)>, StoreError> {
-        let texts = self.texts(collection, before.map(name), limit).await?;
-        Ok(texts.into_iter().map(|(name, text)| (number(&name), text)).collect())
+    /// Adds a link of a backup whose number another link has taken. That happens if a store has lost its latest
+    /// links, and servers have continued the chain from an earlier one.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn add_displaced_link(&self, link: &Entry) -> Result<(), StoreError> {
+        // A damaged link must not stop the restore of keys. A verification reports its entries.
+        let Ok(text) = read(&link.value) else { return Ok(()) };
+        let name = displaced_name(number(&link.name), text);
+        self.add(Collection::Chain, name, text.to_owned(), Kept::Listed).await.map(drop)
     }
 
-    /// Drops up to `limit` entries below the number `before`, and as many of their links. Returns the larger number.
+    /// Drops these links.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn drop_links(&self, names: &[Name]) -> Result<(), StoreError> {
+        let delete = |_, text: Option<&str>, _| (text.map(|_| Text::Delete), ());
+        let results = self.update_all(Collection::Chain, names, delete).await;
+        for (name, result) in names.iter().zip(results) {
+            match result {
+                Err(StoreError::Unreadable(_)) => {
+                    self.delete(Collection::Chain, *name).await?;
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops up to `limit` entries below the number `before`, and returns how many. Their links stay.
     ///
     /// # Errors
     /// If the store cannot be reached.
     pub async fn drop_log_before(&self, before: u64, limit: usize) -> Result<usize, StoreError> {
-        let entries = self.drop_before(Collection::Audit, before, limit).await?;
-        // The latest link with such a number can have younger entries.
-        let Some((kept, _)) = self.links(Some(before), 1).await?.pop() else { return Ok(entries) };
-        Ok(entries.max(self.drop_before(Collection::Chain, kept, limit).await?))
-    }
-
-    async fn drop_before(
-        &self,
-        collection: Collection,
-        before: u64,
-        limit: usize,
-    ) -> Result<usize, StoreError> {
+        let collection = Collection::Audit;
         let old = self.store.list(collection, Some(name(before)), limit).await?;
         let delete = |(name, value): (Name, Value)| {
             let delete = Text::Delete.write(name, self.clocks.estimate(&name).now);
@@ -155,6 +189,13 @@ pub(crate) fn name(number: u64) -> Name {
     Name(name)
 }
 
-fn number(Name(name): &Name) -> u64 {
+/// It is listed right after the plain name of its number.
+fn displaced_name(number: u64, text: &str) -> Name {
+    let mut name = name(number);
+    name.0[8..].copy_from_slice(&Sha256::digest(text)[8..]);
+    name
+}
+
+pub(crate) fn number(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |number| !u64::from_be_bytes(*number))
 }

@@ -161,20 +161,38 @@ async fn each_store_of_each_release_opens_whole_also_if_its_migration_is_interru
 #[tokio::test(flavor = "multi_thread")]
 async fn the_audit_log_of_a_release_without_a_chain_is_not_covered_but_not_flawed() {
     on(SQLITE, async |site| {
-        let url = Dump::read("0e6f6bf", "sqlite.sql").in_sqlite(&site.stage.folder().join("old"));
-        let verify = format!("latchkey audit verify --store '{url}'");
-        site.fails(&verify, 5, "has no chain yet")?;
-        site.run(&format!("latchkey token create --name ben --role viewer --store '{url}'"))?;
-        let verified = site.json(&verify)?;
-        ensure!(verified["entries"] == 1 && verified["uncovered"][0]["entries"] == 8, "{verified}");
-        ensure!(site.run(&verify)?.contains("no chain covers"));
-        // The entry is so young that its link could still come.
-        let file = rusqlite::Connection::open(site.stage.folder().join("old"))?;
-        let unchain = "DELETE FROM entries WHERE instr(CAST(value AS TEXT), '{\"previous\":')";
-        ensure!(file.execute(unchain, [])? == 1);
-        site.fails(&verify, 1, "is not intact")
+        for release in ["ee00a7c", "0e6f6bf"] {
+            can_be_accepted(site, release).context(release)?;
+        }
+        Ok(())
     })
     .await;
+}
+
+fn can_be_accepted(site: &Site<'_>, release: &str) -> anyhow::Result<()> {
+    let path = site.stage.folder().join(release);
+    let url = Dump::read(release, "sqlite.sql").in_sqlite(&path);
+    let latchkey = format!("LATCHKEY_SECRET='{SECRET}' latchkey");
+    let verify = format!("{latchkey} audit verify --store '{url}'");
+    site.fails(&verify, 5, "has no chain yet")?;
+    site.run(&format!("{latchkey} token create --name ben --role viewer --store '{url}'"))?;
+    // Anybody who can write to the store can make a log look like this one.
+    site.fails(&verify, 5, "latchkey audit accept")?;
+    let found: Value = serde_json::from_str(&site.run(&format!("{verify} --json || true"))?)?;
+    let old_entries = found["uncovered"][0]["entries"].as_u64().context("no old entries")?;
+    ensure!(found["entries"] == 1 && found["failures"] == old_entries, "{found}");
+
+    let accept = format!("{latchkey} audit accept --reason upgraded --store '{url}'");
+    site.fails(&format!("{accept} 0123"), 1, "does not fit")?;
+    site.run(&format!("{accept} {}", found["accept_code"]))?;
+    // The new token and the acceptance have entries too.
+    ensure!(site.json(&verify)?["entries"] == old_entries + 2);
+
+    let file = rusqlite::Connection::open(path)?;
+    let delete = "DELETE FROM entries WHERE instr(CAST(value AS TEXT), '\"action\":\"release\"')";
+    ensure!(file.execute(delete, [])? > 0);
+    site.fails(&verify, 1, "is not intact")?;
+    site.fails(&format!("{accept} {}", found["accept_code"]), 1, "is not intact")
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 use anyhow::{Context as _, ensure};
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
+use latchkey_tests::stage::SECRET;
 use latchkey_tests::wait::until;
 
 use crate::site::{CONTINUES, SQLITE, Site, on, postgres_url, with_postgres};
@@ -79,6 +80,60 @@ async fn after_a_restore_that_no_server_saw_tokens_wait_for_a_confirmation() {
         ensure!(site.run(&format!("latchkey store check {backup}"))?.contains(IN_DOUBT));
         ensure!(site.json(&format!("{IN_DOUBT} {backup}"))?.to_string().contains("gone"));
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_into_a_store_that_went_back_and_went_on_does_not_break_the_audit_log() {
+    on(SQLITE, async |site| {
+        site.stage.server.end().await?;
+        let create = "latchkey token create --role viewer --name";
+        site.run(&format!("{create} first; latchkey store backup earlier.sqlite"))?;
+        site.run(&format!(
+            "{create} lost; {create} also-lost; latchkey store backup later.sqlite"
+        ))?;
+        let store = "--store sqlite:earlier.sqlite";
+        site.run(&format!("{create} afterwards {store}"))?;
+        site.run(&format!("latchkey store restore later.sqlite {store}"))?;
+        site.fails(&format!("latchkey audit verify {store}"), 5, "latchkey audit accept")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_rotation_the_audit_log_needs_only_the_new_secret() {
+    const NEW_SECRET: &str = "another-secret-of-32-characters-x";
+    on(SQLITE, async |site| {
+        let create = "latchkey token create --role viewer --name";
+        site.run(&format!("LATCHKEY_SECRET='{SECRET}' {create} early"))?;
+        let verify = format!("LATCHKEY_SECRET={NEW_SECRET} latchkey audit verify");
+        site.fails(&verify, 5, "latchkey audit accept")?;
+
+        site.stage.server.end().await?;
+        let both = format!("{NEW_SECRET} {SECRET}");
+        site.stage.server.set_variables(&[("LATCHKEY_SECRET", both)]);
+        site.stage.server.start_again().await?;
+        until("the log is signed again", async || site.run(&verify).map(Some)).await.map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_without_the_secret_warns_and_only_the_secret_can_accept_its_entry() {
+    on(SQLITE, async |site| {
+        let (create, secret) =
+            ("latchkey token create --role viewer --name", format!("LATCHKEY_SECRET='{SECRET}'"));
+        site.run(&format!("{secret} {create} signed"))?;
+        site.fails(&format!("{create} unsigned"), 0, "This command has no secret")?;
+        let found = site.run(&format!("{secret} latchkey audit verify --json || true"))?;
+        let found: serde_json::Value = serde_json::from_str(&found)?;
+        ensure!(found["result"] == "not_covered" && found["failures"] == 1, "{found}");
+
+        let accept = format!("latchkey audit accept {} --reason mine", found["accept_code"]);
+        site.fails(&accept, 1, "this command has no secret")?;
+        site.run(&format!("{secret} {accept}"))?;
+        site.run(&format!("{secret} latchkey audit verify --known {}", found["link"])).map(drop)
     })
     .await;
 }

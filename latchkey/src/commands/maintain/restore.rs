@@ -18,7 +18,7 @@ use serde_json::json;
 
 use super::opened::Opened;
 use crate::cli::token::StoreArguments;
-use crate::commands::store::{Absent, actor, audit_log, locate};
+use crate::commands::store::{Absent, actor, audit_log_to_append, locate};
 use crate::commands::table::Table;
 use crate::commands::{Failure, tokens};
 use crate::loss;
@@ -60,7 +60,7 @@ pub(super) async fn restore(
     let to = Opened::at(locate(arguments, Absent::Make)?).await?;
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
-    let log = audit_log(&driver, arguments)?;
+    let log = audit_log_to_append(&driver, arguments).await?;
     let filling = to.ask(Filling::begin(&*to.store)).await?;
     let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
@@ -77,7 +77,7 @@ pub(super) async fn restore(
     let (at_us, written_at_us) = (stamp.at_us, stamp.written_at_us());
     let tokens_before = tokens::all(&driver).await?;
     let removed = to.ask(removed_since(&driver, written_at_us)).await?;
-    let mut report = add(&backup, &to, &removed).await?;
+    let mut report = add(&backup, &to, &driver, &removed).await?;
     match filling {
         Some(filling) => {
             let now = driver.moment().now;
@@ -135,7 +135,12 @@ async fn removed_since(driver: &Driver, since_us: u64) -> Result<Vec<AuditEntry>
     }
 }
 
-async fn add(backup: &Opened, to: &Opened, removed: &[AuditEntry]) -> Result<Report, Failure> {
+async fn add(
+    backup: &Opened,
+    to: &Opened,
+    driver: &Driver,
+    removed: &[AuditEntry],
+) -> Result<Report, Failure> {
     // A token's name is its id, and zeros.
     let names = removed.iter().filter_map(|it| Some(format!("{:0<64}", it.subject.as_ref()?)));
     let (removed, mut report) = (names.collect::<BTreeSet<_>>(), Report::default());
@@ -144,7 +149,11 @@ async fn add(backup: &Opened, to: &Opened, removed: &[AuditEntry]) -> Result<Rep
         page.retain(|it| {
             it.collection != Collection::Sessions && !removed.contains(&format!("{:?}", it.name))
         });
+        let mut displaced_links = Vec::new();
         let decide = |entry: &Entry, present: &Value| {
+            if entry.collection == Collection::Chain {
+                displaced_links.push(entry.clone());
+            }
             let Some(old) = record(entry) else { return false };
             let Ok(present) = decode_record(&present.bytes) else { return true };
             if ran_twice(&old, &present) {
@@ -156,6 +165,10 @@ async fn add(backup: &Opened, to: &Opened, removed: &[AuditEntry]) -> Result<Rep
             report.keys += u64::from(record(&entry).is_some());
             let open = record(&entry).filter(Record::unresolved);
             report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
+        }
+        // Without them, the backup's part of the audit log would look as if someone had deleted links.
+        for link in &displaced_links {
+            to.ask(driver.add_displaced_link(link)).await?;
         }
         Ok(())
     };
