@@ -219,13 +219,7 @@ struct Export {
 impl Export {
     /// The next lines, unless there are no more.
     async fn chunk(mut self) -> io::Result<Option<(String, Self)>> {
-        // A slow reader can keep an export open for longer than their token lasts.
-        if let Some(proof) = self.proof.clone() {
-            let reader = self.admin.access.by_proof(&self.admin.driver, proof).await;
-            if !matches!(reader, Ok(Some(_))) {
-                return Err(io::Error::other("the reader's token has ended"));
-            }
-        }
+        self.admin.access.check_reader(&self.admin.driver, self.proof.as_ref()).await?;
         let entries = match self.next.take() {
             Some(first) => first,
             None => read(&self.admin, self.query.before, CHUNK)

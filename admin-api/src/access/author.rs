@@ -4,6 +4,7 @@
 //! author's [`Proof`], and works only while that still gives the right. So they end with a token.
 //! They do not end with a session: you can sign out while your settlement runs.
 
+use std::io;
 use std::time::Duration;
 
 use latchkey_api::access::Role;
@@ -44,6 +45,21 @@ impl Access {
         }
         self.look_again(driver).await;
         self.cached_author(driver, author).await
+    }
+
+    /// Breaks off a download whose reader has lost their rights. A slow reader can keep it open for
+    /// longer than their token lasts.
+    pub(crate) async fn check_reader(
+        &self,
+        driver: &Driver,
+        proof: Option<&Proof>,
+    ) -> io::Result<()> {
+        let Some(proof) = proof else { return Ok(()) };
+        match self.by_proof(driver, proof.clone()).await {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(io::Error::other("the reader's token has ended")),
+            Err(refusal) => Err(io::Error::other(refusal.detail)),
+        }
     }
 
     async fn cached_author(&self, driver: &Driver, author: Author<'_>) -> ApiResult<Option<Actor>> {

@@ -11,7 +11,7 @@ use super::columns::BYTE_ORDER_MARK;
 use super::parts;
 use super::progress::Progress;
 use crate::Admin;
-use crate::access::Actor;
+use crate::access::{Actor, Proof};
 use crate::problem::{ApiResult, Refusal};
 use crate::slots::Slot;
 
@@ -21,6 +21,8 @@ const DOWNLOADS_MAX: usize = 4;
 struct Download {
     admin: Arc<Admin>,
     progress: Progress,
+    /// How the reader signed in.
+    proof: Option<Proof>,
     next_part: usize,
     _slot: Slot,
 }
@@ -34,7 +36,8 @@ pub(super) async fn start(admin: Arc<Admin>, actor: &Actor, progress: Progress) 
     for number in 0..progress.parts {
         parts::read(&admin, &progress, number).await?;
     }
-    let download = Download { admin, progress, next_part: 0, _slot: slot };
+    let proof = actor.proof.clone();
+    let download = Download { admin, progress, proof, next_part: 0, _slot: slot };
     Ok(Body::from_stream(try_unfold(download, Download::next_text)))
 }
 
@@ -43,6 +46,7 @@ impl Download {
         if self.next_part >= self.progress.parts {
             return Ok(None);
         }
+        self.admin.access.check_reader(&self.admin.driver, self.proof.as_ref()).await?;
         let (part, _) = parts::read(&self.admin, &self.progress, self.next_part)
             .await
             .map_err(|refusal| io::Error::other(refusal.detail))?;

@@ -1,12 +1,13 @@
 //! In whose name a settlement changes keys, and whose settlements it may delete.
 
-use axum::body::Body;
+use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use latchkey_api::access::Role;
 use latchkey_api::operations::OperationOutcome;
 use latchkey_state::driver::Text;
 use latchkey_state::{Collection, Kept};
 use serde_json::{Value, json};
+use tower::ServiceExt as _;
 
 use super::super::namespaces::{self, only};
 use super::super::world::{SECOND_US, World};
@@ -102,6 +103,17 @@ async fn a_token_without_the_secret_cannot_record_responses_by_continuing() {
     let stopped = finish(&anna).await;
     assert!(stopped["summary"].as_str().unwrap().contains("without the gateways' secret"));
     assert_eq!(state(&anna, "order-0").await, "held");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_open_download_of_a_result_ends_with_its_token() {
+    let anna = held(0..1).await;
+    let lea = anna.for_visitor("lea", 3_600).await;
+    let path = format!("{}/result", settle(&lea, 1).await);
+    let download = anna.plane.router().oneshot(lea.request("GET", &path, None)).await.unwrap();
+    assert_eq!(download.status(), 200);
+    anna.revoke("lea").await;
+    assert!(to_bytes(download.into_body(), usize::MAX).await.is_err());
 }
 
 /// Starts a settlement of one order with a session, and signs out.
