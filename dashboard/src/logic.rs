@@ -2,6 +2,7 @@
 
 pub mod actions;
 pub mod chart;
+pub mod doubts;
 pub mod failure;
 pub mod filters;
 pub mod lines;

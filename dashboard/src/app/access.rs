@@ -1,27 +1,41 @@
-//! The tokens and the sessions. Tokens can't be created here, so a hijacked browser can't create any.
+//! The tokens, sessions and links to reports. Tokens can't be created here, so a hijacked browser can't
+//! create any.
 
-mod end;
-
-use latchkey_api::access::{SessionInfo, SessionList, TokenInfo, TokenList};
+use latchkey_api::access::{SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};
+use latchkey_api::clients::ReportLinkInfo;
 use leptos::prelude::*;
 
+use super::confirm::{Confirming, Question, RequestBody};
 use super::page::{self, part};
 use super::parts::live;
-use super::{App, fetch, icons, parts, status};
-use crate::logic::{time, words};
-use end::Ending;
+use super::{App, fetch, icons, parts, report_links, status};
+use crate::logic::words::{self, Tone};
+
+/// What the page shows.
+#[derive(PartialEq)]
+struct Lists {
+    tokens: TokenList,
+    sessions: SessionList,
+    links: Vec<ReportLinkInfo>,
+}
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
-    let ask = async |()| {
-        Ok((
-            fetch::get::<TokenList>("/tokens").await?,
-            fetch::get::<SessionList>("/sessions").await?,
-        ))
+    let ask = move |()| async move {
+        Ok(Lists {
+            tokens: fetch::get("/tokens").await?,
+            sessions: fetch::get("/sessions").await?,
+            links: report_links::load(app).await?,
+        })
     };
-    let ((poll, lists), ending) = (page::load(app, || (), ask), Ending::new(app));
-    let tables = move |(tokens, sessions): &(TokenList, SessionList)| {
-        view! { {self::tokens(ending, tokens)}<h2>"Sessions"</h2>{self::sessions(ending, sessions)} }
+    let ((poll, lists), confirming) = (page::load(app, || (), ask), Confirming::new(app));
+    let tables = move |lists: &Lists| {
+        view! {
+            {tokens(confirming, &lists.tokens)}
+            <h2>"Sessions"</h2>
+            {sessions(confirming, &lists.sessions)}
+            {report_links::table(confirming, &lists.links)}
+        }
     };
     view! {
         {status::top(app, poll, "Access")}
@@ -37,7 +51,7 @@ pub(crate) fn page(app: App) -> AnyView {
             <p>"Run this on the server, with the server's own store settings:"</p>
             {parts::shell_line(app, "create", || "latchkey token create --name anna --role operator".to_owned())}
         </section>
-        {ending.dialog(poll)}
+        {confirming.dialog(poll)}
     }
     .into_any()
 }
@@ -46,7 +60,7 @@ fn namespaces(names: &[String]) -> String {
     if names.is_empty() { "all".to_owned() } else { names.join(", ") }
 }
 
-fn tokens(ending: Ending, TokenList { tokens }: &TokenList) -> AnyView {
+fn tokens(confirming: Confirming, TokenList { tokens }: &TokenList) -> AnyView {
     if tokens.is_empty() {
         let detail = "Until you create one, only the one-time link works, and only on the server's \
                       own machine.";
@@ -54,44 +68,53 @@ fn tokens(ending: Ending, TokenList { tokens }: &TokenList) -> AnyView {
     }
     let heads =
         ["Name", "Role", "Namespaces", "Stored bodies", "Created", "Expires", "Id", "Action"];
-    let rows = tokens.iter().map(|it| token(ending, it)).collect_view();
+    let rows = tokens.iter().map(|it| token(confirming, it)).collect_view();
     parts::table("tokens", "Tokens", &heads, 0..0, rows.into_any())
 }
 
-fn expiry(app: App, at_us: u64) -> AnyView {
-    let text = move || match time::left(at_us, app.store_now()) {
-        Some(left) => format!("In {left}"),
-        None => "Expired".to_owned(),
-    };
-    view! { <span title=parts::utc(at_us)>{live(text)}</span> }.into_any()
-}
-
-fn token(ending: Ending, token: &TokenInfo) -> AnyView {
-    let ((role, may), app) = (words::role(token.role), ending.app);
+fn token(confirming: Confirming, token: &TokenInfo) -> AnyView {
+    let ((role, may), app) = (words::role(token.role), confirming.app);
     let bodies = if token.may_see_bodies { "Can view" } else { "No access" };
+    // The column "Expires" says that a token has expired.
+    let warning = token.warning.filter(|warning| *warning != TokenWarning::Expired);
+    let warning = warning.map(|warning| parts::badge(warning.label(), Tone::Warn, icons::WARN));
+    let revoke = Question {
+        action: "Revoke token",
+        title: format!("Revoke token of {}", token.name),
+        consequence: "You cannot undo this. A revoked token ends with its sessions.",
+        path: format!("/tokens/{}/revoke", token.id),
+        body: RequestBody::Reason,
+    };
     view! {
         <tr>
-            <th scope="row">{token.name.clone()}</th>
-            <td>{role}", "<span class="faint">{may}</span></td>
+            <th scope="row">{token.name.clone()}" "{warning}</th>
+            <td class="wraps">{role}", "<span class="faint">{may}</span></td>
             <td data-label="Namespaces">{namespaces(&token.namespaces)}</td>
             <td data-label="Bodies">{bodies}</td>
             <td data-label="Created">{parts::ago(app, token.created_at_us)}</td>
-            <td data-label="Expires">{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| expiry(app, at_us))}</td>
+            <td data-label="Expires">{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| parts::expiry(app, at_us))}</td>
             <td data-label="ID"><code>{token.id.clone()}</code></td>
-            <td>{ending.button("Revoke token", &token.name, format!("/tokens/{}/revoke", token.id))}</td>
+            <td>{confirming.button("small", revoke)}</td>
         </tr>
     }
     .into_any()
 }
 
-fn sessions(ending: Ending, SessionList { sessions }: &SessionList) -> AnyView {
+fn sessions(confirming: Confirming, SessionList { sessions }: &SessionList) -> AnyView {
     let row = |it: &SessionInfo| {
+        let end = Question {
+            action: "End session",
+            title: format!("End session of {}", it.actor),
+            consequence: "You cannot undo this. The session's user can sign in again.",
+            path: format!("/sessions/{}/end", it.id),
+            body: RequestBody::Reason,
+        };
         view! {
             <tr>
                 <th scope="row">{it.actor.clone()}</th>
                 <td data-label="From">{it.address.clone()}</td>
-                <td data-label="Last used">{parts::ago(ending.app, it.used_at_us)}</td>
-                <td>{ending.button("End session", &it.actor, format!("/sessions/{}/end", it.id))}</td>
+                <td data-label="Last used">{parts::ago(confirming.app, it.used_at_us)}</td>
+                <td>{confirming.button("small", end)}</td>
             </tr>
         }
         .into_any()

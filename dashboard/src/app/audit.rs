@@ -1,13 +1,13 @@
 //! The audit log: who did what, why, and the result. Filters are in the address.
 
-use latchkey_api::audit::{Action, AuditPage, AuditQuery};
+use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery};
 use latchkey_api::{Named as _, PREFIX};
 use leptos::prelude::*;
 
 use super::location::href;
 use super::page::{self, part};
 use super::parts::live;
-use super::{App, dom, fetch, fields, icons, parts, status};
+use super::{App, dom, doubts, fetch, fields, icons, parts, status};
 use crate::logic::filters::{self, given};
 use crate::logic::log::{Act, End, acts};
 use crate::logic::route::{Route, start};
@@ -137,17 +137,38 @@ fn row(app: App, act: &Act) -> AnyView {
         None => name,
     };
     let force = entry.force.then(|| view! { " "<span class="badge warn">"forced"</span> });
+    let despite = (!entry.despite.is_empty())
+        .then(|| view! { " "<span class="badge warn">"despite a doubt"</span> });
     view! {
         <tr data-number=entry.number>
             <td>{parts::ago(app, entry.at_us)}</td>
             <th scope="row" title=format!("From {}, request {}", entry.address, entry.request)>{entry.who()}</th>
-            <td>{words::action(entry.action)}{force}</td>
+            <td>{words::action(entry.action)}{force}{despite}</td>
             <td>{subject}</td>
             <td>{end(act)}</td>
-            <td class="reason">{entry.reason.clone()}</td>
+            <td class="reason">{entry.reason.clone()}{details(entry)}</td>
         </tr>
     }
     .into_any()
+}
+
+/// What an auditor needs besides the reason.
+fn details(entry: &AuditEntry) -> AnyView {
+    let overridden = (!entry.despite.is_empty())
+        .then(|| view! { <div class="faint">"Overridden:"{doubts::list(&entry.despite)}</div> });
+    let kept = entry.keep_days.map(|days| {
+        view! { <p class="faint">"For "{words::many(days.into(), "day")}"."</p> }
+    });
+    let expired = entry.expired_key.as_ref().map(|key| {
+        let names = format!(
+            "Client {}, rule {}, first sent on {}. Search your provider for ",
+            words::client(&key.client),
+            key.rule,
+            parts::utc(key.created_at_us)
+        );
+        view! { <p class="faint">{names}<code>{key.upstream_key.clone()}</code>"."</p> }
+    });
+    view! { {overridden}{kept}{expired} }.into_any()
 }
 
 fn end(act: &Act) -> AnyView {
@@ -164,6 +185,9 @@ fn end(act: &Act) -> AnyView {
         (End::Known, Some(outcome)) => {
             let (text, tone) = words::outcome(outcome);
             badge(text, tone)
+        }
+        (End::Known, None) if act.entry.action == Action::Expire => {
+            badge("Outcome unknown", Tone::Warn)
         }
         (End::Known, None) if !words::changes_a_key(act.entry.action) => badge("Done", Tone::Calm),
         (End::Known | End::Unknown, None | Some(_)) => badge("Result unknown", Tone::Warn),

@@ -1,17 +1,21 @@
 //! A report for each client, to send to its developer.
 
 use latchkey_api::Named as _;
-use latchkey_api::clients::{ClientReport, Language, ReportLink, ReportQuery, ShareReport};
+use latchkey_api::clients::{
+    ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
+};
 use latchkey_api::statistics::{Statistics, Whole};
 use leptos::prelude::*;
 use serde::Deserialize;
 
+use super::confirm::Confirming;
 use super::location::href;
 use super::page::{self, part};
 use super::parts::{self, live};
-use super::{App, dom, fetch, fields, icons, status};
+use super::poll::Poll;
+use super::{App, dom, fetch, fields, icons, report_links, status};
 use crate::logic::actions::barred;
-use crate::logic::filters::{read, write};
+use crate::logic::filters::{given, read, write};
 use crate::logic::route::Route;
 use crate::logic::series::most_first;
 use crate::logic::time::count;
@@ -25,7 +29,15 @@ const LINES_MAX: usize = 50;
 #[serde(default)]
 struct Address {
     client: Option<String>,
+    namespace: Option<String>,
     language: Language,
+}
+
+/// A client's report, and the links to it.
+#[derive(PartialEq)]
+struct ReportWithLinks {
+    report: ClientReport,
+    links: Vec<ReportLinkInfo>,
 }
 
 /// The address of a client's report.
@@ -39,8 +51,8 @@ pub(crate) fn address(client: &str) -> String {
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let query = Memo::new(move |_| {
-        let Address { client, language } = app.location.with(|it| read(&it.query));
-        client.map(|client| ReportQuery { client, namespace: None, language })
+        let Address { client, namespace, language } = app.location.with(|it| read(&it.query));
+        client.map(|client| ReportQuery { client, namespace, language })
     });
     let client = Memo::new(move |_| query.get().map(|it| it.client));
     live(move || match client.get() {
@@ -96,10 +108,18 @@ fn table(wholes: &[Whole]) -> AnyView {
 }
 
 fn report(app: App, query: Memo<ReportQuery>) -> AnyView {
-    let ask = |it: ReportQuery| async move {
-        fetch::get::<ClientReport>(&format!("/report{}", write(&it))).await
+    let ask = move |query: ReportQuery| async move {
+        let report = fetch::get(&format!("/report{}", write(&query))).await?;
+        let mut links = report_links::load(app).await?;
+        links.retain(|link| link.client == query.client);
+        Ok(ReportWithLinks { report, links })
     };
-    let (poll, report) = page::load(app, move || query.get(), ask);
+    let (poll, data) = page::load(app, move || query.get(), ask);
+    let confirming = Confirming::new(app);
+    let links = Memo::new(move |_| data.with(|it| Some(it.as_ref()?.links.clone())));
+    let namespaces = Memo::new(move |_| {
+        data.with(|it| it.as_ref().map(|it| it.report.namespaces.clone()).unwrap_or_default())
+    });
     let languages =
         Language::all().map(|it| (it.name().to_owned(), it.name().to_owned())).collect();
     let choose = move |name: String| {
@@ -107,31 +127,67 @@ fn report(app: App, query: Memo<ReportQuery>) -> AnyView {
         app.ask_else(&write(&ReportQuery { language, ..query.get_untracked() }));
     };
     let markdown = move || {
-        report.with_untracked(|it| it.as_ref().map(|it| it.markdown.clone())).unwrap_or_default()
+        data.with_untracked(|it| it.as_ref().map(|it| it.report.markdown.clone()))
+            .unwrap_or_default()
     };
     // The server has escaped what clients wrote.
-    let text =
-        |it: &ClientReport| view! { <div class="card report" inner_html=it.html.clone()></div> };
+    let text = |it: &ReportWithLinks| view! { <div class="card report" inner_html=it.report.html.clone()></div> };
     view! {
         {status::top(app, poll, "Client report")}
         <div class="acknowledge">
+            {live(move || namespace_choice(app, query, namespaces.get()))}
             {fields::choice("Language", languages, move || query.get().language.name().to_owned(), choose)}
             {parts::copy_button(app, "Copy as Markdown", "the report", markdown)}
         </div>
-        {app.me().filter(|me| barred(me).is_none()).map(|_| share(app, query))}
-        {page::content(poll, parts::failed, move || part(report, text))}
+        {app.me().filter(|me| barred(me).is_none()).map(|_| share(app, poll, query, links))}
+        {live(move || report_links::table(confirming, &links.get()?))}
+        {page::content(poll, parts::failed, move || part(data, text))}
+        {confirming.dialog(poll)}
     }
     .into_any()
 }
 
-fn share(app: App, query: Memo<ReportQuery>) -> AnyView {
-    let (reason, link) = (RwSignal::new(String::new()), RwSignal::new(None));
+/// Clients with the same name in two namespaces may be two companies, so a link shows only one.
+fn namespace_choice(app: App, query: Memo<ReportQuery>, names: Vec<String>) -> Option<AnyView> {
+    if names.len() < 2 {
+        return None;
+    }
+    let mut options = vec![(String::new(), "All (choose one to create a link)".to_owned())];
+    options.extend(names.into_iter().map(|name| (name.clone(), name)));
+    let choose = move |name| {
+        app.ask_else(&write(&ReportQuery { namespace: given(name), ..query.get_untracked() }));
+    };
+    let chosen = move || query.get().namespace.unwrap_or_default();
+    Some(fields::choice("Namespace", options, chosen, choose))
+}
+
+fn share(
+    app: App,
+    poll: Poll,
+    query: Memo<ReportQuery>,
+    links: Memo<Option<Vec<ReportLinkInfo>>>,
+) -> AnyView {
+    let reason = RwSignal::new(String::new());
+    let link = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
+    // The new link disappears when it is revoked, so that nobody sends it.
+    Effect::new(move |was_listed: Option<Option<String>>| {
+        let id = link.get().and_then(Result::ok).map(|link| link.id);
+        let listed = id.clone().filter(|id| links.get().iter().flatten().any(|it| it.id == *id));
+        if id.is_some() && listed.is_none() && was_listed.flatten() == id {
+            link.set(None);
+        }
+        listed
+    });
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         let ReportQuery { client, namespace, language } = query.get_untracked();
         let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
         leptos::task::spawn_local(async move {
-            link.try_set(Some(fetch::post::<ReportLink>("/report/links", &body).await));
+            let created = fetch::post::<ReportLink>("/report/links", &body).await;
+            // You may have left the page.
+            if link.try_set(Some(created)).is_none() {
+                poll.ask_now();
+            }
         });
     };
     let result = move |link: fetch::ApiResult<ReportLink>| {

@@ -1,9 +1,9 @@
 //! Small wrappers around the browser's API.
 
 use leptos::prelude::*;
-use wasm_bindgen::JsCast as _;
+use wasm_bindgen::{JsCast as _, JsValue};
 use wasm_bindgen_futures::JsFuture;
-use web_sys::{Element, HtmlElement, Storage, VisibilityState};
+use web_sys::{Blob, Element, HtmlElement, Storage, Url, VisibilityState};
 
 use crate::logic::route::{Location, Route};
 
@@ -50,6 +50,41 @@ pub(crate) fn to_local(at_s: u64) -> u64 {
 /// A time in UTC as machines read it: `2025-12-31T23:59:59.007Z`.
 pub(crate) fn iso(at_us: u64) -> String {
     date(at_us as f64 / 1e6).to_iso_string().into()
+}
+
+/// A time as a field for local times has it: `2025-12-31T23:59:59`.
+pub(crate) fn local_time(at_us: u64) -> String {
+    iso(to_local(at_us / 1_000_000) * 1_000_000).get(..19).unwrap_or_default().to_owned()
+}
+
+/// The time in `text`, in µs since the Unix epoch. Without a zone, it is in the browser's.
+pub(crate) fn parse_time(text: &str) -> Option<u64> {
+    let at_ms = js_sys::Date::parse(text);
+    (at_ms >= 0.0).then_some((at_ms * 1e3) as u64)
+}
+
+/// The name of the browser's time zone, such as `Europe/Berlin`.
+pub(crate) fn time_zone() -> String {
+    let format = js_sys::Intl::DateTimeFormat::new(&js_sys::Array::new(), &js_sys::Object::new());
+    let zone = js_sys::Reflect::get(&format.resolved_options(), &"timeZone".into());
+    zone.ok().and_then(|zone| zone.as_string()).unwrap_or_else(|| "local time".to_owned())
+}
+
+/// Lets the browser download `text` as a file.
+pub(crate) fn save_file(name: &str, text: &str) {
+    // These calls fail only for invalid arguments, or if the window is gone.
+    let _ = click_download_link(name, text);
+}
+
+fn click_download_link(name: &str, text: &str) -> Result<(), JsValue> {
+    let content = Blob::new_with_str_sequence(&js_sys::Array::of1(&text.into()))?;
+    let address = Url::create_object_url_with_blob(&content)?;
+    let link = document().create_element("a")?;
+    link.set_attribute("href", &address)?;
+    link.set_attribute("download", name)?;
+    link.unchecked_into::<HtmlElement>().click();
+    // The browser has looked the address up during the click.
+    Url::revoke_object_url(&address)
 }
 
 /// The browser's time, in ms since the Unix epoch.

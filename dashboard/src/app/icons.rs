@@ -41,7 +41,7 @@ pub(crate) const WARN: &str =
 pub(crate) const BAD: &str = r#"<path d="M5.300 2h5.400L14 5.300v5.400L10.700 14H5.300L2 10.700V5.300z"/><path d="M8 5v3.500M8 11h.01"/>"#;
 const BUSY: &str = r#"<circle cx="8" cy="8" r="6"/><path d="M8 4.500V8l2.500 1.500"/>"#;
 const LOST: &str = r#"<circle cx="8" cy="8" r="6" stroke-dasharray="2.600 2.100"/><path d="M6.500 6.500a1.600 1.600 0 1 1 2.200 1.500c-.5.200-.7.500-.7 1M8 11h.01"/>"#;
-const AGAIN: &str =
+pub(crate) const AGAIN: &str =
     r#"<path d="M13.500 8A5.500 5.500 0 1 1 11.700 3.900"/><path d="M13.700 1.800v3h-3"/>"#;
 const HELD: &str =
     r#"<rect x="3" y="7" width="10" height="7" rx="1.500"/><path d="M5 7V5a3 3 0 0 1 6 0v2"/>"#;

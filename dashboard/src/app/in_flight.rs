@@ -4,6 +4,7 @@
 //! does not change: you act on what you saw.
 
 mod bar;
+mod expiry;
 mod filter;
 mod keyboard;
 mod row;
@@ -77,6 +78,7 @@ pub(crate) fn page(app: App) -> AnyView {
             "Requests without a final result, stuck ones first. Press "<kbd>"/"</kbd>
             " to search completed keys."
         </p>
+        {expiry::warning(it)}
         {filter::filter(it)}
         {bar::bar(it)}
         {table::content(it, poll)}

@@ -1,7 +1,9 @@
 //! One key: what happened, what you can do, and the details.
 
 mod decision;
+mod expiry;
 mod facts;
+mod proposal;
 mod response;
 mod timeline;
 
@@ -10,6 +12,7 @@ use latchkey_api::keys::KeyDetail;
 use latchkey_api::operations::SeenKey;
 use leptos::prelude::*;
 
+use super::confirm::Confirming;
 use super::location::href;
 use super::parts::live;
 use super::poll::poll;
@@ -28,11 +31,12 @@ struct Page {
     app: App,
     /// The key without the store's time, or `None` before the first response.
     detail: RwSignal<Option<KeyDetail>>,
+    confirming: Confirming,
 }
 
 /// The page.
 pub(crate) fn page(app: App, identity: String) -> AnyView {
-    let it = Page { app, detail: RwSignal::new(None) };
+    let it = Page { app, detail: RwSignal::new(None), confirming: Confirming::new(app) };
     let path = format!("/keys/{identity}");
     let ask = move || {
         let path = path.clone();
@@ -59,6 +63,7 @@ pub(crate) fn page(app: App, identity: String) -> AnyView {
             {status::status(app, poll)}
         </div>
         {page::content(poll, unknown, move || known(it, &identity))}
+        {it.confirming.dialog(poll)}
     }
     .into_any()
 }
@@ -126,7 +131,7 @@ fn known(it: Page, identity: &str) -> AnyView {
     };
     view! {
         <section class="card decision" aria-labelledby="heading">
-            {steady(decision::evidence)}{steady(decision::decision)}
+            {steady(decision::evidence)}{expiry::warning(it)}{steady(decision::decision)}
         </section>
         <section class="card" aria-labelledby="timeline-title">
             <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}

@@ -103,8 +103,8 @@ fn known(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
     view! {
         <div class="stack">
             {saved::card(data)}
-            {outages::cards(app, data, raising)}
             {live(move || verdict(&found.get(), &window(), has_card.get() || app.loss.with(Option::is_some)))}
+            {outages::cards(app, data, raising)}
             {refused::card(app, data)}
             {observed::card(app, data)}
             {live(move || modes.get().1.then(|| figures::figures(data, rule, &window())))}

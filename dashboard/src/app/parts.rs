@@ -54,6 +54,16 @@ pub(crate) fn age(app: App, at_us: u64) -> AnyView {
     view! { <time datetime=dom::iso(at_us) title=utc(at_us)>{live(text)}</time> }.into_any()
 }
 
+/// How long something still works, kept up to date, or that it has expired.
+pub(crate) fn expiry(app: App, at_us: u64) -> AnyView {
+    let left = Memo::new(move |_| time::left(at_us, app.store_now()));
+    let text = move || match left.get() {
+        Some(left) => format!("In {left}").into_any(),
+        None => badge("Expired", Tone::Bad, icons::BAD),
+    };
+    view! { <span title=utc(at_us)>{live(text)}</span> }.into_any()
+}
+
 /// A button that copies `text`, and says so.
 pub(crate) fn copy_button(
     app: App,

@@ -8,6 +8,28 @@ use latchkey_api::operations::Operated;
 use latchkey_api::settle::csv_line;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
+/// What the dialog does to its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Task {
+    /// Releases, resolves or deletes them.
+    Decide(KeyAction),
+    /// Keeps them longer, and decides nothing.
+    Keep,
+}
+
+impl Task {
+    /// The task with its object, such as `Release 3 keys`. Without an object, only the task.
+    #[must_use]
+    pub fn phrase(self, object: Option<&str>) -> String {
+        match (self, object) {
+            (Self::Decide(action), Some(object)) => format!("{} {object}", label(action)),
+            (Self::Decide(action), None) => label(action).to_owned(),
+            (Self::Keep, Some(object)) => format!("Keep {object} longer"),
+            (Self::Keep, None) => "Keep longer".to_owned(),
+        }
+    }
+}
+
 /// The name of an action.
 #[must_use]
 pub const fn label(action: KeyAction) -> &'static str {

@@ -46,7 +46,8 @@ pub fn cli_list(root: &str, query: &KeyQuery) -> String {
     let filters: Vec<(String, String)> = filters::read(&filters::write(query));
     let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
         ("stuck" | "reverse", "true") => format!(" --{name}"),
-        ("stuck" | "reverse" | "attempt_min", _) => String::new(),
+        ("needs_approval", "true") => " --needs-approval".to_owned(),
+        ("stuck" | "reverse" | "needs_approval" | "attempt_min", _) => String::new(),
         ("age_min_s", age) => format!(" --older-than {age}s"),
         (name, value) => format!(" --{name} {}", quoted(value)),
     };

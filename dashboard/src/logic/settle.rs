@@ -1,40 +1,167 @@
-//! What the page that settles keys from a file decides.
+//! What the page that settles keys from a file decides and says.
 
-use latchkey_api::settle::{MatchBy, SettleChoices, Settlement, SettlementState};
+use latchkey_api::settle::{
+    LineSelection, MatchBy, MissingChoice, RowAction, SettleChoices, Settlement, SettlementPreview,
+    SettlementState,
+};
 
 use super::words::Tone;
 
+/// A step of settling a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// You choose the file.
+    File,
+    /// You say what its columns and values mean.
+    Meaning,
+    /// You confirm the table.
+    Confirm,
+}
+
+impl Step {
+    /// All steps, in their order.
+    pub const ALL: [Self; 3] = [Self::File, Self::Meaning, Self::Confirm];
+
+    /// What you do in it.
+    #[must_use]
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::File => "Choose the file",
+            Self::Meaning => "Say what it means",
+            Self::Confirm => "Check and confirm",
+        }
+    }
+}
+
 /// The names that a file can have for a key.
 pub const NAMES: [(MatchBy, &str); 3] = [
-    (MatchBy::Label, "The key's label"),
+    (MatchBy::UpstreamKey, "The upstream's key (best)"),
+    (MatchBy::Label, "The order number"),
     (MatchBy::Key, "The client's key"),
-    (MatchBy::UpstreamKey, "The upstream's key"),
 ];
 
-const NO_CHANGE: &str = "Change nothing";
-const PAID: &str = "Paid: resolve";
-const UNPAID: &str = "Not paid: release";
+const UNDECIDED: &str = "Choose\u{2026}";
+const PAID: &str = "Paid";
+const UNPAID: &str = "Not paid";
+const IGNORED: &str = "Ignore these lines";
 
 /// What a value in the file can mean.
-pub const MEANINGS: [&str; 3] = [NO_CHANGE, PAID, UNPAID];
+pub const MEANINGS: [&str; 4] = [UNDECIDED, PAID, UNPAID, IGNORED];
 
 /// What `value` means, as one of [`MEANINGS`].
 #[must_use]
 pub fn meaning(choices: &SettleChoices, value: &str) -> &'static str {
-    let has = |values: &[String]| values.iter().any(|it| it == value);
-    match (has(&choices.paid), has(&choices.unpaid)) {
-        (true, _) => PAID,
-        (false, true) => UNPAID,
-        (false, false) => NO_CHANGE,
+    let lists = [(&choices.paid, PAID), (&choices.unpaid, UNPAID), (&choices.ignore, IGNORED)];
+    for (values, meaning) in lists {
+        if values.iter().any(|it| it == value) {
+            return meaning;
+        }
     }
+    UNDECIDED
 }
 
 /// Gives `value` one of [`MEANINGS`].
 pub fn decide(choices: &mut SettleChoices, value: &str, meaning: &str) {
-    for (values, name) in [(&mut choices.paid, PAID), (&mut choices.unpaid, UNPAID)] {
+    let SettleChoices { paid, unpaid, ignore, .. } = choices;
+    for (values, name) in [(paid, PAID), (unpaid, UNPAID), (ignore, IGNORED)] {
         values.retain(|it| it != value);
         values.extend((meaning == name).then(|| value.to_owned()));
     }
+}
+
+/// Takes `column` for the result. The meanings of the earlier column's values do not carry over.
+pub fn set_result_column(choices: &mut SettleChoices, column: String) {
+    choices.column = Some(column);
+    choices.paid.clear();
+    choices.unpaid.clear();
+    choices.ignore.clear();
+}
+
+/// Says whether the lines with `value` in `column` count.
+pub fn set_selected(choices: &mut SettleChoices, column: &str, value: &str, is_selected: bool) {
+    let earlier = choices.only.take().filter(|only| only.column == column);
+    let mut values = earlier.map(|only| only.values).unwrap_or_default();
+    values.retain(|it| it != value);
+    values.extend(is_selected.then(|| value.to_owned()));
+    choices.only = Some(LineSelection { column: column.to_owned(), values });
+}
+
+/// The template that is just the cell of `column`.
+#[must_use]
+pub fn template_of(column: &str) -> String {
+    format!("{{{column}}}")
+}
+
+/// Whether any line names a stuck key. If none does, the columns are probably wrong.
+#[must_use]
+pub fn has_match(preview: &SettlementPreview) -> bool {
+    preview.rows.iter().any(|row| row.line.is_some())
+}
+
+/// What to do about a choice that is missing.
+#[must_use]
+pub const fn advice(missing: MissingChoice) -> &'static str {
+    match missing {
+        MissingChoice::ExportedAt => {
+            "Enter the time of the export. Without it, some unpaid orders stay stuck, because they \
+             may have been paid since."
+        }
+        MissingChoice::TimeZone => {
+            "The file does not name the zone of its times. Enter the time zone."
+        }
+        MissingChoice::Only => {
+            "Some lines look like refunds or fees. Tick the types that are payments."
+        }
+        MissingChoice::Meaning => {
+            "Some values have no meaning yet, so their orders may stay stuck."
+        }
+        MissingChoice::ClientOrRule => {
+            "Several clients or rules use the same order numbers. Enter the client or rule that this \
+             file is about."
+        }
+    }
+}
+
+/// How the page shows an action of the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ActionWords {
+    /// Its name in the page's markup.
+    pub id: &'static str,
+    /// How good it is.
+    pub tone: Tone,
+    /// What it means for the order.
+    pub consequence: &'static str,
+}
+
+/// The words for `action`.
+#[must_use]
+pub const fn action_words(action: RowAction) -> ActionWords {
+    let (id, tone, consequence) = match action {
+        RowAction::PaidTwice => (
+            "paid_twice",
+            Tone::Bad,
+            "The file has several payments for one order. Check whether you owe a refund. Nothing changes.",
+        ),
+        RowAction::Check => {
+            ("check", Tone::Warn, "Something speaks against a change, so nothing changes.")
+        }
+        RowAction::Release => {
+            ("release", Tone::Busy, "Not paid. The next retry of the payment goes through.")
+        }
+        RowAction::Resolve => ("resolve", Tone::Good, "Paid. No retry charges the order again."),
+        RowAction::NotInFile => {
+            ("not_in_file", Tone::Calm, "Stuck, but no line names the order. It stays stuck.")
+        }
+        RowAction::NoChange => ("no_change", Tone::Calm, "These lines decide nothing."),
+    };
+    ActionWords { id, tone, consequence }
+}
+
+/// The name for a file that is made from the file `name`: `export-result.csv` from `export.xlsx`.
+#[must_use]
+pub fn derived_file_name(name: &str, suffix: &str) -> String {
+    let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+    format!("{stem}-{suffix}.csv")
 }
 
 /// How good a settlement's state is.
@@ -54,10 +181,22 @@ mod tests {
     #[test]
     fn a_value_has_only_its_last_meaning() {
         let mut choices = SettleChoices::default();
-        for wanted in [PAID, UNPAID, NO_CHANGE] {
+        for wanted in [PAID, IGNORED, UNPAID, UNDECIDED] {
             decide(&mut choices, "open", wanted);
             assert_eq!(meaning(&choices, "open"), wanted);
         }
         assert_eq!(choices, SettleChoices::default());
+    }
+
+    #[test]
+    fn values_of_one_column_mean_nothing_in_another() {
+        let mut choices = SettleChoices::default();
+        decide(&mut choices, "yes", IGNORED);
+        set_result_column(&mut choices, "Captured".to_owned());
+        assert_eq!(meaning(&choices, "yes"), UNDECIDED);
+
+        set_selected(&mut choices, "Type", "sale", true);
+        set_selected(&mut choices, "Method", "card", true);
+        assert_eq!(choices.only.unwrap().values, ["card"]);
     }
 }

@@ -48,6 +48,11 @@ pub fn findings(statistics: &Statistics, fleet: &Fleet, outages: &[Outage]) -> V
         let text = format!("{more}{} {need} a decision", many(open.stuck, "stuck key"));
         add(Tone::Warn, text, (Route::InFlight, Some("?stuck=true")));
     }
+    if open.needs_approval > 0 {
+        let wait = if open.needs_approval == 1 { "waits" } else { "wait" };
+        let text = format!("{} {wait} for a second operator", many(open.needs_approval, "change"));
+        add(Tone::Warn, text, (Route::InFlight, Some("?needs_approval=true")));
+    }
     if sums.over_budget > 0 && outages.iter().all(|it| it.over_budget == 0) {
         let text = format!("{} rejected by budgets", many(sums.over_budget, "re-execution"));
         add(Tone::Warn, text, (Route::Budgets, None));

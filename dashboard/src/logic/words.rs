@@ -4,8 +4,12 @@ use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_api::keys::{KeyState, What};
 use latchkey_api::observations::{ObservedAs, ObservedRequest};
-use latchkey_api::operations::OperationOutcome;
+use latchkey_api::operations::{Operated, OperationOutcome};
 pub use latchkey_api::text::many;
+
+/// Why it matters that a stuck key expires.
+pub const AFTER_EXPIRY: &str = "After that, a retry runs as a new request, and the customer may pay \
+                                twice. Decide before then, or keep the key longer.";
 
 /// How good something is. A word and a shape always say the same as the colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +106,7 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
         OperationOutcome::Forgotten => ("Deleted", Tone::Good),
         OperationOutcome::Kept => ("Kept longer", Tone::Good),
         OperationOutcome::Live => ("Skipped: still running", Tone::Warn),
-        OperationOutcome::Refused => ("Skipped: not possible in this state", Tone::Warn),
+        OperationOutcome::Refused => ("Refused", Tone::Warn),
         OperationOutcome::TooSoon => ("Skipped: it has just changed", Tone::Warn),
         OperationOutcome::Changed => ("Skipped: changed since you looked", Tone::Warn),
         OperationOutcome::NotFound => ("Key not found", Tone::Bad),
@@ -111,22 +115,31 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
     }
 }
 
+/// The name of a key's result, and how good it is.
+#[must_use]
+pub fn result(result: &Operated) -> (&'static str, Tone) {
+    if result.doubts.is_empty() {
+        outcome(result.outcome)
+    } else {
+        ("Skipped: in doubt", Tone::Warn)
+    }
+}
+
 /// Several results in one sentence: `2 released, 1 skipped: still running.`
 #[must_use]
-pub fn sentence(outcomes: &[OperationOutcome]) -> String {
-    if let [one] = outcomes {
-        return format!("{}.", outcome(*one).0);
+pub fn sentence(results: &[Operated]) -> String {
+    if let [one] = results {
+        return format!("{}.", result(one).0);
     }
-    let mut counts: Vec<(OperationOutcome, usize)> = Vec::new();
-    for one in outcomes {
-        match counts.iter_mut().find(|(known, _)| known == one) {
+    let mut counts: Vec<(&str, usize)> = Vec::new();
+    for one in results {
+        let (name, _) = result(one);
+        match counts.iter_mut().find(|(known, _)| *known == name) {
             Some((_, number)) => *number += 1,
-            None => counts.push((*one, 1)),
+            None => counts.push((name, 1)),
         }
     }
-    let part = |(one, number): &(OperationOutcome, usize)| {
-        format!("{number} {}", outcome(*one).0.to_ascii_lowercase())
-    };
+    let part = |(name, number): &(&str, usize)| format!("{number} {}", name.to_ascii_lowercase());
     format!("{}.", counts.iter().map(part).collect::<Vec<_>>().join(", "))
 }
 
@@ -232,8 +245,16 @@ mod tests {
     #[test]
     fn results_are_counted_by_kind() {
         use OperationOutcome::{Changed, Released};
-        assert_eq!(sentence(&[Released]), "Released.");
-        let text = sentence(&[Released, Changed, Released]);
+        let operated = |outcome| Operated {
+            identity: String::new(),
+            name: String::new(),
+            outcome,
+            detail: String::new(),
+            key: None,
+            doubts: Vec::new(),
+        };
+        assert_eq!(sentence(&[operated(Released)]), "Released.");
+        let text = sentence(&[Released, Changed, Released].map(operated));
         assert_eq!(text, "2 released, 1 skipped: changed since you looked.");
     }
 

@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request};
-use latchkey_tests::scenario::{Act, check_status};
+use latchkey_tests::scenario::{Act, OUTCOME_UNKNOWN, check_problem, check_status};
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 use latchkey_tests::wait::until;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::looks::is_readable;
-use super::stand::{Seat, held_once, prove, prove_with};
+use super::stand::{Seat, held_once, prove, prove_with, with_labels};
 
 const KEYS: usize = 3_000;
 const PAID: usize = 2_351;
@@ -61,6 +61,32 @@ async fn choose_file(seat: &Seat, text: &str) -> anyhow::Result<()> {
     seat.evaluate(&choose).await.map(drop)
 }
 
+/// Says that the file was exported when it was saved, which is when the test chose it.
+async fn state_export_time(seat: &Seat) -> anyhow::Result<()> {
+    seat.click("#use-saved-time").await
+}
+
+/// Goes to the table, and waits until it is the table of all choices.
+async fn show_table(seat: &Seat, button: &str) -> anyhow::Result<()> {
+    seat.click_named("#settle-choices button:enabled", "Show the table").await?;
+    seat.sees_named("form[aria-busy=false] button", button).await
+}
+
+/// The actions that the table has for each order, without `no_change`.
+async fn actions(seat: &Seat) -> anyhow::Result<Value> {
+    let rows =
+        "[...document.querySelectorAll('#settle-table tbody tr:not([data-action=no_change])')]";
+    let grouped = format!("Object.entries(Object.groupBy({rows}, row => row.dataset.order))");
+    let each =
+        "([order, rows]) => [order, [...new Set(rows.map(row => row.dataset.action))].join()]";
+    seat.evaluate(&format!("Object.fromEntries({grouped}.map({each}))")).await
+}
+
+async fn confirm(seat: &Seat, button: &str) -> anyhow::Result<()> {
+    seat.fill("input[list=settle-reasons]", "the export of 24 December").await?;
+    seat.click_named("form[aria-busy=false] button:enabled", button).await
+}
+
 /// Presses Tab until `selector` has the focus.
 async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
     seat.sees(selector).await?;
@@ -87,15 +113,19 @@ async fn three_thousand_keys_of_three_clients_are_settled_from_one_file_across_a
         let began = Instant::now();
         anna.follow("Settle from file").await?;
         choose_file(&anna, &file).await?;
-        anna.sees_named("#settle-summary li", "3,000 without your decision: no change.").await?;
-        anna.choose("select[data-value=captured]", "Paid: resolve").await?;
-        anna.choose("select[data-value=unknown]", "Not paid: release").await?;
+        anna.choose("select[data-value=captured]", "Paid").await?;
+        anna.choose("select[data-value=unknown]", "Not paid").await?;
+        state_export_time(&anna).await?;
+        anna.click("#settle-advanced summary").await?;
         anna.click("input[name=replays][value=true]").await?;
         anna.fill("textarea", r#"{"order": "{order}", "amount": {amount}}"#).await?;
-        anna.fill("input[list=settle-reasons]", "the export of 24 December").await?;
-        anna.sees_named("#settle-summary li", "2,351 paid: record 201 with this response.").await?;
-        anna.sees_named("#settle-summary li", "649 not paid: release.").await?;
-        anna.click_named("form[aria-busy=false] button", "Settle 3,000 keys").await?;
+        anna.press("Tab").await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 3,000 keys").await?;
+        anna.sees_named("form [data-action=resolve] strong", "2,351").await?;
+        anna.sees_named("form [data-action=release] strong", "649").await?;
+        ensure!(anna.text("#settle-left-out").await?.starts_with("2,500 more rows"));
+        confirm(&anna, "Settle 3,000 keys").await?;
 
         let done = until("it has begun", async || {
             let all = visit.api(act, &anna.token, "/settlements", None).await?;
@@ -148,17 +178,19 @@ async fn changes_during_a_slow_preview_cause_only_one_more() {
         }
         let anna = visit.sign_in(act, "operator", "/settle").await?;
         choose_file(&anna, "order,status\n1,captured\n2,unknown\n").await?;
-        anna.sees_named("form[aria-busy=false] button", "Settle 0 keys").await?;
+        state_export_time(&anna).await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
         let count = || anna.requests().iter().filter(|it| it.ends_with("/preview")).count();
         let before = count();
 
         act.stage.server.freeze()?;
-        anna.choose("select[data-value=captured]", "Not paid: release").await?;
-        anna.choose("select[data-value=captured]", "Paid: resolve").await?;
-        anna.choose("select[data-value=unknown]", "Not paid: release").await?;
+        anna.choose("select[data-value=captured]", "Not paid").await?;
+        anna.choose("select[data-value=captured]", "Paid").await?;
+        anna.choose("select[data-value=unknown]", "Not paid").await?;
         act.stage.server.thaw()?;
-        anna.sees_named("form[aria-busy=false] button", "Settle 2 keys").await?;
-        anna.sees_named("#settle-summary li", "1 not paid: release.").await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 2 keys").await?;
+        anna.sees_named("form [data-action=release] strong", "1").await?;
         let previews = count() - before;
         ensure!(previews == 2, "{previews} previews");
         Ok(())
@@ -178,11 +210,15 @@ async fn a_file_is_settled_with_the_keyboard_on_a_phone_and_each_step_is_accessi
         anna.sees("[role=alert]").await?;
         is_readable(&anna, "settle-invalid").await?;
         anna.size(390, 800).await?;
-        choose_file(&anna, "order,status\n1,captured\n2,unknown\n3,captured\n3,unknown\n").await?;
+        choose_file(&anna, "order,status\n1,captured\n2,unknown\n3,pending\n").await?;
         // The first letter of an option selects it.
         for (value, letter) in [("captured", "p"), ("unknown", "n")] {
             tab_to(&anna, &format!("select[data-value={value}]")).await?;
             anna.press(letter).await?;
+        }
+        for button in ["#use-saved-time", "#settle-choices button.primary"] {
+            tab_to(&anna, button).await?;
+            anna.press("Enter").await?;
         }
         anna.sees_named("form[aria-busy=false] button", "Settle 2 keys").await?;
         is_readable(&anna, "settle-preview").await?;
@@ -190,13 +226,132 @@ async fn a_file_is_settled_with_the_keyboard_on_a_phone_and_each_step_is_accessi
         tab_to(&anna, "input[list=settle-reasons]").await?;
         anna.type_keys("the export").await?;
         anna.press("Enter").await?;
-        anna.sees_named(
-            ".settled",
-            "1 resolved. 1 released. 2 contradict another line: no change.",
-        )
-        .await?;
+        anna.sees_named(".settlement .badge", "Done").await?;
+        let summary = anna.text(".settled").await?;
+        ensure!(summary.starts_with("1 resolved. 1 released."), "{summary}");
         tab_to(&anna, ".settlement a[download]").await?;
         is_readable(&anna, "settle-done").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_report_with_histories_and_refunds_becomes_a_table_of_lines_next_to_their_keys() {
+    prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
+        for order in ["ORD-paid", "ORD-failed", "ORD-twice", "ORD-old", "ORD-absent"] {
+            visit.hold(act, Client::Acme, "payments", order).await?;
+        }
+        let anna = visit.sign_in(act, "operator", "/settle").await?;
+        anna.sees("#settle-file").await?;
+        is_readable(&anna, "settle-file").await?;
+        // The file has whole seconds, which must not be before the requests.
+        let held_at_ms = anna.evaluate("Date.now()").await?;
+        let in_tokyo = "new Date().toLocaleString('sv-SE', { timeZone: 'Asia/Tokyo' })";
+        let later = format!("Date.now() > {held_at_ms} + 1000 && {in_tokyo}");
+        let now = anna.until("a second has passed", &later).await?;
+        let now = now.as_str().context("no time")?;
+        let file = format!(
+            "Reference,Payment ID,Type,Status,Created,Amount
+ORD-paid,p1,sale,received,{now},12.00
+ORD-paid,p1,sale,settled,{now},12.00
+ORD-paid,r1,credit,refused,{now},12.00
+ORD-failed,p2,sale,received,{now},12.00
+ORD-failed,p2,sale,refused,{now},12.00
+ORD-twice,p3,sale,settled,{now},12.00
+ORD-twice,p4,sale,settled,{now},12.00
+ORD-old,p5,sale,refused,2020-01-01 10:00:00,12.00
+"
+        );
+        choose_file(&anna, &file).await?;
+        anna.choose("select[data-value=settled]", "Paid").await?;
+        anna.choose("select[data-value=refused]", "Not paid").await?;
+        anna.choose("select[data-value=received]", "Ignore these lines").await?;
+        anna.sees("#settle-choices[aria-busy=false] #settle-times .missing").await?;
+        let text = anna.text("#settle-choices").await?;
+        ensure!(text.contains("choose the upstream's key: it is exact"), "{text}");
+        ensure!(!text.contains("201") && !text.contains("409"), "it needs a developer: {text}");
+        is_readable(&anna, "settle-meaning").await?;
+        anna.click("input[name=only][value=sale]").await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 1 key").await?;
+        ensure!(actions(&anna).await?["ORD-failed"] == "check", "it is released in no known zone");
+
+        anna.click_named("#settle-confirm button", "Back").await?;
+        anna.fill("input[name=zone]", "Asia/Tokyo").await?;
+        anna.press("Tab").await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 2 keys").await?;
+        let expected = json!({
+            "ORD-paid": "resolve",
+            "ORD-failed": "release",
+            "ORD-twice": "paid_twice",
+            "ORD-old": "check",
+            "ORD-absent": "not_in_file",
+        });
+        let found = actions(&anna).await?;
+        ensure!(found == expected, "{found}");
+        anna.sees("#paid-twice").await?;
+        anna.sees("#settle-table tbody tr:first-child[data-action=paid_twice]").await?;
+        let old = anna.text("#settle-table tr[data-order=ORD-old]").await?;
+        for part in ["refused", "2020-01-01 10:00:00", "acme", "payments", "UTC", "earlier attempt"] {
+            ensure!(old.contains(part), "{part}: {old}");
+        }
+        is_readable(&anna, "settle-table").await?;
+
+        // The download itself leaves the page, where the test cannot follow it.
+        let catch = "HTMLAnchorElement.prototype.click = () => {};
+            URL.createObjectURL = file => (file.text().then(text => window.saved = text), 'blob:'); 1";
+        anna.evaluate(catch).await?;
+        anna.click_named("#settle-confirm button", "Download table").await?;
+        let saved = anna.until("the table is saved", "window.saved").await?.to_string();
+        ensure!(saved.contains("ORD-absent") && saved.contains("ORD-paid"), "{saved}");
+
+        confirm(&anna, "Settle 2 keys").await?;
+        anna.sees_named(".settlement .badge", "Done").await?;
+        let retry = async |order| act.send(&held_once("payments", order)).await;
+        check_problem(&retry("ORD-paid").await?, 409, "idempotency-replay-unavailable")?;
+        check_status(&retry("ORD-failed").await?, 201)?;
+        for order in ["ORD-twice", "ORD-old", "ORD-absent"] {
+            check_problem(&retry(order).await?, 409, OUTCOME_UNKNOWN)?;
+        }
+
+        anna.click_named(".settlement button", "Delete").await?;
+        anna.click_named("dialog[open] button", "Delete").await?;
+        anna.until("it is deleted", "!document.querySelector('.settlement')").await?;
+        let list = visit.api(act, &anna.token, "/settlements", None).await?;
+        ensure!(list["settlements"] == json!([]), "{list}");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_without_times_releases_only_if_its_export_is_later_than_the_request() {
+    prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
+        visit.hold(act, Client::Acme, "payments", "ORD-1").await?;
+        let upstream_key = act.executed("ORD-1", 1).await?.remove(0).key.context("no key")?;
+        let anna = visit.sign_in(act, "operator", "/settle").await?;
+        choose_file(&anna, &format!("order,request,status\nORD-1,{upstream_key},failed\n")).await?;
+        anna.choose("select[aria-label='Order column']", "{request}").await?;
+        anna.choose("select[aria-label='That column has']", "The upstream's key (best)").await?;
+        anna.choose("select[data-value=failed]", "Not paid").await?;
+        anna.sees("#settle-choices[aria-busy=false] #settle-times .missing").await?;
+
+        // A field for times opens outside of the page.
+        let enter = "(field => { field.value = '2020-01-01T10:00';
+            field.dispatchEvent(new Event('change', { bubbles: true })) })(document.querySelector('[name=exported]'))";
+        anna.evaluate(enter).await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 0 keys").await?;
+        let row = anna.text("#settle-table tr[data-action=check]").await?;
+        ensure!(row.contains("earlier attempt") && row.contains("is from 20"), "{row}");
+
+        anna.click_named("#settle-confirm button", "Back").await?;
+        state_export_time(&anna).await?;
+        anna.sees("#settle-choices[aria-busy=false]").await?;
+        show_table(&anna, "Settle 1 key").await?;
+        ensure!(actions(&anna).await? == json!({ "ORD-1": "release" }));
+        Ok(())
     })
     .await;
 }

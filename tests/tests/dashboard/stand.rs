@@ -73,6 +73,14 @@ pub(super) async fn prove_with(
     Stage::prove_with(options, change, act).await;
 }
 
+/// Gives each payment its reference as a label.
+pub(super) fn with_labels(setup: &mut Setup) -> anyhow::Result<()> {
+    for rule in setup.filter["rules"].as_array_mut().context("no rules")? {
+        rule["label"] = "reference".into();
+    }
+    Ok(())
+}
+
 fn base_of(flags: &'static [&'static str]) -> &'static str {
     let mut flags = flags.iter().skip_while(|flag| **flag != "--admin-base-path");
     flags.nth(1).copied().unwrap_or_default()
@@ -90,6 +98,20 @@ impl Visit {
     ) -> anyhow::Result<Rc<Seat>> {
         let seat = self.arrive(act, role, path).await?;
         seat.sign_in().await?;
+        Ok(seat)
+    }
+
+    /// An operator with this name, signed in at `path`.
+    pub(super) async fn sign_in_as_operator(
+        &self,
+        act: &Act<'_>,
+        name: &str,
+        path: &str,
+    ) -> anyhow::Result<Rc<Seat>> {
+        let token =
+            act.stage.latchkey(&["token", "create", "--name", name, "--role", "operator"])?;
+        let seat = self.arrive(act, "viewer", path).await?;
+        seat.sign_in_with(token.trim()).await?;
         Ok(seat)
     }
 

@@ -6,7 +6,7 @@ use leptos::prelude::*;
 
 use super::super::location::href;
 use super::super::parts::{self, badge};
-use super::super::{dom, icons};
+use super::super::{dom, doubts, icons};
 use super::Form;
 use crate::logic::actions::results_file;
 use crate::logic::route::Route;
@@ -17,7 +17,13 @@ pub(super) fn ended(form: Form) -> AnyView {
     let it = form.app.acting;
     let (results, keys) = (&it.results.get(), it.keys.get());
     let left = keys.get(results.len()..).unwrap_or_default();
-    let rows = results.iter().map(row).collect_view();
+    // Among 3,000 results, nobody would find the keys that still need a person.
+    let (in_doubt, others): (Vec<_>, Vec<_>) =
+        results.iter().partition(|result| !result.doubts.is_empty());
+    let advice = (!in_doubt.is_empty()).then(|| view! {
+        <p>"A selection never overrides a doubt. Open each of the keys in doubt, and decide it on its own page."</p>
+    });
+    let rows = in_doubt.into_iter().chain(others).map(row).collect_view();
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
     let failed = it.wrong.get().map(|failure| parts::change_failed(&failure));
@@ -29,8 +35,8 @@ pub(super) fn ended(form: Form) -> AnyView {
         }
     });
     view! {
-        <p role="status">{sentence(results)}</p>
-        {failed}{rest}
+        <p role="status">{words::sentence(results)}</p>
+        {advice}{failed}{rest}
         <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
         <div class="buttons">
             <a class="button" download="latchkey-results.csv" href=results_file(results, left)>"Save as CSV"</a>
@@ -42,7 +48,12 @@ pub(super) fn ended(form: Form) -> AnyView {
 }
 
 fn row(result: &Operated) -> AnyView {
-    let (outcome, tone) = words::outcome(result.outcome);
+    let (outcome, tone) = words::result(result);
+    let detail = if result.doubts.is_empty() {
+        view! { <p>{result.detail.clone()}</p> }.into_any()
+    } else {
+        doubts::list(&result.doubts)
+    };
     let link = href(&Route::Key(result.identity.clone()), "");
     let name = result.shown_name().to_owned();
     let now = result.key.as_ref().map(|key| {
@@ -56,13 +67,8 @@ fn row(result: &Operated) -> AnyView {
                 {badge(outcome, tone, icons::of_tone(tone))}
                 {now}
             </p>
-            <p>{result.detail.clone()}</p>
+            {detail}
         </li>
     }
     .into_any()
-}
-
-/// All results in one sentence.
-pub(super) fn sentence(results: &[Operated]) -> String {
-    words::sentence(&results.iter().map(|it| it.outcome).collect::<Vec<_>>())
 }

@@ -27,13 +27,14 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     let intro = (keys.len() > 1).then(|| {
         view! {
             <p class="faint">
-                "Keys that changed since you selected them are skipped. You'll see a result for \
-                 each key."
+                "Keys that have a doubt, or changed since you selected them, are skipped. You'll see \
+                 a result for each key."
             </p>
         }
     });
     let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
-    let listening = (listening > 0).then(|| {
+    // The dialog of a single key has this warning among its doubts.
+    let listening = (listening > 0 && keys.len() > 1).then(|| {
         view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
     });
     view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div> }

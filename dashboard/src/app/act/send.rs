@@ -1,14 +1,20 @@
-//! Sends what you entered, a part of the keys at a time.
+//! Sends what you entered: one key with the doubts that you override, or many keys a part at a time.
 
 use latchkey_api::actions::KeyAction;
+use latchkey_api::doubts::{Doubt, DoubtKind};
+use latchkey_api::keys::KeyDetail;
 use latchkey_api::operations::{
-    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Selected, SuppliedResponse,
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, Selected,
+    SuppliedResponse,
 };
+use latchkey_api::retention::BulkKeep;
 use leptos::ev;
 use leptos::prelude::*;
 
 use super::super::{dom, fetch};
-use super::{Form, ended};
+use super::{Form, keep};
+use crate::logic::actions::Task;
+use crate::logic::words;
 
 /// How often a part of many keys is sent, and the pause in between.
 const TRIES: u32 = 5;
@@ -16,11 +22,13 @@ const TRY_AGAIN_MS: i32 = 1_000;
 
 /// What you entered, which holds for all parts.
 struct Change {
-    action: KeyAction,
+    task: Task,
     reason: String,
     force: bool,
     /// For `resolve`.
     result: (u16, Option<SuppliedResponse>),
+    /// For `keep`.
+    days: u32,
 }
 
 // === impl Form ===
@@ -35,6 +43,7 @@ impl Form {
         it.stopping.set(false);
         it.busy.set(true);
         it.wrong.set(None);
+        it.has_met_new_doubt.set(false);
         let leaving = window_event_listener(ev::beforeunload, |event| event.prevent_default());
         let escape = window_event_listener(ev::keydown, move |event| {
             if event.key() == "Escape" {
@@ -57,7 +66,7 @@ impl Form {
             }
             it.wrong.set(failure.filter(|it| !it.is_signed_out()));
             if !results.is_empty() {
-                app.say(ended::sentence(&results));
+                app.say(words::sentence(&results));
                 it.results.set(results);
             }
         });
@@ -67,13 +76,18 @@ impl Form {
     async fn send(self, results: &mut Vec<Operated>) -> fetch::ApiResult<()> {
         let it = self.app.acting;
         let change = Change {
-            action: it.action.get_untracked(),
+            task: it.task.get_untracked(),
             reason: it.reason.get_untracked().trim().to_owned(),
             force: it.force.get_untracked(),
             result: (it.proposal.get_untracked().and_then(|it| Some((it.status?, it.response))))
                 .unwrap_or_else(|| it.supplied.result()),
+            days: keep::valid_days(&it.days.get_untracked()).unwrap_or_default(),
         };
         let keys: Vec<_> = it.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
+        if let (Task::Decide(action), [key]) = (change.task, keys.as_slice()) {
+            results.extend(self.decide_one_key(&change, action, key).await?);
+            return Ok(());
+        }
         let tries = if keys.len() > BULK_MAX { TRIES } else { 1 };
         for part in keys.get(results.len()..).unwrap_or_default().chunks(BULK_MAX) {
             results.extend(change.send_until_certain(part, tries).await?);
@@ -83,6 +97,34 @@ impl Form {
             }
         }
         Ok(())
+    }
+
+    /// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows it.
+    async fn decide_one_key(
+        self,
+        change: &Change,
+        action: KeyAction,
+        key: &Selected,
+    ) -> fetch::ApiResult<Option<Operated>> {
+        let acting = self.app.acting;
+        let status = untrack(|| acting.status());
+        let ticked_kinds = || acting.overrides.with_untracked(|it| it.despite(status));
+        let add = |doubts: &[Doubt]| acting.overrides.update(|it| it.add_late(status, doubts));
+        if ticked_kinds().is_some_and(|kinds| !kinds.is_empty()) {
+            // `despite` has only kinds. It would also override a second payment that you have not seen.
+            let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
+            add(detail.doubts.against(status));
+        }
+        if let Some(despite) = ticked_kinds() {
+            let result = change.send_one(action, key, despite).await?;
+            if result.doubts.is_empty() {
+                return Ok(Some(result));
+            }
+            add(&result.doubts);
+        }
+        acting.has_met_new_doubt.set(true);
+        request_animation_frame(|| dom::focus("overrides"));
+        Ok(None)
     }
 }
 
@@ -95,12 +137,12 @@ impl Change {
         part: &[Selected],
         tries: u32,
     ) -> fetch::ApiResult<Vec<Operated>> {
-        let mut answer = self.send(part).await;
+        let mut answer = self.send_part(part).await;
         for _ in 1..tries {
             match &answer {
                 Err(failure) if failure.may_pass() && !failure.leaves_change_unknown() => {
                     dom::sleep(TRY_AGAIN_MS).await;
-                    answer = self.send(part).await;
+                    answer = self.send_part(part).await;
                 }
                 _ => break,
             }
@@ -108,27 +150,50 @@ impl Change {
         answer
     }
 
-    async fn send(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
+    /// A selection overrides no doubt.
+    async fn send_part(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
         let (keys, reason, force) = (keys.to_vec(), self.reason.clone(), self.force);
-        let operated: BulkOperated = match self.action {
-            KeyAction::Release => {
+        let operated: BulkOperated = match self.task {
+            Task::Decide(KeyAction::Release) => {
                 fetch::post("/keys/release", &BulkRelease { keys, reason, force }).await?
             }
-            KeyAction::Resolve => {
+            Task::Decide(KeyAction::Resolve) => {
                 let (status, response) = self.result.clone();
                 let body = BulkResolve { keys, reason, force, status, response };
                 fetch::post("/keys/resolve", &body).await?
             }
-            KeyAction::Delete => {
+            Task::Decide(KeyAction::Delete) => {
                 let mut results = Vec::new();
-                for Selected { identity, seen } in keys {
-                    let path = format!("/keys/{identity}/{}", KeyAction::Delete.name());
-                    let body = Forget { seen, reason: reason.clone(), despite: Vec::new() };
-                    results.push(fetch::post(&path, &body).await?);
+                for key in &keys {
+                    results.push(self.send_one(KeyAction::Delete, key, Vec::new()).await?);
                 }
                 BulkOperated { results }
             }
+            Task::Keep => {
+                fetch::post("/keys/keep", &BulkKeep { keys, reason, days: self.days }).await?
+            }
         };
         Ok(operated.results)
+    }
+
+    async fn send_one(
+        &self,
+        action: KeyAction,
+        key: &Selected,
+        despite: Vec<DoubtKind>,
+    ) -> fetch::ApiResult<Operated> {
+        let path = format!("/keys/{}/{}", key.identity, action.name());
+        let (seen, reason, force) = (key.seen, self.reason.clone(), self.force);
+        match action {
+            KeyAction::Release => {
+                fetch::post(&path, &Release { seen, reason, force, despite }).await
+            }
+            KeyAction::Resolve => {
+                let (status, response) = self.result.clone();
+                fetch::post(&path, &Resolve { seen, reason, force, status, response, despite })
+                    .await
+            }
+            KeyAction::Delete => fetch::post(&path, &Forget { seen, reason, despite }).await,
+        }
     }
 }

@@ -25,14 +25,15 @@ impl Supplied {
         it
     }
 
-    pub(super) fn reset(self, status: &str) {
+    pub(crate) fn reset(self, status: &str) {
         self.status.set(status.to_owned());
         self.replays.set(false);
         self.kind.set("application/json".to_owned());
         self.body.set(String::new());
     }
 
-    fn number(self) -> Option<u16> {
+    /// The status, if it is valid.
+    pub(super) fn number(self) -> Option<u16> {
         self.status.with(|text| text.trim().parse().ok()).filter(|it| (200..600).contains(it))
     }
 

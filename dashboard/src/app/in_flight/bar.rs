@@ -33,11 +33,14 @@ fn filled(it: Page, number: Memo<usize>) -> AnyView {
                 on:click=move |_| it.act(action)>{label(action)}"\u{2026}"</button>
         }
     });
+    let keep = move |_| it.app.acting.ask_to_keep(it.selection.with_untracked(Selection::keys));
     view! {
         <div class="selection-bar" role="region" aria-label="Selection">
             <p role="status">{live(text)}</p>
             {live(all)}
             {buttons.collect_view()}
+            <button type="button" aria-describedby="bar-why" disabled=move || why().is_some()
+                on:click=keep>"Keep longer\u{2026}"</button>
             <button type="button" class="quiet" on:click=move |_| it.selection.set(Selection::default())>"Clear selection"</button>
             <p id="bar-why" class="faint">{live(why)}</p>
         </div>

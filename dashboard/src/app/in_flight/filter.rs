@@ -46,10 +46,16 @@ fn fixed(it: Page) -> AnyView {
     let choices = |all: &[(&str, &str)]| -> Vec<_> {
         all.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
     };
-    let mut states = choices(&[("", "Any"), ("stuck", "Stuck"), ("moving", "Not stuck")]);
+    let mut states = choices(&[
+        ("", "Any"),
+        ("stuck", "Stuck"),
+        ("approval", "Needs approval"),
+        ("moving", "Not stuck"),
+    ]);
     states.extend(listed().map(|state| (state.name().to_owned(), state.label().to_owned())));
     let state = move || {
         query.with(|it| match (it.state, it.stuck) {
+            _ if it.needs_approval == Some(true) => "approval".to_owned(),
             (Some(state), _) => state.name().to_owned(),
             (None, Some(stuck)) => if stuck { "stuck" } else { "moving" }.to_owned(),
             (None, None) => String::new(),
@@ -59,6 +65,7 @@ fn fixed(it: Page) -> AnyView {
     view! {
         {fields::choice("State", states, state, move |text| it.ask_else(|query| {
             query.state = listed().find(|state| state.name() == text);
+            query.needs_approval = (text == "approval").then_some(true);
             query.stuck = match text.as_str() { "stuck" => Some(true), "moving" => Some(false), _ => None };
         }))}
         {fields::choice("Older than", choices(&AGES), older, move |text| {

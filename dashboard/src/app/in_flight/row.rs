@@ -79,8 +79,11 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
     let link = |query: &KeyQuery, text: &str| {
         view! { <a href=href(&Route::InFlight, &filters::write(query))>{text.to_owned()}</a> }
     };
+    let proposed = key.proposed_by.as_ref().map(|author| {
+        view! { <span class="proposed" title=format!("Proposed by {author}")>"Needs approval"</span> }
+    });
     view! {
-        <td>{parts::state_badge(key.state, key.stuck)}<span class="cause">{cause(key)}</span></td>
+        <td>{parts::state_badge(key.state, key.stuck)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
         <td class="number" data-label="Age">{parts::age(app, key.created_at_us)}</td>
         <td class="number" data-label="Attempts">{format!("{} of {}", key.sent, key.attempts_max)}</td>
         <td data-label="Rule">{link(&rule, &key.rule)}</td>
@@ -88,6 +91,12 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
         <td data-label="Gateway">{key.gateway.clone()}</td>
     }
     .into_any()
+}
+
+fn expiry_warning(it: Page, key: &KeySummary) -> Option<AnyView> {
+    let key = key.stuck.then(|| key.clone())?;
+    let warning = Memo::new(move |_| key.expiry_warning(it.app.store_now()));
+    Some(live(move || warning.get().map(|text| view! { <span class="expires">{text}</span> })))
 }
 
 /// Why the last attempt ended, in two words.

@@ -30,7 +30,11 @@ impl Rows {
     pub(super) fn take(self, keys: Vec<KeySummary>) -> usize {
         let before = self.list.get_untracked();
         // Leases change all the time, and are not shown here.
-        let row = |key| kept(&before, KeySummary { lease_left_us: None, ..key });
+        let row = |key: KeySummary| {
+            // Each renewal moves the expiry too. Only that of stuck keys is shown.
+            let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };
+            kept(&before, KeySummary { lease_left_us: None, expires_at_us, ..key })
+        };
         let rows: Vec<Row> = keys.into_iter().map(row).collect();
         let number = rows.len();
         let same = before.len() == number

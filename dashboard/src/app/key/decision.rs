@@ -2,18 +2,18 @@
 
 use latchkey_api::access::LinkTemplate;
 use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::doubts::DoubtKind;
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
-use latchkey_api::operations::Proposal;
 use leptos::prelude::*;
 
-use super::super::act;
+use super::super::doubts;
 use super::super::location::href;
 use super::super::parts::{self, live};
-use super::Page;
-use crate::logic::actions::{barred, button, hindrance, needs_decision};
+use super::{Page, proposal};
+use crate::logic::actions::{button, hindrance, needs_decision};
 use crate::logic::links;
 use crate::logic::route::Route;
-use crate::logic::words;
+use crate::logic::words::{self, Tone};
 
 /// What happened to the request.
 pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
@@ -28,8 +28,14 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
     let duplicate = key.suspected_duplicate.then(|| {
         view! { <p class="why">"The request may have run twice: compare with the upstream."</p> }
     });
+    let is_doubt = detail.doubts.all().iter().any(|doubt| doubt.kind == DoubtKind::StillWorking);
     let listening = key.listening_until_us.map(|until| {
-        view! { <p class="why" id="listening">{STILL_LISTENING}" Wait until "{parts::utc(until)}"."</p> }
+        let text = if is_doubt {
+            "The gateway listens for the upstream's late answer, which decides the key without you."
+        } else {
+            STILL_LISTENING
+        };
+        view! { <p id="listening">{text}" Wait until "{parts::utc(until)}"."</p> }
     });
     view! {
         <div class="state-line">
@@ -67,7 +73,8 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         }
     });
     view! {
-        {detail.proposal.as_ref().map(|proposal| approval(it, key, proposal))}
+        {doubts_notice(detail)}
+        {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
         {question}
         {upstream(it, key)}
         <div class="actions" role="group" aria-label="Actions">{buttons.collect_view()}{later}</div>
@@ -75,18 +82,15 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     .into_any()
 }
 
-/// A change that waits for a second operator.
-fn approval(it: Page, key: &KeySummary, proposal: &Proposal) -> AnyView {
-    let may_approve =
-        it.app.me().is_some_and(|me| barred(&me).is_none() && me.actor != proposal.actor);
-    let approved = (key.clone(), proposal.clone());
-    let approve = move |_| it.app.acting.approve(approved.0.clone(), approved.1.clone());
-    view! {
-        <h2>"Needs a second operator"</h2>
-        {act::proposed(proposal)}
-        <p><button type="button" class="primary" id="approve" disabled=!may_approve on:click=approve>"Approve\u{2026}"</button></p>
+/// What speaks against any decision.
+fn doubts_notice(detail: &KeyDetail) -> Option<AnyView> {
+    let all = detail.doubts.all();
+    if all.is_empty() {
+        return None;
     }
-    .into_any()
+    let title = "Check this before you decide".to_owned();
+    let notice = parts::notice(Tone::Warn, title, String::new(), Some(doubts::list(all)));
+    Some(view! { <div id="doubts">{notice}</div> }.into_any())
 }
 
 /// The key that the upstream knows, and links to where it can be searched.
@@ -131,10 +135,11 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
 
 /// Opens the dialog, or says why you can't do it.
 pub(super) fn ask(it: Page, action: KeyAction) {
-    let key = it.detail.with_untracked(|detail| detail.as_ref().map(|it| it.summary.clone()));
-    let (Some(key), Some(me)) = (key, untrack(|| it.app.me())) else { return };
-    match hindrance(action, key.state, &me) {
+    let (Some(detail), Some(me)) = (it.detail.get_untracked(), untrack(|| it.app.me())) else {
+        return;
+    };
+    match hindrance(action, detail.summary.state, &me) {
         Some(why) => it.app.say(why),
-        None => it.app.acting.ask(action, vec![key]),
+        None => it.app.acting.ask_about(action, &detail),
     }
 }

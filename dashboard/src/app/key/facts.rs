@@ -4,7 +4,7 @@ use latchkey_api::keys::{KeyDetail, KeyState};
 use leptos::prelude::*;
 
 use super::super::parts;
-use super::{Page, copied};
+use super::{Page, copied, expiry};
 use crate::logic::time;
 use crate::logic::words;
 
@@ -25,6 +25,7 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
         Some(left) => format!("in {left} ({})", parts::utc(ends)),
         None => "now".to_owned(),
     };
+    let keep = if key.stuck { expiry::keep_button(it, "small") } else { None };
     let unknown = match detail.on_ambiguous.as_str() {
         "hold" => "hold for an operator",
         "reexecute" => "run again on retry",
@@ -43,7 +44,7 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
             {lease}
             {fact("First seen", parts::ago(app, key.created_at_us))}
             {fact("Last change", parts::ago(app, key.changed_at_us))}
-            {fact("Expires", view! { <span>{expires}</span> }.into_any())}
+            {fact("Expires", view! { <span>{expires}</span>{keep} }.into_any())}
             {fact("If the outcome is unknown", text(unknown))}
             {fact("Namespace", text(&key.namespace))}
             {fact("Identity", copied(it, "the identity", &key.identity))}

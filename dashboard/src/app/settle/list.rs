@@ -4,16 +4,18 @@ use latchkey_api::PREFIX;
 use latchkey_api::settle::{Settlement, SettlementList, SettlementState};
 use leptos::prelude::*;
 
+use super::super::confirm::{Confirming, Question, RequestBody};
 use super::super::page::Data;
 use super::super::parts::{self, live};
 use super::super::poll::{Poll, on_change};
-use super::super::{App, dom, fetch, icons};
+use super::super::{dom, fetch, icons};
 use crate::logic::actions::barred;
 use crate::logic::failure::Failure;
 use crate::logic::live::Pause;
-use crate::logic::settle::tone;
+use crate::logic::settle::{derived_file_name, tone};
 
-pub(super) fn list(app: App, poll: Poll, data: Data<SettlementList>) -> AnyView {
+pub(super) fn list(confirming: Confirming, poll: Poll, data: Data<SettlementList>) -> AnyView {
+    let app = confirming.app;
     let all = move || data.get().map(|it| it.settlements).unwrap_or_default();
     // No event reports progress.
     let follow = move || {
@@ -33,7 +35,7 @@ pub(super) fn list(app: App, poll: Poll, data: Data<SettlementList>) -> AnyView 
             let now = Memo::new(move |_| {
                 all().into_iter().find(|it| it.id == id).unwrap_or_else(|| gone.clone())
             });
-            Some(card(app, poll, first, now))
+            Some(card(confirming, poll, first, now))
         };
         let cards: Vec<_> = ids.get().into_iter().filter_map(card).collect();
         let none =
@@ -43,12 +45,21 @@ pub(super) fn list(app: App, poll: Poll, data: Data<SettlementList>) -> AnyView 
     view! { <div class="settle"><h2 id="settlements" tabindex="-1">"Settlements"</h2>{live(cards)}</div> }.into_any()
 }
 
-fn card(app: App, poll: Poll, first: Settlement, now: Memo<Settlement>) -> AnyView {
-    let Settlement { id, name, actor, reason, started_at_us, changes, .. } = first;
+fn card(confirming: Confirming, poll: Poll, first: Settlement, now: Memo<Settlement>) -> AnyView {
+    let app = confirming.app;
+    let Settlement { id, name, reason, started_at_us, changes, .. } = first;
     let (state, wrong) = (Memo::new(move |_| now.get().state), RwSignal::new(None::<Failure>));
     on_change(move || state.get(), move || app.say(now.get_untracked().summary));
     let runs = move || state.get() == SettlementState::Running;
     let result = format!("{}{PREFIX}/settlements/{id}/result", dom::base());
+    let delete = Question {
+        action: "Delete",
+        title: format!("Delete the settlement of {name}"),
+        consequence: "This deletes the file and its result, so download the result first if you need \
+                      it. The keys stay as they are, and the audit log keeps its entries.",
+        path: format!("/settlements/{id}/delete"),
+        body: RequestBody::Empty,
+    };
     let switch = move |_| {
         let path = format!("/settlements/{id}/{}", if untrack(runs) { "stop" } else { "continue" });
         leptos::task::spawn_local(async move {
@@ -61,11 +72,11 @@ fn card(app: App, poll: Poll, first: Settlement, now: Memo<Settlement>) -> AnyVi
     let me = app.me();
     let may_change = me.as_ref().is_some_and(|me| barred(me).is_none());
     let may_read = me.is_some_and(|me| me.role == latchkey_api::access::Role::Operator);
-    let saved = format!("{}-result.csv", name.rsplit_once('.').map_or(&*name, |it| it.0));
+    let saved = derived_file_name(&name, "result");
     view! {
         <div class="card settlement">
             <div class="preview-key"><h3>{name}</h3>{live(badge)}</div>
-            <p class="faint">{actor}", "{parts::ago(app, started_at_us)}": "{reason}</p>
+            <p class="faint">{live(move || now.get().actor)}", "{parts::ago(app, started_at_us)}": "{reason}</p>
             <progress aria-label="Keys with a result" max=changes.to_string() value=move || now.get().done.to_string()></progress>
             <p class="settled">{live(move || now.get().summary)}</p>
             {live(move || wrong.get().map(|it| parts::failed(&it)))}
@@ -74,6 +85,7 @@ fn card(app: App, poll: Poll, first: Settlement, now: Memo<Settlement>) -> AnyVi
                     {live(move || if runs() { "Stop" } else { "Continue" })}
                 </button>
                 <a class="button" href=result download=saved hidden=!may_read>"Download result"</a>
+                <span hidden=runs>{confirming.button("quiet", delete)}</span>
             </div>
         </div>
     }
