@@ -171,7 +171,6 @@ async fn send_real(gateway: SocketAddr, number: u64, delivery: Delivery) -> anyh
 /// Sends one connection's share of the events. The service must get each of them.
 async fn send_unsigned(to: SocketAddr, first: u64, events: u64, status: u16) -> anyhow::Result<()> {
     let mut stream = TcpStream::connect(to).await?;
-    stream.set_nodelay(true)?;
     let (path, api_key) = (path("orders", "events"), Client::Acme.api_key());
     let (expected, mut response) = (format!("HTTP/1.1 {status} "), vec![0; ANSWER_BYTES_MAX]);
     for number in (first..events).step_by(CONNECTIONS as usize) {
@@ -183,6 +182,10 @@ async fn send_unsigned(to: SocketAddr, first: u64, events: u64, status: u16) -> 
         let (_, end) = read_response(&mut stream, &mut response).await?;
         let text = String::from_utf8_lossy(&response[..end]);
         ensure!(text.starts_with(&expected), "event {number} got {text}");
+        // Envoy ends a connection after a 400.
+        if text.contains("\r\nconnection: close\r\n") {
+            stream = TcpStream::connect(to).await?;
+        }
     }
     Ok(())
 }

@@ -77,7 +77,8 @@ async fn a_real_event_runs_once_after_the_forgery_that_it_waited_for() {
 async fn the_refusal_of_a_forgery_neither_delays_nor_replaces_the_real_event() {
     let change = |setup: &mut Setup| {
         open_webhook(setup)?;
-        setup.rule("orders")["retry"]["budget"] = json!({ "ratio": 0, "min_per_s": 0 });
+        // So few events pay for no retry.
+        setup.rule("orders")["retry"]["budget"] = json!({ "ratio": 0.001, "min_per_s": 0 });
         Ok(())
     };
     play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
