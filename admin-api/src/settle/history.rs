@@ -195,7 +195,8 @@ impl Histories<'_> {
                      --paid, --unpaid or --ignore."
                 ));
             }
-            if kind == Kind::Fee || (is_about_refund && kind == Kind::Payment) {
+            let is_providers_fee = kind == Kind::Fee && self.meanings.is_harmless(entry.line);
+            if is_providers_fee || (is_about_refund && kind == Kind::Payment) {
                 continue;
             }
             if kind == Kind::Reversal && !is_about_refund {

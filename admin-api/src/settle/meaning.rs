@@ -157,7 +157,10 @@ impl Meanings {
     /// Whether `line` could neither decide its key nor speak against a decision.
     pub(super) fn is_harmless(&self, line: &Line) -> bool {
         match self.kind(line) {
-            Kind::Fee => true,
+            // A `Membership fee` that is paid can be the order's payment.
+            Kind::Fee => {
+                self.of(line) != Meaning::Paid || self.is_negative(line) || !self.is_selected(line)
+            }
             Kind::Payment => self.of(line) == Meaning::Ignored,
             Kind::Reversal => false,
         }

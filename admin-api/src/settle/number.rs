@@ -29,7 +29,8 @@ pub(super) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
     let decimals = digits.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     let exponent = exponent.parse::<i32>().ok()?.saturating_sub(i32::try_from(decimals).ok()?);
     let (number, last_digit) = (text.parse::<f64>().ok()?, 10_f64.powi(exponent));
-    Some(number - last_digit / 2.0..=number + last_digit)
+    // Cutting takes away less than the last digit, and rounding adds half of it at most.
+    Some(number - last_digit / 2.0..=number + (last_digit - 1.0).max(0.0))
 }
 
 /// Whether `text` is like `1.23457E+15`, which has lost digits.

@@ -10,7 +10,7 @@ use super::world::{World, identity};
 #[test]
 fn a_file_settles_keys_and_comes_back_with_their_results() {
     let world = World::start();
-    (1..=4).for_each(|number| world.hold(&format!("order-{number}")));
+    (1..=4).for_each(|number| world.hold_after(&format!("order-{number}"), 500));
     let (file, output) = (world.home.path("provider.csv"), world.home.path("result.csv"));
     std::fs::write(
         &file,
@@ -81,7 +81,7 @@ fn two_payments_for_one_order_fail_the_command_even_if_other_keys_settle() {
 fn resolving_keys_that_wait_for_a_retry_warns_and_names_them() {
     let world = World::start();
     let names = ["order-1", "order-2"];
-    names.iter().for_each(|name| world.hold(name));
+    names.iter().for_each(|name| world.hold_after(name, 500));
     world.run(&[&["keys", "release"][..], &names, &WHY].concat()).ok();
     let resolved =
         world.run(&[&["keys", "resolve", "--status", "200"][..], &names, &WHY].concat()).ok();

@@ -66,13 +66,18 @@ impl World {
 
     /// A key whose outcome is unknown, and held.
     pub(crate) fn hold(&self, key: &str) {
+        self.hold_after(key, 504);
+    }
+
+    /// The same after this status. After a 504, the upstream may still be working, which is a doubt.
+    pub(crate) fn hold_after(&self, key: &str, status: u16) {
         let ticket = self.claim(key);
         let fail = Fail {
             execution: ticket.execution,
             fence: Some(ticket.fence),
             fingerprint: Some(ticket.candidate.fingerprint),
             kind: FailKind::Ambiguous,
-            status: Some(504),
+            status: Some(status),
             retry_after_us: 0,
             subject: ticket.subject.clone(),
             timing: Timing::InTime,

@@ -77,7 +77,8 @@ const BRAINTREE: Shape = Shape {
 };
 
 /// The export of transactions, with the header that public importers read. Mollie recommends the
-/// description for the order: <https://help.mollie.com/hc/en-us/articles/7646937292562>. Times have no zone.
+/// description for the order: <https://help.mollie.com/hc/en-us/articles/7646937292562-How-do-I-match-my-sales-invoices-to-my-exports->.
+/// Times have no zone.
 const MOLLIE: Shape = Shape {
     header: "Date,\"Payment method\",Currency,Amount,Status,ID,Description,\"Consumer name\",\
              \"Settlement currency\",\"Settlement amount\",\"Amount refunded\"",

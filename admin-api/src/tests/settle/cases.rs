@@ -258,6 +258,7 @@ async fn refunds_and_fees_decide_no_payment() {
         case("failed and refunded", "p1;A1;Failed;sale;1\nr1;A1;Paid;refund;-1", was_paid)
             .only("sale"),
         case("failed with a fee", "p1;A1;Failed;sale;12.50\nf1;A1;Paid;fee;-0.30", Released),
+        case("a fee as income", "p1;A1;Failed;sale;9\np2;A1;Paid;Membership fee;9", was_paid),
         case("not selected", "p1;A1;Failed;verify;0", Held("did not select")).only("sale"),
         case("paid, not selected", "p1;A1;Failed;sale;1\np2;A1;Paid;capture;1", was_paid)
             .only("sale"),

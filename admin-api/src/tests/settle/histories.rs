@@ -9,7 +9,7 @@ use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
 use serde_json::json;
 
-use super::super::world::{SECOND_US, World};
+use super::super::world::{SECOND_US, World, secret};
 use super::requests::{End, request, send, state_of};
 use super::{finish, preview, start};
 
@@ -79,6 +79,7 @@ impl Simulation {
         let mut key = request(&format!("key-{}", self.keys.len()), &order);
         if self.below(4) == 0 {
             key.subject.client = "globex".to_owned();
+            key.candidates[0].derived_key = secret().derived_key(&Identity::of(&key.subject));
         }
         if self.below(8) == 0 {
             key.subject.rule = "wallets".to_owned();
