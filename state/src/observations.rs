@@ -52,7 +52,7 @@ impl Observations {
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
-        self.0.dropped("observations")
+        self.findings.dropped("observations")
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
