@@ -200,6 +200,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_unknown_results_total counter
     # TYPE latchkey_duplicates_total counter
     # TYPE latchkey_stranger_keys_dropped_total counter
+    # TYPE latchkey_buffer_dropped_total counter
     # TYPE latchkey_expiry_timestamp_seconds gauge
     # TYPE latchkey_restored_total counter
     # TYPE latchkey_suspected_duplicates_total counter
@@ -246,6 +247,15 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     latchkey_store_duration_seconds_bucket{le="+Inf"} 0
     latchkey_store_duration_seconds_sum 0
     latchkey_store_duration_seconds_count 0
+    latchkey_buffer_dropped_total{buffer="conflicts"} 0
+    latchkey_buffer_dropped_total{buffer="client_reports"} 0
+    latchkey_buffer_dropped_total{buffer="rejected_retries"} 0
+    latchkey_buffer_dropped_total{buffer="statistics"} 0
+    latchkey_buffer_dropped_total{buffer="observations"} 0
+    latchkey_buffer_dropped_total{buffer="budget_list"} 0
+    latchkey_buffer_dropped_total{buffer="search_index"} 0
+    latchkey_buffer_dropped_total{buffer="label_results"} 0
+    latchkey_buffer_dropped_total{buffer="stranger_queues"} 0
     latchkey_restored_total 0
     latchkey_suspected_duplicates_total 0
     latchkey_take_overs_total 7
