@@ -15,7 +15,7 @@ use latchkey_api::settle::{
     PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
     SettlementState, StartSettlement,
 };
-use tokio::sync::Notify;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -94,15 +94,15 @@ fn invalid(why: impl Into<String>) -> Refusal {
     Refusal::new(Code::Unprocessable, why)
 }
 
-/// Matches the file with all open keys, and gives the plan to `finish`. Keep the lane for as long as
-/// the result takes much memory.
+/// Matches the file with all open keys, and gives the plan to `finish`. Keep the operator's turn and
+/// the lane for as long as the result takes much memory.
 async fn planned<T: Send + 'static>(
     admin: &Admin,
     uploader: Uploader,
     file: String,
     choices: SettleChoices,
     finish: impl FnOnce(Plan) -> T + Send + 'static,
-) -> ApiResult<(T, Lane)> {
+) -> ApiResult<(T, OwnedSemaphorePermit, Lane)> {
     let Uploader { actor, turn } = uploader;
     let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
     let keys = keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
@@ -121,10 +121,7 @@ async fn planned<T: Send + 'static>(
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
         .map_err(invalid)?;
     evidence::drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
-    let finishing = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        (finish(plan), lane)
-    });
+    let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));
     let failed = |_| Refusal::new(Code::Internal, "The plan failed. Nothing was changed.");
     finishing.await.map_err(failed)
 }
@@ -143,11 +140,12 @@ async fn show_preview(
     State(admin): State<Arc<Admin>>,
     uploader: Uploader,
     Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
-) -> ApiResult<Json<SettlementPreview>> {
+) -> ApiResult<impl IntoResponse> {
     let PreviewSettlement { file, choices, with_csv } = request;
-    let finish = move |plan| preview::of(plan, with_csv);
-    let (preview, _lane) = planned(&admin, uploader, file, choices, finish).await?;
-    Ok(Json(preview))
+    // Texts and numbers, which serialise.
+    let finish = move |plan| serde_json::to_vec(&preview::of(plan, with_csv)).unwrap_or_default();
+    let (json, turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
+    Ok(([(CONTENT_TYPE, "application/json")], upload::keep_turn_until_sent(json, turn)))
 }
 
 /// Start a settlement
@@ -173,7 +171,7 @@ async fn start(
         columns::empty_unneeded(&mut plan);
         (plan.tally(), parts::split(plan))
     };
-    let ((tally, parts), _lane) = planned(&admin, uploader, file, choices, finish).await?;
+    let ((tally, parts), _turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
     let steps = || parts.iter().flat_map(parts::Part::steps);
     if steps().next().is_none() {
         return Err(invalid(format!(

@@ -10,6 +10,7 @@ use super::file::{self, Table};
 use super::parts::NOT_IN_FILE;
 use super::plan::Plan;
 use super::template::Template;
+use super::time::LineTimes;
 
 /// Without this mark at its start, Excel does not read a result as UTF-8.
 pub(super) const BYTE_ORDER_MARK: &str = "\u{feff}";
@@ -26,7 +27,7 @@ pub(super) fn empty_unneeded(plan: &mut Plan) {
     }
 }
 
-/// For each column, whether the choices name it.
+/// For each column, whether the plan rests on it, or the choices name it.
 fn needed(plan: &Plan) -> Vec<bool> {
     let Plan { table, choices, .. } = plan;
     let mut needed = vec![false; table.columns.len()];
@@ -44,9 +45,12 @@ fn needed(plan: &Plan) -> Vec<bool> {
 
     let mut names: Vec<_> = choices.keep_columns.iter().collect();
     names.extend(&choices.column);
-    names.extend(&choices.time_column);
-    names.extend(choices.only.as_ref().map(|selection| &selection.column));
     for column in names.into_iter().filter_map(|name| table.column(name).ok()) {
+        needed[column] = true;
+    }
+    // These can be guesses, which the choices do not have.
+    let time_columns = plan.times.iter().flat_map(LineTimes::columns);
+    for column in time_columns.chain(plan.meanings.type_column(table)) {
         needed[column] = true;
     }
     needed

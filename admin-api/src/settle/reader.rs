@@ -11,9 +11,9 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use axum::body::Bytes;
-use rustix::process::Signal;
+use rustix::process::{Signal, getegid};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
 use super::file;
 
@@ -62,7 +62,7 @@ pub(super) async fn read(base64: Bytes, limits: Limits) -> Result<Vec<u8>, ReadE
 
 async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     let failed = |why: io::Error| ReadError::Process(why.to_string());
-    let mut reader = command(limits).and_then(|mut command| command.spawn()).map_err(failed)?;
+    let mut reader = start(limits).map_err(failed)?;
     let (Some(mut input), Some(output)) = (reader.stdin.take(), reader.stdout.take()) else {
         return Err(ReadError::Process("it has no pipes".to_owned()));
     };
@@ -80,6 +80,19 @@ async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
     }
     let status = reader.wait().await.map_err(failed)?;
     if status.success() { Ok(records) } else { Err(cause(status)) }
+}
+
+fn start(limits: Limits) -> io::Result<Child> {
+    let mut command = command(limits)?;
+    match command.spawn() {
+        // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the limit,
+        // and `posix_spawn` cannot map its stack. With a group, Rust forks instead, which maps
+        // nothing. It is the second choice, because a fork pauses the server's threads.
+        Err(why) if why.kind() == io::ErrorKind::OutOfMemory => {
+            command.gid(getegid().as_raw()).spawn()
+        }
+        started => started,
+    }
 }
 
 fn command(limits: Limits) -> io::Result<Command> {

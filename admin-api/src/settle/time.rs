@@ -132,13 +132,17 @@ impl LineTimes {
 
     /// The time of `line`, as the file has it.
     pub(super) fn text(&self, line: &Line) -> String {
-        let columns = [Some(self.date_column), self.clock_column, self.zone_column];
         let mut cells = Vec::new();
-        for column in columns.into_iter().flatten() {
+        for column in self.columns() {
             let is_clock = Some(column) == self.clock_column;
             cells.push(if is_clock { clock(line.cell(column)) } else { line.cell(column) });
         }
         clipped(cells.join(" ").trim())
+    }
+
+    /// The columns that the times come from.
+    pub(super) fn columns(&self) -> impl Iterator<Item = usize> {
+        [Some(self.date_column), self.clock_column, self.zone_column].into_iter().flatten()
     }
 
     pub(super) fn shown(&self, table: &Table) -> TimeColumn {

@@ -68,6 +68,23 @@ pub(super) struct Lane {
     file_bytes: usize,
 }
 
+/// A response that keeps its operator's turn until it is sent. A preview can have the whole table, and
+/// previews that nobody reads must not pile up.
+struct Unsent {
+    json: Vec<u8>,
+    _turn: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
+
+pub(super) fn keep_turn_until_sent(json: Vec<u8>, turn: OwnedSemaphorePermit) -> Bytes {
+    Bytes::from_owner(Unsent { json, _turn: turn })
+}
+
 impl Default for Uploads {
     fn default() -> Self {
         Self {
