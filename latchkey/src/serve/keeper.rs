@@ -9,7 +9,7 @@ use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Endpoint;
 use latchkey_state::statistics::FLUSH_INTERVAL;
 use latchkey_state::{Driver, StoreError};
-use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
+use tokio::time::{Interval, MissedTickBehavior, interval, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use super::health::{Change, READY, StoreHealth, Writes};
