@@ -123,6 +123,7 @@ async fn the_doubts_against_a_result_follow_its_status() {
         // A list has no doubts, so the dialog has to load them.
         anna.click("#keys tbody input[type=checkbox]").await?;
         anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
+        anna.sees(TICK_BOX).await?;
         give_reason(&anna).await?;
         cannot_be_sent(&anna).await?;
 
