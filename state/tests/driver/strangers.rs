@@ -325,7 +325,8 @@ async fn failed_events_expire_without_an_audit_entry_unless_they_are_held() {
     let world = World::start().await;
     forge(&world, 0..2, 500).await;
     run(&world, 2, under_hold(event(2, 1)), 500).await;
-    world.pass(31 * DAY_US).await;
+    world.outage(31 * DAY_US);
+    world.driver().ping().await.unwrap();
     assert_eq!(world.driver().sweep(None, 20).await.unwrap().dropped, 3);
     let expiries = world.driver().take_expiries(10).await.unwrap();
     assert_eq!(expiries.iter().map(|expiry| &expiry.label).collect::<Vec<_>>(), ["order-2"]);

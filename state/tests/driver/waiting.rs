@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use latchkey_core::identity::Identity;
-use latchkey_core::operation::{Fail, FailKind, FilterEvent, Operation, Reply};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::retention::Waiting;
 use latchkey_state::driver::ReadLimits;
@@ -32,7 +32,7 @@ fn keys(numbers: Range<u16>) -> BTreeSet<Identity> {
 
 async fn fail_keys(world: &World, numbers: Range<u16>, rule: OnAmbiguous, kind: FailKind) {
     for identity in numbers.map(key) {
-        let claim = claim_under(1, rule);
+        let claim = Claim { deliveries: vec![[1; 32]], ..claim_under(1, rule) };
         let mut applied =
             world.driver().apply(vec![claiming(identity, claim.clone())]).await.unwrap();
         let Ok(Reply::Claimed(claimed)) = applied.results.remove(0) else { panic!("not claimed") };

@@ -2,7 +2,7 @@
 
 use super::fixture::*;
 use crate::operation::{
-    Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
+    Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
 };
 use crate::record::{OnAmbiguous, State};
 use crate::retention::Waiting;
@@ -12,7 +12,8 @@ use crate::time::StoreTime;
 fn retention_runs_from_the_last_transition_and_leaves_nothing() {
     let stores = [
         (completed(), TTL, 0),
-        (retryable(REEXECUTE), TTL, 0),
+        // The claim below runs again, and is then lost.
+        (retryable(REEXECUTE), TTL, 1),
         (live(REEXECUTE), LEASE + TTL, 1),
         (live(HOLD), LEASE + HELD_TTL, 1),
         (held(), HELD_TTL, 1),
@@ -197,7 +198,8 @@ fn only_keys_that_may_have_had_an_effect_expire_undecided() {
     ] {
         let mut store = Store::new();
         for (number, kind) in (1..).zip(attempts) {
-            let ticket = store.claimed(number, REEXECUTE);
+            let of_current_filter = Claim { deliveries: vec![[1; 32]], ..claim(number, REEXECUTE) };
+            let ticket = ticket(number, &granted(store.claim(of_current_filter)));
             let fail = Fail { status: Some(429), ..failure(&ticket, *kind) };
             store.filter(FilterEvent::Fail(fail));
         }

@@ -268,7 +268,8 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         budget: Budget::default(),
         waited: false,
         heeds_loss: false,
-        deliveries: Vec::new(),
+        // Without a delivery, the server takes the claim for that of an older filter.
+        deliveries: vec![[1; 32]],
         previous: Vec::new(),
     }
 }
