@@ -101,8 +101,9 @@ fn command(limits: Limits) -> io::Result<Command> {
     command.args([limits.memory_mib.to_string(), limits.processor_s.to_string()]);
     // The server's variables have its secrets.
     command.env_clear();
-    // Otherwise the allocator maps 1 GiB before `main` runs, and no later limit applies to that memory.
-    command.env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
+    // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies to
+    // it. Also, memory that is freed in an arena would still count, and refuse an xls file of 8 MiB.
+    command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1").env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     Ok(command)
 }

@@ -152,10 +152,7 @@ fn costly_files_are_refused_within_512_mib_while_payments_go_on() {
 #[test]
 fn a_file_that_needs_too_much_memory_is_refused() {
     let world = World::start();
-    // The library holds several copies of a string while it reads it.
-    let strings = Xml::new("<sst><si><t>").then_millions("a", 66).then("</t></si></sst>");
-    let file = Xlsx { strings, ..Xlsx::default() }.bytes();
-    let refused = try_preview(&world, &world.operator, "export", &file).code(2);
+    let refused = try_preview(&world, &world.operator, "export", &many_styles(13)).code(2);
     assert!(refused.err.contains("MiB of memory"), "{refused:?}");
 }
 
