@@ -103,6 +103,11 @@ fn set_up(setup: &mut Setup, service: SocketAddr, keys_max: u32) -> anyhow::Resu
         "on_ambiguous": "reexecute",
         "stranger_keys_max": keys_max,
     });
+    // The store's size is measured here, so a busy machine must not cause timeouts.
+    setup.filter["state"]["timeout_ms"] = json!(3_000);
+    for book in ["payments", "orders", "direct"] {
+        setup.rule(book)["lease_ms"] = json!(18_000);
+    }
     lead_to(service, setup)
 }
 
