@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
@@ -16,6 +17,7 @@ use latchkey_state::Driver;
 
 use super::Admin;
 use super::access::{Actor, Proof};
+use super::deprecated::command_line;
 use super::extract::{QueryParams, Viewer};
 use super::find::DIGITS_MIN;
 use super::problem::{ApiResult, Refusal};
@@ -148,6 +150,7 @@ pub(super) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<Json<AuditPage>> {
     let (limit, scope) = (limit(&query, LIMIT)?, actor.sees());
     let is_grouped = query.grouped == Some(true);
@@ -167,7 +170,7 @@ pub(super) async fn list(
                 return Ok(Json(AuditPage { entries: page.entries, next: before }));
             }
             (scanned, before, last_phase) = (scanned + 1, Some(entry.number), entry.phase);
-            if wanted(&entry, &query, &scope) {
+            if wanted(&entry, &query, &scope) && command_line::can_read(&headers, entry.action) {
                 page.add(entry, is_grouped);
             }
         }

@@ -1,4 +1,4 @@
-//! Calls and members of 0.1.0 that newer ones have replaced. `docs/upgrading.md` lists them.
+//! Calls and members of older versions that newer ones have replaced. `docs/upgrading.md` lists them.
 
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use super::Admin;
 use super::extract::Viewer;
 use super::problem::Refusal;
 
+pub(super) mod command_line;
 pub(super) mod cursor;
 pub(super) mod find;
 pub(super) mod unindexed;

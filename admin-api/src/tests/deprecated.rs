@@ -41,3 +41,22 @@ async fn the_route_for_bodies_names_its_successor() {
     reply.check(410, "gone");
     assert!(reply.text.contains("POST /api/v1/keys/{identity}/response"), "{}", reply.text);
 }
+
+#[tokio::test]
+async fn an_older_command_line_gets_only_the_audit_entries_that_it_can_read() {
+    let world = World::start().await;
+    world.hold("a").await;
+    for (action, mut body) in [("keep", json!({ "days": 40 })), ("release", json!({}))] {
+        (body["seen"], body["reason"]) = (world.seen("a").await, json!("a test"));
+        let changed =
+            world.post(&format!("/keys/{}/{action}", identity("a").to_hex()), &body).await;
+        assert_eq!(changed.status, 200, "{}", changed.text);
+    }
+    for (user_agent, has_keep) in [("latchkey/0.3.0", false), ("latchkey-cli/0.4.0", true)] {
+        let mut request = world.request("GET", "/audit", None);
+        request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
+        let page = world.send(request).await.text;
+        assert!(page.contains(r#""action":"release""#), "{page}");
+        assert_eq!(page.contains(r#""action":"keep""#), has_keep, "{page}");
+    }
+}

@@ -56,7 +56,7 @@ impl Client {
             .max_redirects_will_error(false)
             .proxy(None)
             .tls_config(tls(arguments.ca_file.as_deref())?)
-            .user_agent(concat!("latchkey/", env!("CARGO_PKG_VERSION")))
+            .user_agent(concat!("latchkey-cli/", env!("CARGO_PKG_VERSION")))
             .timeout_connect(Some(CONNECT))
             .timeout_recv_response(Some(ANSWER))
             .timeout_recv_body(Some(REST))
