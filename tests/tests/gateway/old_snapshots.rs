@@ -80,8 +80,9 @@ async fn slow_lists_go_on_next_to_payments_and_the_log_names_the_snapshot() {
         let pid: i32 = dump.query_one("SELECT pg_backend_pid()", &[]).await?.get(0);
         connect(stage, "test").await?.batch_execute(SLOW_DOWN_LISTS).await?;
 
-        let list =
-            Request::new(Method::GET, "/api/v1/keys").header("authorization", &authorization);
+        let list = Request::new(Method::GET, "/api/v1/keys")
+            .header("host", stage.admin().to_string())
+            .header("authorization", &authorization);
         let ready = Request::new(Method::GET, "/readyz");
         for number in 0..3 {
             let payment = pay("/direct", &format!("during-a-dump-{number}"));

@@ -9,11 +9,14 @@ async fn metrics_count_claims_and_unknown_outcomes_without_statistics() {
     let bench = Bench::new().await;
     let endpoint = Endpoint::with(bench.driver.clone(), Tokens::none(), false);
     let bench = Bench { endpoint, ..bench };
-    bench.answers(&[claim(1, 1)]).await;
+    let claimed = bench.answers(&[claim(1, 1)]).await;
+    let [OperationResult::Reply(Reply::Claimed(claimed))] = &claimed[..] else {
+        panic!("{claimed:?}")
+    };
     let unknown = Fail {
         execution: ExecutionId([1; 16]),
-        fence: None,
-        fingerprint: None,
+        fence: Some(claimed.fence),
+        fingerprint: Some(candidate(1).fingerprint),
         kind: FailKind::Ambiguous,
         status: Some(500),
         retry_after_us: 0,

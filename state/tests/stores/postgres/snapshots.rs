@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use latchkey_core::identity::Identity;
-use latchkey_core::time::StoreTime;
 use latchkey_state::{Collection, Driver, Kept, Store as _, StoreClock, Swapped, Write};
 
 use crate::support::postgres::{SHARED, connect, eventually, new_schema};
@@ -50,12 +49,15 @@ async fn pings_and_reads_write_no_row_and_the_stamp_writes_one() {
 async fn expiry_goes_on_if_it_takes_longer_than_a_claim_may() {
     let options = new_schema().replace("60000", "1000");
     let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
-    let expired = put(1, None, &value("expired"), Kept::Until(StoreTime(1)));
-    eventually(async || store.swap(Collection::Records, vec![expired.clone()]).await[0].is_ok())
-        .await;
-    // The first try is cancelled at the limit, so only one with a longer limit can delete the entry.
-    on_each_write(schema_in(&options), "PERFORM pg_sleep(3)").await;
-    eventually(async || store.drop_expired(10).await == Ok(1)).await;
+    let schema = schema_in(&options);
+    // A try that is too late can still delete an entry, so there are many.
+    let expired = format!(
+        "INSERT INTO {schema}.entries (version, until, collection, name, value)
+         SELECT 1, number, 0, sha256(int4send(number)), '' FROM generate_series(1, 100) AS number"
+    );
+    SHARED.run(&expired).await;
+    on_each_write(schema, "PERFORM pg_sleep(1.5)").await;
+    eventually(async || store.drop_expired(1).await == Ok(1)).await;
 }
 
 #[tokio::test]
