@@ -113,7 +113,8 @@ pub const fn advice(missing: MissingChoice) -> &'static str {
             "Some lines look like refunds or fees. Tick the types that are payments."
         }
         MissingChoice::Meaning => {
-            "Some values have no meaning yet, so their orders may stay stuck."
+            "Some values have no meaning, so their orders may stay stuck. That is right for a \
+             payment that is still pending."
         }
         MissingChoice::ClientOrRule => {
             "Several clients or rules use the same order numbers. Enter the client or rule that this \
@@ -146,7 +147,7 @@ pub const fn action_words(action: RowAction) -> ActionWords {
             ("check", Tone::Warn, "Something speaks against a change, so nothing changes.")
         }
         RowAction::Release => {
-            ("release", Tone::Busy, "Not paid. The next retry of the payment goes through.")
+            ("release", Tone::Busy, "Not paid. The client can try the payment again.")
         }
         RowAction::Resolve => ("resolve", Tone::Good, "Paid. No retry charges the order again."),
         RowAction::NotInFile => {

@@ -5,7 +5,7 @@ use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{Act, check_problem};
 use serde_json::json;
 
-use super::stand::{Seat, Visit, held_once, prove, prove_patiently};
+use super::stand::{Seat, Visit, held_once, prove};
 
 const STUCK: [&str; 4] =
     ["order-7011-left-stuck", "order-7012-left-stuck", "order-7013-left-stuck", "order-7021"];
@@ -85,7 +85,7 @@ const NIGHT: u64 = 3_000;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_thousand_stuck_keys_are_released_by_client_and_cause() {
-    prove_patiently(async |act, visit| {
+    prove(&[], async |act, visit| {
         let mut filler = latchkey_tests::bench::Filler::new(act.stage.server.address());
         filler.leave_stuck(NIGHT).await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;

@@ -7,7 +7,7 @@ use latchkey_tests::scenario::{check_problem, check_status};
 use serde_json::json;
 
 use super::looks::is_readable;
-use super::stand::{Seat, held_once, prove, prove_patiently};
+use super::stand::{Seat, held_once, prove};
 
 /// A reason that has spaces, and letters that are shortcuts outside of text fields.
 const REASON: &str = "provider has no next record";
@@ -151,7 +151,7 @@ async fn a_long_key_fits_into_the_dialog_and_its_reason_outlasts_the_session() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bulk_change_is_stopped_and_continued_and_its_results_are_saved_by_name() {
-    prove_patiently(async |act, visit| {
+    prove(&[], async |act, visit| {
         Filler::new(act.stage.server.address()).leave_stuck(450).await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
         anna.click("#keys thead input[type=checkbox]").await?;

@@ -6,7 +6,7 @@ use latchkey_tests::scenario::check_status;
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 
 use super::looks::is_readable;
-use super::stand::{held_once, prove_with, with_labels};
+use super::stand::{LEASE_MS, held_once, prove_with, with_labels};
 
 const DAY_S: u64 = 24 * 60 * 60;
 
@@ -55,12 +55,13 @@ async fn the_list_and_the_keys_page_warn_until_a_key_is_kept_longer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_audit_log_has_the_names_of_a_key_that_expired_undecided() {
-    let a_moment = |setup: &mut Setup| {
+    let one_lease = |setup: &mut Setup| {
         let rule = setup.rule("payments");
-        (rule["ttl_s"], rule["held_ttl_s"]) = (6.into(), 6.into());
+        (rule["ttl_s"], rule["held_ttl_s"]) =
+            ((LEASE_MS / 1_000).into(), (LEASE_MS / 1_000).into());
         with_labels(setup)
     };
-    prove_with(Options::on(StoreKind::Redis), a_moment, async |act, visit| {
+    prove_with(Options::on(StoreKind::Redis), one_lease, async |act, visit| {
         check_status(&act.send(&held_once("payments", "order-1001")).await?, 500)?;
         let upstream_key = act.executed("order-1001", 1).await?.remove(0).key.context("no key")?;
         let anna = visit.sign_in(act, "viewer", "/audit?action=expire").await?;

@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use latchkey_tests::bench::Filler;
 use latchkey_tests::wait::DEADLINE;
 
-use super::stand::{Seat, prove_patiently};
+use super::stand::{Seat, prove};
 
 const KEYS: u64 = 10_000;
 
@@ -32,7 +32,7 @@ const NEW_AND_REDRAWN: &str = "{ \
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ten_thousand_keys_in_flight_are_scrolled_while_only_new_rows_are_drawn() {
-    prove_patiently(async |act, visit| {
+    prove(&[], async |act, visit| {
         let mut filler = Filler::new(act.stage.server.address());
         for _ in 0..KEYS / BATCH {
             filler.leave_open(BATCH).await?;

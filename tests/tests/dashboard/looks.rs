@@ -20,6 +20,9 @@ const NARROW: (u32, u32) = (360, 740);
 const USUAL: (u32, u32) = (1_280, 800);
 const WIDE: (u32, u32) = (2_560, 1_300);
 
+/// A common laptop and phone. They only get pictures, and only if you name a folder for them.
+const FOR_REVIEW: [(u32, u32); 2] = [(1_440, 900), (390, 844)];
+
 /// The most findings of one kind that are shown for a page.
 const FOUND_SHOWN: usize = 3;
 
@@ -210,6 +213,12 @@ impl Looker<'_> {
         }
         self.seat.prefers(Scheme::Light, false).await?;
         self.at(NARROW, &format!("{name}-narrow")).await?;
+        if std::env::var_os(FOLDER_VARIABLE).is_some() {
+            for (width, height) in FOR_REVIEW {
+                self.seat.size(width, height).await?;
+                self.seat.screenshot(&self.folder.join(format!("{name}-{width}.png"))).await?;
+            }
+        }
         self.seat.size(WIDE.0, WIDE.1).await?;
         self.fits(&format!("{name}-wide")).await?;
         self.seat.size(USUAL.0, USUAL.1).await

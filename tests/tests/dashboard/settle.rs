@@ -20,12 +20,9 @@ const CLIENTS: [&str; 3] = ["acme", "globex", "initech"];
 /// How many payments are sent at once.
 const AT_ONCE: usize = 30;
 
-/// A label for each payment, a third client, and patience for a busy machine.
+/// A label for each payment, and a third client.
 fn set_up(setup: &mut Setup) -> anyhow::Result<()> {
-    setup.filter["state"]["timeout_ms"] = 3_000.into();
-    for rule in setup.filter["rules"].as_array_mut().context("no rules")? {
-        (rule["lease_ms"], rule["label"]) = (18_000.into(), "reference".into());
-    }
+    with_labels(setup)?;
     setup.ingress.insert_before("- { key: acme-", "- { key: initech-demo-key, client: initech }")
 }
 

@@ -14,6 +14,9 @@ use latchkey_tests::scenario::{Act, Narrator, OUTCOME_UNKNOWN, check_problem, ch
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use serde_json::{Value, json};
 
+/// The lease of all rules: six times as long as gateways wait for the server.
+pub(super) const LEASE_MS: u64 = 18_000;
+
 /// A browser at a dashboard.
 pub(super) struct Visit {
     browser: Browser,
@@ -41,20 +44,6 @@ pub(super) async fn prove(
     prove_with(options, |_| Ok(()), proof).await;
 }
 
-/// The same for thousands of keys. The server waits for its store as long as its gateways wait.
-pub(super) async fn prove_patiently(
-    proof: impl AsyncFnOnce(&mut Act<'_>, &Visit) -> anyhow::Result<()>,
-) {
-    let patient = |setup: &mut Setup| {
-        setup.filter["state"]["timeout_ms"] = 3_000.into();
-        for rule in setup.filter["rules"].as_array_mut().context("no rules")? {
-            rule["lease_ms"] = 18_000.into();
-        }
-        Ok(())
-    };
-    prove_with(Options::on(StoreKind::Redis), patient, proof).await;
-}
-
 /// The same with other options, and with gateways that `change` sets up.
 pub(super) async fn prove_with(
     options: Options,
@@ -70,7 +59,21 @@ pub(super) async fn prove_with(
         proof(&mut Act::new(stage, &Narrator), &visit).await?;
         visit.has_left_nothing().await
     };
-    Stage::prove_with(options, change, act).await;
+    let set_up = |setup: &mut Setup| {
+        be_patient(setup)?;
+        change(setup)
+    };
+    Stage::prove_with(options, set_up, act).await;
+}
+
+/// A browser keeps a small machine busy, and no payment may fail because of that. The server waits for
+/// its store as long as its gateways wait.
+fn be_patient(setup: &mut Setup) -> anyhow::Result<()> {
+    setup.filter["state"]["timeout_ms"] = 3_000.into();
+    for rule in setup.filter["rules"].as_array_mut().context("no rules")? {
+        rule["lease_ms"] = LEASE_MS.into();
+    }
+    Ok(())
 }
 
 /// Gives each payment its reference as a label.
@@ -223,7 +226,12 @@ impl Visit {
             let (requests, address) = (seat.requests(), seat.address().await?);
             ensure!(!requests.is_empty(), "nothing was heard of any request");
             for url in requests.iter().chain([&address]) {
-                ensure!(url.starts_with(&self.url), "a page asked somebody else: {url}");
+                // Chromium draws the icon of a field for times from such an address.
+                let is_inline_icon = url.starts_with("data:image/svg+xml");
+                ensure!(
+                    url.starts_with(&self.url) || is_inline_icon,
+                    "a page asked somebody else: {url}"
+                );
             }
             let missing = |it: &&Response| it.status >= 400 && !it.url.contains("/api/v1/");
             let missing: Vec<_> = seat.responses().iter().filter(missing).cloned().collect();

@@ -48,7 +48,7 @@ fn changes_of(preview: &SettlementPreview) -> AnyView {
         view! { <div id="paid-twice">{parts::notice(Tone::Bad, title, detail.to_owned(), None)}</div> }
     });
     let missing = (!preview.missing.is_empty()).then(|| {
-        let title = "You can go back and settle more orders".to_owned();
+        let title = "Some orders stay stuck with these choices".to_owned();
         let advice: Vec<_> = preview.missing.iter().map(|choice| advice(*choice)).collect();
         parts::notice(Tone::Warn, title, advice.join(" "), None)
     });
