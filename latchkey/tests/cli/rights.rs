@@ -7,7 +7,7 @@ use crate::world::{World, home};
 #[test]
 fn a_script_withdraws_declines_and_approves_a_proposal_by_its_id() {
     let world = World::start();
-    world.hold("order-1");
+    world.hold_after("order-1", 500);
     world.retry_under("order-1", |it| it.second_person = true);
     let ben = world.home.token("ben", "operator");
     let line = |command| ["keys", command, "order-1", "--reason", "checked", "--yes"];

@@ -91,7 +91,7 @@ fn token_commands_use_the_servers_store() {
 #[test]
 fn a_second_operator_approves_what_the_first_has_proposed() {
     let world = World::start();
-    world.hold("order-1");
+    world.hold_after("order-1", 500);
     world.retry_under("order-1", |it| it.second_person = true);
     let ben = world.home.token("ben", "operator");
     let line = |command| ["keys", command, "order-1", "--reason", "not charged", "--yes"];

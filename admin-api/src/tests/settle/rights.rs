@@ -5,7 +5,7 @@ use axum::http::Request;
 use latchkey_api::access::Role;
 use latchkey_api::operations::OperationOutcome;
 use latchkey_state::driver::Text;
-use latchkey_state::{Collection, Kept};
+use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 
@@ -210,13 +210,21 @@ async fn settlements_of_one_namespace_delete_none_of_another() {
 #[tokio::test(start_paused = true)]
 async fn all_namespaces_together_have_a_limit_that_deletes_nothing_of_others() {
     let anna = World::start().await;
-    for order in 0..=10 {
-        namespaces::hold(&anna, &format!("team-{order}"), &format!("order-{order}")).await;
+    namespaces::hold(&anna, "cards", "order-1").await;
+    namespaces::hold(&anna, "payroll", "order-2").await;
+    leave_stopped(&anna, 1).await;
+    // Copies are much faster than 199 uploads.
+    let (_, text) = anna.driver.texts(Collection::Settlements, None, 1).await.unwrap().remove(0);
+    let mut copy: Value = serde_json::from_str(&text).unwrap();
+    for number in 1..200_u8 {
+        copy["id"] = json!(format!("copy-{number}"));
+        copy["namespace"] = json!(format!("team-{}", number % 10));
+        let (name, text) = (Name([number; 32]), copy.to_string());
+        assert!(anna.driver.add(Collection::Settlements, name, text, Kept::Listed).await.unwrap());
     }
-    for number in 0..201 {
-        leave_stopped(&anna, number % 10).await;
-    }
-    let file = "order,status\n10,paid\n";
+    // A namespace that has a settlement of its own can still replace that one.
+    leave_stopped(&anna, 1).await;
+    let file = "order,status\n2,paid\n";
     let start = start_of(file, &preview(&anna, file, &choices("{}")).await);
     anna.post("/settlements", &start).await.check(429, "too-many-requests");
     assert_eq!(anna.get("/settlements").await["settlements"].as_array().unwrap().len(), 200);
