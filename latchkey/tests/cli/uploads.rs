@@ -21,9 +21,20 @@ fn try_preview(world: &World, token: &str, name: &str, file: &[u8]) -> Output {
     world.run_as(token, &[&settle[..], &["--dry-run", "--json"]].concat(), "")
 }
 
+/// On a busy machine, the server can give up on a file for now, and the command exits with 3.
+fn preview(world: &World, token: &str, name: &str, file: &[u8]) -> Output {
+    for _ in 0..10 {
+        let output = try_preview(world, token, name, file);
+        if output.code != 3 {
+            return output;
+        }
+    }
+    try_preview(world, token, name, file)
+}
+
 /// The values of the column `status`, and how many lines have each.
 fn statuses(world: &World, file: &[u8]) -> Value {
-    try_preview(world, &world.operator, "export", file).ok().json()["values"].take()
+    preview(world, &world.operator, "export", file).ok().json()["values"].take()
 }
 
 fn cell_repeated_outside_a_sheet(times: u64) -> Vec<u8> {
@@ -127,11 +138,7 @@ fn costly_files_are_refused_within_512_mib_while_payments_go_on() {
         for (number, (token, files)) in tokens.iter().zip(files.chunks(2)).enumerate() {
             operators.push(scope.spawn(move || {
                 for (file, cause) in files {
-                    // On a busy machine, the wait for a lane can end first.
-                    let refused = (0..10)
-                        .map(|_| try_preview(world, token, &format!("export-{number}"), file))
-                        .find(|output| !output.err.contains("busy with other files"));
-                    let refused = refused.unwrap().code(2);
+                    let refused = preview(world, token, &format!("export-{number}"), file).code(2);
                     assert!(refused.err.contains(cause), "{cause}: {refused:?}");
                 }
             }));
@@ -152,7 +159,7 @@ fn costly_files_are_refused_within_512_mib_while_payments_go_on() {
 #[test]
 fn a_file_that_needs_too_much_memory_is_refused() {
     let world = World::start();
-    let refused = try_preview(&world, &world.operator, "export", &many_styles(13)).code(2);
+    let refused = preview(&world, &world.operator, "export", &many_styles(13)).code(2);
     assert!(refused.err.contains("MiB of memory"), "{refused:?}");
 }
 
@@ -164,7 +171,7 @@ fn a_server_whose_memory_is_limited_while_it_runs_still_starts_readers() {
     let world = World::start();
     let limit = Rlimit { current: Some(512 << 20), maximum: Some(512 << 20) };
     prlimit(Pid::from_raw(world.server.pid().cast_signed()), Resource::Data, limit).unwrap();
-    let refused = try_preview(&world, &world.operator, "export", &many_styles(13)).code(2);
+    let refused = preview(&world, &world.operator, "export", &many_styles(13)).code(2);
     assert!(refused.err.contains("Reading the file takes more than"), "{refused:?}");
 }
 
@@ -173,7 +180,7 @@ fn a_slow_file_blocks_no_other_operator_and_is_refused() {
     let world = World::start();
     let (ben, file) = (world.home.token("ben", "operator"), slow_file());
     thread::scope(|scope| {
-        let slow = scope.spawn(|| try_preview(&world, &ben, "slow", &file));
+        let slow = scope.spawn(|| preview(&world, &ben, "slow", &file));
         let reader = Reader::large(&world);
         reader.signal(Signal::STOP);
         assert!(!process_file(reader.pid, "environ").contains("LATCHKEY_SECRET"));
