@@ -78,7 +78,12 @@ async fn no_change_of_an_order_that_was_paid_is_made_without_its_override() {
         ("resolve", json!({ "status": 201 }), "resolved"),
         ("forget", json!({}), "forgotten"),
     ] {
-        let world = paid_with_another_key().await;
+        // A held key cannot be deleted, so this one is out of attempts.
+        let world = World::start().await;
+        let mut first = for_order("first");
+        (first.terms.on_ambiguous, first.terms.attempts_max) = (OnAmbiguous::Reexecute, 1);
+        hold(&world, first).await;
+        finish(&world, for_order("second"), 201).await;
         pass(&world, 10).await;
         let doubt = page(&world).await["doubts"]["release"][0].take();
         assert_eq!(
@@ -94,7 +99,7 @@ async fn no_change_of_an_order_that_was_paid_is_made_without_its_override() {
             assert_eq!(refused["outcome"], "refused", "{action}: {refused}");
             assert_eq!(refused["doubts"], json!([doubt]));
             assert!(refused["detail"].as_str().unwrap().contains("--despite other_key_succeeded"));
-            assert_eq!(page(&world).await["state"], "held");
+            assert_eq!(page(&world).await["state"], "exhausted");
         }
         body["despite"] = json!(["other_key_succeeded"]);
         assert_eq!(change(&world, action, body).await["outcome"], done);

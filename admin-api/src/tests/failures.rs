@@ -63,6 +63,10 @@ async fn check(world: &World, response: &Response, place: &str) {
         assert_eq!(result["identity"], identity(name).to_hex());
         match result["outcome"].as_str().unwrap() {
             "released" => assert!(is_released(world, name).await, "{place}: {name} was not"),
+            "refused" => {
+                assert_eq!(result["doubts"][0]["kind"], "cannot_check", "{place}: {response}");
+                assert!(!is_released(world, name).await, "{place}: {name} was changed");
+            }
             outcome => assert_eq!(outcome, "unknown", "{place}: {response}"),
         }
     }
@@ -87,17 +91,32 @@ async fn responses_are_true_whichever_store_call_fails() {
     }
 }
 
-/// The number of the swap that changes one key: after its label, the intent, its link, and a check.
-const CHANGE: usize = 5;
+async fn release_one(world: &World, body: &Value) -> Response {
+    let path = format!("/keys/{}/release", identity("a").to_hex());
+    world.post(&path, &json!({ "seen": body["keys"][0]["seen"], "reason": "a test" })).await
+}
+
+/// The number of the swap that changes one key: the first one after which the store may fail.
+async fn changing_swap() -> usize {
+    for swap in 1..100 {
+        let (mut world, body) = held().await;
+        // With `usize::MAX`, the store would be down from the start.
+        fail(&mut world, Fault::Refuses, swap + 1, usize::MAX - 1).await;
+        release_one(&world, &body).await;
+        if is_released(&world, "a").await {
+            return swap;
+        }
+    }
+    panic!("no swap has released the key")
+}
 
 #[tokio::test(start_paused = true)]
 async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {
+    let swap = changing_swap().await;
     for fault in [Fault::Refuses, Fault::LosesAnswer, Fault::Hangs] {
         let (mut world, body) = held().await;
-        fail(&mut world, fault, CHANGE, CHANGE).await;
-        let path = format!("/keys/{}/release", identity("a").to_hex());
-        let release = json!({ "seen": body["keys"][0]["seen"], "reason": "a test" });
-        let response = world.post(&path, &release).await;
+        fail(&mut world, fault, swap, swap).await;
+        let response = release_one(&world, &body).await;
         assert_eq!(response.status, 504, "{}", response.text);
         let response = response.json();
         assert_eq!(response["outcome"], "unknown");
@@ -125,10 +144,16 @@ async fn a_key_without_a_result_does_not_hide_the_results_of_the_others() {
 async fn the_audit_log_gets_the_outcome_also_if_the_client_hangs_up() {
     let (mut world, body) = held().await;
     fail(&mut world, Fault::IsSlow, 0, usize::MAX).await;
-    // The intents are written after two seconds, and the keys changed after four.
-    let hangs_up = Duration::from_millis(3_500);
-    let response = tokio::time::timeout(hangs_up, world.post("/keys/release", &body)).await;
-    assert!(response.is_err(), "{response:?}");
+    let first_change = async {
+        while !is_released(&world, "a").await {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::select! {
+        response = world.post("/keys/release", &body) => panic!("answered at once: {response:?}"),
+        () = first_change => {}
+    }
+    assert!(audited(&world).await.is_empty());
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(audited(&world).await, ["released"; 3]);
 }
