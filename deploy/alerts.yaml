@@ -317,14 +317,15 @@ groups:
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyKeysHeld'}" }}{{ end }}
-  # Like LatchkeyKeysHeld, for keys that have used all their attempts.
+  # Like LatchkeyKeysHeld, for keys that have used all their attempts. It looks at latchkey_held_keys to
+  # see whether servers count, so that it also ends after a rollback to servers without the new gauge.
   - alert: LatchkeyKeysOutOfAttempts
     expr: |
       max by (job, namespace, rule) (latchkey_exhausted_keys) > 0
       or (
         max by (job, namespace, rule) (last_over_time(latchkey_exhausted_keys[4d]))
         and on (job, namespace, rule) ALERTS{alertname="LatchkeyKeysOutOfAttempts", alertstate="firing"}
-        unless on (job, namespace) latchkey_exhausted_keys
+        unless on (job, namespace) latchkey_held_keys
       )
     for: 5m
     labels: { severity: ticket }

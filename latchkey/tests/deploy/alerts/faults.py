@@ -38,6 +38,7 @@ FAULTS = {
         Fault("StoreUnwritable", "the memory of Redis is full, without requests"),
     ],
     "A jump of its clock": [Fault("StoreClockJumped", "the store's clock jumps")],
+    "If the clock jumps by more than an hour": [Fault("StoreClockJumped", "the store's clock jumps")],
     "If it jumps back": [Fault("StoreClockJumped", "the store's clock jumps back")],
     "Servers never use a replica": [Fault("StateFailures", "the store is a replica")],
     "If its disk is full": [Fault("StoreDown", "the disk of Redis is full")],
