@@ -162,16 +162,19 @@ async fn each_store_of_each_release_opens_whole_also_if_its_migration_is_interru
 async fn the_audit_log_of_a_release_without_a_chain_is_not_covered_but_not_flawed() {
     on(SQLITE, async |site| {
         for release in ["ee00a7c", "0e6f6bf"] {
-            can_be_accepted(site, release).context(release)?;
+            can_be_accepted(site, release).await.context(release)?;
         }
         Ok(())
     })
     .await;
 }
 
-fn can_be_accepted(site: &Site<'_>, release: &str) -> anyhow::Result<()> {
+async fn can_be_accepted(site: &mut Site<'_>, release: &str) -> anyhow::Result<()> {
     let path = site.stage.folder().join(release);
     let url = Dump::read(release, "sqlite.sql").in_sqlite(&path);
+    // Only a server migrates a store of the first format.
+    site.stage.server.kill();
+    site.start_on(&url, "").await?;
     let latchkey = format!("LATCHKEY_SECRET='{SECRET}' latchkey");
     let verify = format!("{latchkey} audit verify --store '{url}'");
     site.fails(&verify, 5, "has no chain yet")?;
