@@ -7,14 +7,12 @@ use super::words::{clipped, words};
 use super::{guess, number};
 
 /// How the words for money that goes back begin.
-const REVERSAL_WORDS: [&str; 13] = [
-    "refund",
-    "chargeback",
+const REVERSAL_WORDS: [&str; 11] = [
     "dispute",
     "revers",
     "return",
-    "erstattung",
-    "rückerstattung",
+    "creditnote",
+    "rücklastschrift",
     "rückzahlung",
     "storno",
     "rembours",
@@ -22,6 +20,10 @@ const REVERSAL_WORDS: [&str; 13] = [
     "rimbors",
     "terugbetaling",
 ];
+
+/// These count anywhere in a cell, as in `PartialRefund`, `SecondChargeback` and `Teilerstattung`.
+const REVERSAL_PARTS: [&str; 5] =
+    ["refund", "chargeback", "erstattung", "credit note", "credit_note"];
 
 const FEE_WORDS: [&str; 7] = ["fee", "fees", "commission", "gebühr", "gebühren", "frais", "kosten"];
 
@@ -249,6 +251,9 @@ impl TypeColumn {
 
 fn is_reversal(cell: &str) -> bool {
     let cell = cell.to_lowercase();
+    if REVERSAL_PARTS.iter().any(|part| cell.contains(*part)) {
+        return true;
+    }
     // A returning customer returns nothing.
     let mut telling_words = words(&cell).filter(|word| *word != "returning");
     telling_words.any(|word| REVERSAL_WORDS.iter().any(|start| word.starts_with(start)))

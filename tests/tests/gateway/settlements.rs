@@ -36,7 +36,8 @@ const STRIPE: Shape = Shape {
 };
 
 /// The payment accounting report, which has a line for each step of a payment:
-/// <https://docs.adyen.com/reporting/invoice-reconciliation/payment-accounting-report>.
+/// <https://docs.adyen.com/reporting/invoice-reconciliation/payment-accounting-report>. Its statuses:
+/// <https://docs.adyen.com/reporting/reports-and-the-payments-lifecycle>.
 const ADYEN: Shape = Shape {
     header: "Company Account,Merchant Account,Psp Reference,Merchant Reference,Payment Method,\
              Booking Date,TimeZone,Main Currency,Main Amount,Record Type",
@@ -50,7 +51,8 @@ const ADYEN: Shape = Shape {
     refund: "Acme,Shop,P$ORDER,$ORDER,visa,$DATE $TIME,UTC,EUR,12.50,SentForRefund\n\
              Acme,Shop,P$ORDER,$ORDER,visa,$DATE $TIME,UTC,EUR,-12.50,Refunded",
     flags: "--label|{Merchant Reference}|--column|Record Type|--paid|Authorised|--paid|SentForSettle|\
-            --paid|Settled|--unpaid|Refused|--ignore|Received",
+            --paid|Settled|--unpaid|Refused|--unpaid|Cancelled|--unpaid|Expired|\
+            --ignore|Received",
 };
 
 /// The activity download: <https://developer.paypal.com/api/nvp-soap/paypal-payments-standard/admin/download-history>.
@@ -65,7 +67,9 @@ const PAYPAL: Shape = Shape {
 };
 
 /// The download of a transaction search, with the header that public importers read. A refund is a
-/// `credit` with a positive amount and the statuses of a sale.
+/// `credit` with a positive amount and the statuses of a sale. The types and statuses are the API's:
+/// <https://developer.paypal.com/braintree/docs/reference/response/transaction/python>. We found no page
+/// that lists the download's columns, or shows how it spells the statuses.
 const BRAINTREE: Shape = Shape {
     header: "Transaction ID,Subscription ID,Transaction Type,Transaction Status,Escrow Status,\
              Created Datetime,Created Timezone,Settlement Date,Amount Authorized,Service Fee,Order ID",
@@ -90,7 +94,8 @@ const MOLLIE: Shape = Shape {
 };
 
 /// The Dashboard's export of transactions, with the header that public importers read. Amounts have a
-/// currency sign.
+/// currency sign. `Voided` is made up: Square lists declined and canceled payments in a separate report,
+/// <https://squareup.com/help/us/en/article/5391-transaction-status-report>.
 const SQUARE: Shape = Shape {
     header: "Date,Time,Time Zone,Gross Sales,Partial Refunds,Total Collected,Fees,Net Total,\
              Transaction ID,Payment ID,Event Type,Transaction Status,Order Reference ID",
