@@ -240,6 +240,9 @@ async fn the_table_of_actions_says_what_happens() {
             if action == KeyAction::Resolve {
                 body["status"] = 200.into();
             }
+            if state == KeyState::Lost {
+                body["despite"] = json!(["still_working"]);
+            }
             let done = world.post(&path, &body).await.json()["outcome"].clone();
             let expected = match action.effect(state) {
                 Effect::Does(_) => {

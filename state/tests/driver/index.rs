@@ -6,7 +6,8 @@ use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{
-    TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
+    HELD_TTL_US, TTL_US, World, claim, claiming, completing, identity, mismatched, response,
+    subject,
 };
 
 /// What another server finds.
@@ -69,6 +70,11 @@ async fn names_move_to_pages_and_expire_with_their_keys() {
     }
     assert!(driver.indexed(&[&subject().key], world.now(), 50).await.unwrap().more);
     world.outage(TTL_US + 1);
+    driver.ping().await.unwrap();
+    driver.sweep_index(0..=255).await.unwrap();
+    assert_eq!(found(&world, "Bücher 1").await, []);
+    // That a label has succeeded is kept for longer.
+    world.outage(HELD_TTL_US);
     driver.ping().await.unwrap();
     driver.sweep_index(0..=255).await.unwrap();
     assert_eq!(entries(&world).await, 0);
