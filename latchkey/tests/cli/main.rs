@@ -23,12 +23,12 @@ fn open_keys_are_listed_with_control_characters_escaped() {
     let listed = world.run(&["keys", "list", "--state", "held"]).ok();
     let row = listed.out.lines().nth(1).unwrap();
     assert!(row.starts_with(&identity("order-0000-0001")[..12]), "{row}");
-    for told in ["Needs decision", "Status 504", "1/3", "payments", "\\u{1b}[2J", "order-0000-0001"]
+    for told in ["Needs decision", "Status 502", "1/3", "payments", "\\u{1b}[2J", "order-0000-0001"]
     {
         assert!(row.contains(told), "{told}: {row}");
     }
     assert!(!listed.out.contains('\u{1b}') && listed.out.lines().count() == 2, "{}", listed.out);
-    assert_eq!(listed.err, "1 key.\n");
+    assert!(listed.err.ends_with("\n1 key.\n"), "{}", listed.err);
     let wide = world.run(&["keys", "list", "--wide"]).ok().out;
     assert!(wide.contains(&identity("order-0000-0001")), "{wide}");
 
@@ -59,7 +59,7 @@ fn a_key_is_shown_by_any_of_its_names() {
     let world = World::start();
     world.hold("order-17");
     let shown = world.run(&["keys", "show", &identity("order-17")]).ok().out;
-    for told in [&identity("order-17"), "order-17", "Needs decision: ", "Timeline", "Status 504."] {
+    for told in [&identity("order-17"), "order-17", "Needs decision: ", "Timeline", "Status 502."] {
         assert!(shown.contains(told), "{told}: {shown}");
     }
     for name in ["order-17", "ORDER-1", &identity("order-17")[..12], "request-of-order-17"] {

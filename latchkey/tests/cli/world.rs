@@ -66,7 +66,7 @@ impl World {
 
     /// A key whose outcome is unknown, and held.
     pub(crate) fn hold(&self, key: &str) {
-        self.hold_after(key, 504);
+        self.hold_after(key, 502);
     }
 
     /// The same after this status. After a 504, the upstream may still be working, which is a doubt.
