@@ -33,6 +33,7 @@ mod evidence;
 mod file;
 mod guess;
 mod history;
+mod instalments;
 mod keys;
 mod matching;
 mod meaning;

@@ -67,6 +67,12 @@ pub struct Evidence {
     pub is_limited_to_client: bool,
     /// Whether the operator states that the line is about this key's rule.
     pub is_limited_to_rule: bool,
+    /// Whether the line is about a refund or the like, which is no way to pay the order.
+    #[serde(default)]
+    pub is_other_operation: bool,
+    /// How many other payments of the order the file shows from before this request.
+    #[serde(default)]
+    pub earlier_payments: usize,
 }
 
 /// Another key that has a name in common with the key in question.
@@ -232,14 +238,18 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
 }
 
 /// Whether `other` stands for the same operation as the key in question. One order can be paid under
-/// two rules, by card and by wallet, so the rule only matters if the operator says so.
+/// two rules, by card and by wallet, so the rule only matters if the operator says so. Even then, a
+/// release would pay the order again, unless the request is a refund or the like.
 fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
-    let is_limited_to_rule = case.evidence.is_some_and(|evidence| evidence.is_limited_to_rule);
+    let waives_other_rules = case.evidence.is_some_and(|evidence| {
+        evidence.is_limited_to_rule
+            && (case.decision != Decision::Release || evidence.is_other_operation)
+    });
     other.shares == NamedBy::Label
         && !case.record.terms.label_repeats
         && other.is_same_namespace
         && other.is_same_client
-        && (other.is_same_rule || !is_limited_to_rule)
+        && (other.is_same_rule || !waives_other_rules)
 }
 
 /// Whether the same client has sent `other` under the same rule, as with two instalments.
@@ -251,6 +261,7 @@ const fn is_same_series(other: &OtherKey) -> bool {
 ///
 /// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that labels
 /// repeat, a line that is dated in June is about instalment 2. A line without a date fits both.
+/// So does a paid line, unless the file shows instalment 1 too: it may have been settled in June.
 fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let Some(evidence) = &case.evidence else { return false };
     let is_named = other.shares == evidence.names_key_by
@@ -265,8 +276,25 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let is_earlier_instalment = case.record.terms.label_repeats
         && is_same_series(other)
         && has_ended_before
-        && is_line_later;
+        && is_line_later
+        && (case.decision == Decision::Release || shows_earlier_instalments(case, evidence));
     is_named && !is_earlier_instalment
+}
+
+/// Whether the file has another payment for each instalment that is known to have succeeded.
+fn shows_earlier_instalments(case: &Case<'_>, evidence: &Evidence) -> bool {
+    let series = case.others.keys.iter().filter(|other| is_same_series(other));
+    let succeeded = series.filter(|other| other.standing == Standing::Succeeded);
+    evidence.earlier_payments >= succeeded.count()
+}
+
+/// Whether an export that is only said to be from "now" can release the key.
+///
+/// A key that has run again may have been released by this very file. Whoever repeats the command says
+/// "now" again, although the file cannot know the last attempt.
+#[must_use]
+pub const fn accepts_export_from_now(record: &Record) -> bool {
+    record.attempt <= 1
 }
 
 fn cannot_check(case: &Case<'_>) -> Option<Doubt> {

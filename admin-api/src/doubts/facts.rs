@@ -34,7 +34,11 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             let fact = if other.is_same_rule {
                 format!("Order {order} was paid with another key at {}.", time(other.at))
             } else {
-                format!("Order {order} succeeded under another rule at {}.", time(other.at))
+                format!(
+                    "Order {order} succeeded under another rule at {}. If one of the rules is for \
+                     refunds, it needs `label_repeats`.",
+                    time(other.at)
+                )
             };
             (DoubtKind::OtherKeySucceeded, fact, Some(other))
         }
@@ -44,13 +48,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         }
         doubt::Doubt::LineFitsOtherKey(other) => {
             let name = if other.shares == NamedBy::Label { "label" } else { "text" };
-            let remedy = if !other.is_same_client {
-                "Choose the client, or match by the upstream's key."
-            } else if !other.is_same_rule {
-                "Choose the rule, or match by the upstream's key."
-            } else {
-                "Match by the upstream's key."
-            };
+            let remedy = remedy_for_line(other, record);
             let fact = format!(
                 "The line could be about {} with the same {name}, which {}. {remedy}",
                 whose(other),
@@ -68,9 +66,14 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::OldEvidence, fact, None)
         }
         doubt::Doubt::EvidenceUndated { needed_at } => {
+            let about_now = if doubt::accepts_export_from_now(record) {
+                ""
+            } else {
+                " The key has run again, perhaps after a release by this file, so `now` does not count."
+            };
             let fact = format!(
                 "The line may be about an earlier attempt. State when the file was exported \
-                 (--exported-at). That must be {} or later.",
+                 (--exported-at). That must be {} or later.{about_now}",
                 next_second(*needed_at)
             );
             (DoubtKind::OldEvidence, fact, None)
@@ -90,6 +93,21 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     };
     let other_key = other.and_then(|other| other.identity).map(|identity| identity.to_hex());
     Doubt { kind, fact, other_key }
+}
+
+/// How to show that a line is about the key with this `record`, and not about `other`.
+fn remedy_for_line(other: &OtherKey, record: &Record) -> &'static str {
+    if !other.is_same_client {
+        "Match by the upstream's key, or name the column with the client: --client '{column}'. \
+         Choose one client only if the file has no lines of others."
+    } else if !other.is_same_rule {
+        "Choose the rule, or match by the upstream's key."
+    } else if record.terms.label_repeats && other.standing == Standing::Succeeded {
+        "Use a file that also has the earlier payments, with their ids and times, or match by the \
+         upstream's key."
+    } else {
+        "Match by the upstream's key."
+    }
 }
 
 const fn whose(other: &OtherKey) -> &'static str {

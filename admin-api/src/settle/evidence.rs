@@ -8,6 +8,7 @@ use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 
 use super::plan::{Plan, Ruling};
+use super::time;
 use super::verdict::Verdict;
 use crate::Admin;
 use crate::doubts::{Search, of_case, other_keys};
@@ -24,6 +25,8 @@ const FACTS_MAX: usize = 3;
 pub(super) struct Statements {
     pub(super) by: MatchBy,
     exported_at: Option<StoreTime>,
+    /// Whether the operator has said "now", and not a time.
+    is_exported_now: bool,
     is_limited_to_client: bool,
     is_limited_to_rule: bool,
 }
@@ -35,10 +38,11 @@ struct Candidate {
 }
 
 impl Statements {
-    pub(super) const fn new(choices: &SettleChoices, exported_at: Option<StoreTime>) -> Self {
+    pub(super) fn new(choices: &SettleChoices, exported_at: Option<StoreTime>) -> Self {
         Self {
             by: choices.by,
             exported_at,
+            is_exported_now: time::is_exported_now(choices),
             is_limited_to_client: !choices.client.is_empty(),
             is_limited_to_rule: !choices.rule.is_empty(),
         }
@@ -51,7 +55,19 @@ impl Statements {
             exported_at: self.exported_at,
             is_limited_to_client: self.is_limited_to_client,
             is_limited_to_rule: self.is_limited_to_rule,
+            is_other_operation: false,
+            earlier_payments: 0,
         }
+    }
+
+    /// The evidence of a line that would release the key with this `record`.
+    pub(super) fn evidence_for_release(
+        &self,
+        line_time: Option<TimeRange>,
+        record: &Record,
+    ) -> Evidence {
+        let counts = !self.is_exported_now || doubt::accepts_export_from_now(record);
+        Evidence { exported_at: self.exported_at.filter(|_| counts), ..self.evidence(line_time) }
     }
 }
 

@@ -25,6 +25,13 @@ const REVERSAL_WORDS: [&str; 11] = [
 const REVERSAL_PARTS: [&str; 5] =
     ["refund", "chargeback", "erstattung", "credit note", "credit_note"];
 
+/// Types of lines in which money goes out, although nothing is taken back.
+const PAYOUT_WORDS: [&str; 5] = ["payout", "payouts", "withdrawal", "auszahlung", "gutschrift"];
+
+const VOID_WORDS: [&str; 4] = ["void", "voided", "cancel", "cancellation"];
+
+const VERIFICATION_WORDS: [&str; 3] = ["verification", "verify", "validation"];
+
 const FEE_WORDS: [&str; 7] = ["fee", "fees", "commission", "gebühr", "gebühren", "frais", "kosten"];
 
 /// In a column whose name has one of these words, `credit` is a kind of card and not a refund.
@@ -45,8 +52,19 @@ pub(super) enum Meaning {
 pub(super) enum Kind {
     Payment,
     Fee,
-    /// A refund, a chargeback, or another negative amount.
+    /// A refund, a chargeback, a payout, or another negative amount.
     Reversal,
+    /// The cancellation of a payment.
+    Void,
+    /// A check of a card, which moves no money.
+    Verification,
+}
+
+impl Kind {
+    /// Whether such a line is surely not a way to pay an order. A `Membership fee` can be one.
+    pub(super) const fn is_other_operation(self) -> bool {
+        matches!(self, Self::Reversal | Self::Void | Self::Verification)
+    }
 }
 
 /// What a line can do for its key.
@@ -75,8 +93,8 @@ pub(super) struct Meanings {
     selected: Vec<String>,
     type_columns: Vec<TypeColumn>,
     amount_column: Option<usize>,
-    /// Whether you chose a rule, and selected only lines in which money goes out, such as refunds.
-    expects_reversals: bool,
+    /// Whether you chose a rule, and selected only refunds and the like.
+    expects_other_operations: bool,
 }
 
 /// A column that can tell payments from refunds and fees.
@@ -84,6 +102,8 @@ struct TypeColumn {
     column: usize,
     name: String,
     is_about_cards: bool,
+    /// As a result, `Voided` says what became of a payment.
+    has_results: bool,
 }
 
 impl Meanings {
@@ -105,7 +125,8 @@ impl Meanings {
         for column in guess::type_columns(table) {
             let name = table.columns[column].clone();
             let is_about_cards = words(&plain(&name)).any(|word| CARD_WORDS.contains(&word));
-            type_columns.push(TypeColumn { column, name, is_about_cards });
+            let has_results = Some(column) == result_column;
+            type_columns.push(TypeColumn { column, name, is_about_cards, has_results });
         }
         let mut meanings = Self {
             result_column,
@@ -116,12 +137,12 @@ impl Meanings {
             selected: selection.map(|only| all_plain(&only.values)).unwrap_or_default(),
             type_columns,
             amount_column: guess::amount_column(table),
-            expects_reversals: false,
+            expects_other_operations: false,
         };
         let mut selected_lines = table.lines.iter().filter(|line| meanings.is_selected(line));
-        meanings.expects_reversals = meanings.has_selection()
+        meanings.expects_other_operations = meanings.has_selection()
             && !choices.rule.is_empty()
-            && selected_lines.all(|line| meanings.kind(line) == Kind::Reversal);
+            && selected_lines.all(|line| meanings.kind(line).is_other_operation());
         Ok(meanings)
     }
 
@@ -164,8 +185,15 @@ impl Meanings {
                 self.of(line) != Meaning::Paid || self.is_negative(line) || !self.is_selected(line)
             }
             Kind::Payment => self.of(line) == Meaning::Ignored,
-            Kind::Reversal => false,
+            Kind::Reversal | Kind::Void | Kind::Verification => false,
         }
+    }
+
+    /// Whether the value of `line` needs a meaning. A payment that you did not select can still have
+    /// paid the order.
+    pub(super) fn is_relevant(&self, line: &Line) -> bool {
+        self.is_selected(line)
+            || (!self.expects_other_operations && self.kind(line) == Kind::Payment)
     }
 
     /// The column of your selection, or else one that tells some lines from payments.
@@ -206,19 +234,24 @@ impl Meanings {
             let is_meant = match type_column.kind(line) {
                 Kind::Payment => true,
                 Kind::Fee => self.has_selection() && column == self.selection_column,
-                Kind::Reversal if self.expects_reversals => column == self.selection_column,
-                Kind::Reversal => false,
+                Kind::Reversal | Kind::Void | Kind::Verification => {
+                    self.expects_other_operations && column == self.selection_column
+                }
             };
             if !is_meant {
                 let cell = clipped(line.cell(type_column.column));
                 return Some(format!("its {} is {cell:?}", clipped(&type_column.name)));
             }
         }
-        if self.expects_reversals {
+        if self.expects_other_operations {
             return None;
         }
         if self.is_negative(line) {
             return Some("its amount is negative".to_owned());
+        }
+        let is_zero = self.amount_column.is_some_and(|column| number::is_zero(line.cell(column)));
+        if is_zero && self.of(line) == Meaning::Paid {
+            return Some("its amount is zero".to_owned());
         }
         // Stripe changes a payment's own line to `Refunded`. That can mean paid, but never not paid.
         let is_refunded = is_reversal(self.value(line)) && self.of(line) == Meaning::Unpaid;
@@ -239,10 +272,17 @@ impl Meanings {
 impl TypeColumn {
     fn kind(&self, line: &Line) -> Kind {
         let cell = plain(line.cell(self.column));
-        if words(&cell).any(|word| FEE_WORDS.contains(&word)) && !is_reversal(&cell) {
+        let has_word = |wanted: &[&str]| words(&cell).any(|word| wanted.contains(&word));
+        let is_type = |wanted: &[&str]| !self.has_results && has_word(wanted);
+        let is_credit = cell == "credit" && !self.is_about_cards;
+        if has_word(&FEE_WORDS) && !is_reversal(&cell) {
             Kind::Fee
-        } else if is_reversal(&cell) || cell == "credit" && !self.is_about_cards {
+        } else if is_reversal(&cell) || is_credit || is_type(&PAYOUT_WORDS) {
             Kind::Reversal
+        } else if is_type(&VOID_WORDS) {
+            Kind::Void
+        } else if is_type(&VERIFICATION_WORDS) {
+            Kind::Verification
         } else {
             Kind::Payment
         }

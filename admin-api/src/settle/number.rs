@@ -19,6 +19,11 @@ pub(super) fn is_negative(cell: &str) -> bool {
     has_sign && cell.contains(|it| ('1'..='9').contains(&it))
 }
 
+/// Whether `cell` is an amount of nothing, such as `0.00` or `0,00 €`.
+pub(super) fn is_zero(cell: &str) -> bool {
+    cell.contains('0') && !cell.contains(|it| ('1'..='9').contains(&it))
+}
+
 /// The numbers that a spreadsheet can have rounded or cut to `text`, if that is like `1.23457E+15`.
 pub(super) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
     if !is_rounded(text) {

@@ -124,12 +124,18 @@ impl Plan {
                 role: self.meanings.role(line),
                 value: self.meanings.value(line),
                 time: None,
+                has_unreadable_time: false,
                 payment_id: id_column.map_or("", |column| line.cell(column)),
             };
             rulings.push(self.ruling_on_its_own(found, &entry.role));
             match found {
                 Match::Key(key) if self.keys[*key].is_stuck() => {
-                    entry.time = self.times.as_ref().and_then(|times| times.range(line));
+                    if let Some(times) = &self.times
+                        && (entry.role == Role::Paid || !times.dates_only_payments)
+                    {
+                        entry.time = times.range(line);
+                        entry.has_unreadable_time = times.is_unreadable(line);
+                    }
                     by_stuck_key.entry(*key).or_default().push(entry);
                 }
                 Match::NoKey if entry.role == Role::Paid => {

@@ -108,8 +108,8 @@ fn named_lines(plan: &Plan) -> impl Iterator<Item = &Line> {
 }
 
 fn result_values(plan: &Plan) -> Vec<(String, usize)> {
-    let selected = named_lines(plan).filter(|line| plan.meanings.is_selected(line));
-    most_common(selected.map(|line| plan.meanings.value(line)))
+    let relevant = named_lines(plan).filter(|line| plan.meanings.is_relevant(line));
+    most_common(relevant.map(|line| plan.meanings.value(line)))
 }
 
 fn type_column(plan: &Plan) -> Option<TypeColumn> {
@@ -153,6 +153,12 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
         let advice = "Amounts are not compared. If your provider's file has the upstream's key, match \
                       by it: it names exactly one request.";
         notes.push(advice.to_owned());
+    }
+    let mut all_evidence = plan.rulings.iter().filter_map(|ruling| ruling.evidence);
+    if *by != MatchBy::UpstreamKey && all_evidence.any(|evidence| evidence.line_time.is_none()) {
+        let warning = "Lines without a time decide keys here, and could be about older payments. If \
+                       the file has a column with times, name it with --time-column.";
+        notes.push(warning.to_owned());
     }
     let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
     notes.extend(list("Stuck, but not in the file", absent));

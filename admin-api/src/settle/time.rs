@@ -44,6 +44,43 @@ const NEUTRAL_WORDS: [&str; 17] = [
     "gmt",
 ];
 
+/// Words that say that a column has the time at which the money moved.
+const PAYMENT_WORDS: [&str; 12] = [
+    "paid",
+    "captured",
+    "authorised",
+    "authorized",
+    "charged",
+    "completed",
+    "succeeded",
+    "processed",
+    "settled",
+    "bezahlt",
+    "zahlungsdatum",
+    "buchungsdatum",
+];
+
+/// With one of these words, a column is meant to have times, even if none can be read.
+const TIME_WORDS: [&str; 14] = [
+    "created",
+    "erstellt",
+    "date",
+    "time",
+    "datetime",
+    "timestamp",
+    "at",
+    "on",
+    "am",
+    "datum",
+    "zeitpunkt",
+    "fecha",
+    "zahlungsdatum",
+    "buchungsdatum",
+];
+
+/// What files write where they have no time.
+const NO_TIME: [&str; 4] = ["n/a", "null", "none", "nan"];
+
 /// The names of a column that has the time of day for the date in the column before it.
 const CLOCK_COLUMNS: [&str; 7] = ["time", "uhrzeit", "zeit", "tijd", "heure", "hora", "ora"];
 
@@ -56,6 +93,8 @@ const STATED_RANGE_US_MAX: u64 = 25 * 3_600_000_000;
 /// Reads the time of each line.
 pub(super) struct LineTimes {
     date_column: usize,
+    /// Whether the column is a guess such as `Paid at`. An old failure could look new by it.
+    pub(super) dates_only_payments: bool,
     clock_column: Option<usize>,
     zone_column: Option<usize>,
     /// As in `Created date (UTC)`.
@@ -80,7 +119,8 @@ impl LineTimes {
             None => guess_column(table),
         };
         let Some(date_column) = date_column else { return Ok(None) };
-        if !has_times(table, date_column) {
+        let is_guess = choices.time_column.is_none();
+        if !is_guess && !has_times(table, date_column) {
             return Err(format!(
                 "The column {:?} has no dates. Choose one with times such as 2026-03-01 14:30:00.",
                 table.columns[date_column]
@@ -103,6 +143,7 @@ impl LineTimes {
         let orders = possible_orders(table, date_column);
         Ok(Some(Self {
             date_column,
+            dates_only_payments: is_guess && has_word(&table.columns[date_column], &PAYMENT_WORDS),
             clock_column,
             zone_column,
             header_zone,
@@ -123,6 +164,17 @@ impl LineTimes {
             }
         }
         range
+    }
+
+    /// Whether `line` has something in the place of its time that is not understood.
+    pub(super) fn is_unreadable(&self, line: &Line) -> bool {
+        let cell = line.cell(self.date_column);
+        let is_present =
+            cell.contains(char::is_alphanumeric) && !NO_TIME.contains(&&*cell.to_lowercase());
+        let is_valid = |written: WrittenTime| {
+            self.orders.iter().any(|order| written.first_and_last_moment(*order).is_some())
+        };
+        is_present && !self.written(line).is_some_and(is_valid)
     }
 
     /// Whether `line` has a time whose zone is not known.
@@ -146,7 +198,8 @@ impl LineTimes {
     }
 
     pub(super) fn shown(&self, table: &Table) -> TimeColumn {
-        let first = table.lines.iter().find(|line| self.written(line).is_some());
+        let readable = table.lines.iter().find(|line| self.written(line).is_some());
+        let first = readable.or_else(|| table.lines.iter().find(|line| self.is_unreadable(line)));
         TimeColumn {
             name: table.columns[self.date_column].clone(),
             example: first.map(|line| self.text(line)).unwrap_or_default(),
@@ -182,7 +235,12 @@ impl LineTimes {
     }
 }
 
-/// The stated time of the export. It replaces the choice, so that `now` means the same at the start.
+pub(super) fn is_exported_now(choices: &SettleChoices) -> bool {
+    choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
+}
+
+/// The stated time of the export, which replaces the choice. `now` stays, because it counts for less
+/// than a time. It is later at the start, but a start makes only the changes of its preview.
 pub(super) fn fix_export_time(
     choices: &mut SettleChoices,
     now: StoreTime,
@@ -191,11 +249,10 @@ pub(super) fn fix_export_time(
     if stated.is_empty() {
         return Ok(None);
     }
-    let exported_at = if stated.eq_ignore_ascii_case(EXPORTED_NOW) {
-        now
-    } else {
-        stated_time(stated, chosen_zone(choices)?)?
-    };
+    if is_exported_now(choices) {
+        return Ok(Some(now));
+    }
+    let exported_at = stated_time(stated, chosen_zone(choices)?)?;
     if exported_at > now {
         return Err(format!(
             "The time of the export, {}, is in the future. It is now {}. Check its zone.",
@@ -280,21 +337,31 @@ fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
 }
 
 fn guess_column(table: &Table) -> Option<usize> {
-    let mut first_neutral = None;
+    let (mut first_neutral, mut first_of_payment, mut first_unreadable) = (None, None, None);
     for (column, name) in table.columns.iter().enumerate() {
-        let name = plain(without_brackets(name));
-        let is_creation = words(&name).any(|word| CREATION_WORDS.contains(&word));
-        let has_only_known_words = words(&name)
-            .all(|word| CREATION_WORDS.contains(&word) || NEUTRAL_WORDS.contains(&word));
-        if !has_only_known_words || !has_times(table, column) {
+        let known = [&CREATION_WORDS[..], &NEUTRAL_WORDS[..], &PAYMENT_WORDS[..]];
+        let is_known = |word: &str| known.iter().any(|list| list.contains(&word));
+        if !words(&plain(without_brackets(name))).all(is_known) {
             continue;
         }
-        if is_creation {
+        if !has_times(table, column) {
+            let has_digits = |line: &Line| line.cell(column).contains(char::is_numeric);
+            if has_word(name, &TIME_WORDS) && table.lines.iter().any(has_digits) {
+                first_unreadable = first_unreadable.or(Some(column));
+            }
+        } else if has_word(name, &PAYMENT_WORDS) {
+            first_of_payment = first_of_payment.or(Some(column));
+        } else if has_word(name, &CREATION_WORDS) {
             return Some(column);
+        } else {
+            first_neutral = first_neutral.or(Some(column));
         }
-        first_neutral = first_neutral.or(Some(column));
     }
-    first_neutral
+    first_neutral.or(first_of_payment).or(first_unreadable)
+}
+
+fn has_word(column_name: &str, wanted: &[&str]) -> bool {
+    words(&plain(column_name)).any(|word| wanted.contains(&word))
 }
 
 fn has_times(table: &Table, column: usize) -> bool {

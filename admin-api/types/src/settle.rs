@@ -81,7 +81,7 @@ pub struct SettleChoices {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub time_zone: String,
     /// Up to when the file has every payment: `now`, or a time such as `2026-03-01T14:30:00+01:00`.
-    /// It cannot be in the future. A preview returns it as an instant in UTC. A release needs this
+    /// It cannot be in the future. A preview returns a time in UTC, or `now`. A release needs this
     /// time or the line's own.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub exported_at: String,
@@ -133,7 +133,7 @@ pub struct SettlementPreview {
     pub columns: Vec<String>,
     /// Your choices, with the guesses. The template stays empty if no guess is safe.
     pub choices: SettleChoices,
-    /// The 30 most common values of the column with the result, and how many selected lines have
+    /// The 30 most common values of the column with the result, and how many relevant lines have
     /// each.
     pub values: Vec<(String, usize)>,
     /// What would happen to how many lines, in sentences.

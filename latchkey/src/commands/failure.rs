@@ -78,7 +78,9 @@ impl Failure {
         let request = field("request").unwrap_or_default();
         // The server names a command only if it knows a better remedy.
         let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey "));
-        let remedy = remedy.map(|it| format!(" {it}")).unwrap_or_default();
+        // A server that says which thing it lacks was reached at the right path.
+        let lacks_thing = code == Some(Code::NotFound) && detail != "No such page.";
+        let remedy = remedy.filter(|_| !lacks_thing).map(|it| format!(" {it}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));
         Some(Self::Refused { status, code, message })

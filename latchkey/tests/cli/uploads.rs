@@ -305,7 +305,8 @@ fn the_server_keeps_only_named_columns_until_the_settlement_is_deleted() {
     let delete = ["keys", "settle", "--delete", &id];
     assert!(world.run_as(&world.home.token("vic", "viewer"), &delete, "").err.contains("403"));
     assert_eq!(world.run(&delete).ok().out, "Deleted the settlement of provider.csv.\n");
-    assert!(world.run(&fetch).err.contains("Settlement not found"));
+    let told = world.run(&fetch).err;
+    assert!(told.contains("Settlement not found") && !told.contains("admin_base_path"), "{told}");
     let latest = world.json(&["audit", "--action", "settle"])["entries"][0].take();
     assert_eq!((&latest["actor"], &latest["reason"]), (&json!("anna"), &json!("Deleted")));
 }

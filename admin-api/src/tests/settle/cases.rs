@@ -1,8 +1,9 @@
 //! What a file does to one stuck key. Each case runs as CSV, xlsx and ods.
 
+use latchkey_core::record::ExecutionId;
 use serde_json::{Value, json};
 
-use super::super::world::{SECOND_US, World, derived_key};
+use super::super::world::{SECOND_US, World, derived_key, identity};
 use super::formats::{Format, Sheet};
 use super::requests::{End, request, send, state_of};
 use super::{finish, try_preview};
@@ -21,6 +22,10 @@ enum Before {
     EarlierInstalment,
     /// The stuck key timed out at 08:00, so the upstream could work until 08:05.
     Timeout,
+    /// The order was paid under the rule `wallet`.
+    OrderPaidUnderAnotherRule,
+    /// The stuck key was released, and its retry at 08:01 is held too.
+    Release,
 }
 
 #[derive(Clone, Copy)]
@@ -98,7 +103,8 @@ impl Case {
         let (mut stuck, mut other) = (request("stuck", self.order), request("other", self.order));
         let (mut other_end, mut end) = (Some(End::Status(201)), End::Lost);
         match self.before {
-            Before::Nothing => other_end = None,
+            Before::Nothing | Before::Release => other_end = None,
+            Before::OrderPaidUnderAnotherRule => other.subject.rule = "wallet".to_owned(),
             Before::OrderPaidWithAnotherKey => {}
             Before::OrderDeclinedWithAnotherKey => other_end = Some(End::Status(402)),
             Before::OtherClientPaidItsOrder => other.subject.client = "globex".to_owned(),
@@ -111,7 +117,14 @@ impl Case {
         if let Some(other_end) = other_end {
             assert!(send(&world, &other, other_end).await);
         }
-        let pause_s = if matches!(self.before, Before::EarlierInstalment) { 60 } else { 0 };
+        if matches!(self.before, Before::Release) {
+            assert!(send(&world, &stuck, end).await);
+            let release = json!({ "seen": world.seen("stuck").await, "reason": "this file" });
+            world.post(&format!("/keys/{}/release", identity("stuck").to_hex()), &release).await;
+            stuck.execution = ExecutionId([9; 16]);
+        }
+        let is_later = matches!(self.before, Before::EarlierInstalment | Before::Release);
+        let pause_s = if is_later { 60 } else { 0 };
         world.clock.advance(pause_s * SECOND_US);
         assert!(send(&world, &stuck, end).await);
         world.clock.advance((600 - pause_s) * SECOND_US);
@@ -244,6 +257,92 @@ async fn the_lines_of_one_order_are_its_history() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_later_step_of_an_earlier_instalment_is_not_the_stuck_one() {
+    let other = Held("could be about another key");
+    let cases = [
+        case("both steps", "p1;A1;Paid;@08:00:00\np1;A1;Settled;@08:05:00", other),
+        case("only the later step", "p1;A1;Settled;@08:05:00", other),
+        case("no ids", ";A1;Paid;@08:00:00\n;A1;Settled;@08:05:00", other),
+        case(
+            "its own payment",
+            "p1;A1;Paid;@08:00:00\np2;A1;Paid;@08:01:00\np1;A1;Settled;@08:05:00",
+            Resolved,
+        ),
+        case(
+            "its own failure",
+            "p1;A1;Paid;@08:00:00\np2;A1;Failed;@08:01:00\np1;A1;Settled;@08:05:00",
+            Released,
+        ),
+        case("an unknown payment", "p2;A1;Failed;@08:01:00\np1;A1;Settled;@08:05:00", other),
+        case(
+            "an old attempt that is paid later",
+            "p1;A1;Failed;@08:00:00\np2;A1;Failed;@08:01:00\np1;A1;Paid;@08:05:00",
+            other,
+        ),
+    ];
+    check_all(cases.map(|case| case.header(TIMED).after(Before::EarlierInstalment))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn now_does_not_release_a_key_that_has_run_again() {
+    let cases = [
+        case("the same command", "p1;A1;Failed", Held("`now` does not count")),
+        case("a time", "p1;A1;Failed", Released).with("exported_at", "2027-01-15T08:09Z"),
+        case("a later line", "p2;A1;Failed;@08:01:01", Released).header(TIMED),
+        case("a payment", "p2;A1;Paid", Resolved),
+    ];
+    check_all(cases.map(|case| case.after(Before::Release))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn naming_a_rule_does_not_release_an_order_that_another_rule_has_paid() {
+    let wallet = case("a wallet", "p1;A1;Failed", Held("succeeded under another rule"));
+    check_all([wallet.after(Before::OrderPaidUnderAnotherRule).with("rule", "payments")]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_attempt_or_a_step_without_a_known_result_blocks_its_key() {
+    let (open, asks) = (Held("no result yet"), Held("Say what it means"));
+    let by_card = |name, lines, wanted| case(name, lines, wanted).header(TYPED).only("card");
+    let cases = [
+        case("no times", "f3;A1;Failed\np3;A1;Received", open),
+        case("earlier", "p3;A1;Received;@08:00:01\nf3;A1;Failed;@08:00:02", open).header(TIMED),
+        case("no ids", ";A1;Failed;@08:00:01\n;A1;Received;@08:00:02", open).header(TIMED),
+        by_card("not selected", "a;A1;Failed;card;1\nb;A1;Succeeded;sepa;1", asks),
+        by_card("not selected, open", "a;A1;Failed;card;1\nb;A1;Received;sepa;1", open),
+        by_card("not selected, failed", "a;A1;Failed;card;1\nb;A1;Failed;sepa;1", Released),
+        case("a later step", "p1;A1;Paid;@08:00:01\np1;A1;CaptureFailed;@08:00:02", asks)
+            .header(TIMED),
+        case("the newest step first", "p1;A1;CaptureFailed\np1;A1;Paid", asks),
+        case("an earlier step", "p1;A1;Challenged;@08:00:01\np1;A1;Paid;@08:00:02", Resolved)
+            .header(TIMED),
+        case("another payment's step", "p1;A1;Expired\np2;A1;Paid", Resolved),
+    ];
+    check_all(cases.map(|case| case.with("ignore", ["received"]))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_line_cannot_hide_its_time() {
+    let (paid_at, date) = ("id;order;status;Paid at (UTC)", "id;order;status;Date");
+    let unreadable = Held("cannot be read");
+    check_all([
+        case("paid long ago", "p1;A1;Paid;2027-01-06 08:00:00", Held("an earlier attempt"))
+            .header(paid_at),
+        case("paid today", "p1;A1;Paid;@08:00:01", Resolved).header(paid_at),
+        case("no time of a failure", "p1;A1;Failed;@08:00:01", Held("--exported-at"))
+            .header(paid_at)
+            .undated(),
+        case("in French", "p1;A1;Paid;18 déc. 2026", unreadable).header(date),
+        case("one of many", "p1;A1;Failed;yesterday\np2;B2;Paid;@08:00:01", unreadable)
+            .header(date),
+        case("without times", "p1;A1;Paid;18 déc. 2026", Resolved)
+            .header(date)
+            .with("time_column", ""),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn refunds_and_fees_decide_no_payment() {
     let (no_payment, was_paid) = (Held("does not look like a payment"), Held("may have been paid"));
     let failed_refund = "p1;A1;Paid;sale;12.50\nr1;A1;Failed;refund;-12.50";
@@ -256,6 +355,12 @@ async fn refunds_and_fees_decide_no_payment() {
         case("a compound", "r1;A1;Failed;Teilerstattung;12.50", no_payment),
         case("a credit note", "r1;A1;Paid;Credit Note;12.50", no_payment),
         case("a returned debit", "r1;A1;Failed;Rücklastschrift;12.50", no_payment),
+        case("a failed void", "v1;A1;Failed;void;12.50", no_payment),
+        case("a failed payout", "o1;A1;Failed;payout;12.50", no_payment),
+        case("a failed check", "v1;A1;Failed;verification;0", no_payment),
+        case("a failed credit", "g1;A1;Failed;Gutschrift;12.50", no_payment),
+        case("nothing paid", "p1;A1;Paid;sale;0.00", no_payment),
+        case("voided", "p1;A1;Paid;sale;1\nv1;A1;Paid;void;1", Held("may have voided")),
         case("a fee", "f1;A1;Paid;fee;0.30", no_payment),
         case("refunded", "p1;A1;Refunded;sale;12.50", no_payment).with("unpaid", ["Refunded"]),
         case("paid and refunded", "p1;A1;Paid;sale;12.50\nr1;A1;Paid;refund;-12.50", Resolved),

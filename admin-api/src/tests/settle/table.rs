@@ -86,6 +86,17 @@ async fn a_doubt_that_arises_after_the_start_still_stops_the_change() {
     assert!(result(&world, &path).await.contains("another client's key"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_preview_says_when_its_lines_have_no_time() {
+    let world = World::start().await;
+    hold(&world, "first", "A1").await;
+    for (column, is_warned) in [("When", true), ("Created", false)] {
+        let file = format!("order,status,{column}\nA1,paid,2027-01-15T08:00:00Z\n");
+        let preview = preview(&world, &file, &by_order()).await;
+        assert_eq!(preview["notes"].to_string().contains("--time-column"), is_warned, "{preview}");
+    }
+}
+
 #[tokio::test]
 async fn amounts_can_have_a_currency_sign() {
     let world = held([1]).await;

@@ -67,6 +67,8 @@ const UNDATED: Evidence = Evidence {
     exported_at: None,
     is_limited_to_client: false,
     is_limited_to_rule: false,
+    is_other_operation: false,
+    earlier_payments: 0,
 };
 
 const fn line_between(earliest: u64, latest: u64) -> Evidence {
@@ -159,7 +161,9 @@ fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_ins
     let last_month = StoreTime(now - 720 * HOUR);
     let others = only(OtherKey { at: last_month, ..sibling(&store, Standing::Succeeded) });
     assert!(against(&store, Decision::Release, None, &others).is_empty());
-    assert!(against(&store, PAID, Some(line_between(now, now)), &others).is_empty());
+    let with_earlier_payment = Evidence { earlier_payments: 1, ..line_between(now, now) };
+    assert!(against(&store, PAID, Some(with_earlier_payment), &others).is_empty());
+    assert_eq!(against(&store, PAID, Some(line_between(now, now)), &others), ["line fits other"]);
     assert_eq!(against(&store, PAID, Some(UNDATED), &others), ["line fits other"]);
     let old_line = line_between(last_month.0, last_month.0);
     assert_eq!(against(&store, PAID, Some(old_line), &others), ["line fits other", "too old"]);

@@ -122,7 +122,8 @@ fn table(preview: &SettlementPreview) -> String {
 const fn advice(choice: MissingChoice) -> &'static str {
     match choice {
         MissingChoice::ExportedAt => {
-            "To release keys, add --exported-at with the time of the export, or with now for a new file."
+            "To release keys, add --exported-at with the time of the export. For a new file, now will \
+             do, unless the key has run again."
         }
         MissingChoice::TimeZone => {
             "The file does not name the zone of its times. If you know it, add --time-zone."
