@@ -124,7 +124,16 @@ impl Client {
         body: &impl Serialize,
     ) -> Result<T, Failure> {
         // The API's types are texts and numbers, which serialise.
-        let body = serde_json::to_string(body).unwrap_or_default();
+        self.post_text(path, serde_json::to_string(body).unwrap_or_default())
+    }
+
+    /// For endpoints that take no body. A body that the server does not read, even `null`, can make
+    /// it close the connection under the next request.
+    pub(super) fn post_without_body<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.post_text(path, String::new())
+    }
+
+    fn post_text<T: DeserializeOwned>(&self, path: &str, body: String) -> Result<T, Failure> {
         let request = self
             .agent
             .post(self.url(path))

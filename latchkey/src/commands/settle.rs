@@ -31,7 +31,8 @@ const RESTART: Duration = Duration::from_secs(60);
 
 pub(super) fn run(arguments: &SettleArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.change.server)?;
-    let switch = |id, verb| client.post::<Settlement>(&format!("/settlements/{id}/{verb}"), &());
+    let switch =
+        |id, verb| client.post_without_body::<Settlement>(&format!("/settlements/{id}/{verb}"));
     if let Some(id) = &arguments.delete {
         report_deleted(&switch(id, "delete")?, arguments);
         return Ok(());

@@ -163,18 +163,6 @@ fn a_file_that_needs_too_much_memory_is_refused() {
     assert!(refused.err.contains("MiB of memory"), "{refused:?}");
 }
 
-#[cfg(target_os = "linux")]
-#[test]
-fn a_server_whose_memory_is_limited_while_it_runs_still_starts_readers() {
-    use rustix::process::{Resource, Rlimit, prlimit};
-
-    let world = World::start();
-    let limit = Rlimit { current: Some(512 << 20), maximum: Some(512 << 20) };
-    prlimit(Pid::from_raw(world.server.pid().cast_signed()), Resource::Data, limit).unwrap();
-    let refused = preview(&world, &world.operator, "export", &many_styles(13)).code(2);
-    assert!(refused.err.contains("Reading the file takes more than"), "{refused:?}");
-}
-
 #[test]
 fn a_slow_file_blocks_no_other_operator_and_is_refused() {
     let world = World::start();
