@@ -98,6 +98,16 @@ pub fn has_match(preview: &SettlementPreview) -> bool {
     preview.rows.iter().any(|row| row.line.is_some())
 }
 
+/// The preview's notes, without those that repeat a doubt of the table.
+#[must_use]
+pub fn further_notes(preview: &SettlementPreview) -> Vec<String> {
+    let mut notes = preview.notes.clone();
+    for row in preview.rows.iter().filter(|row| !row.doubt.is_empty()) {
+        notes.retain(|note| !note.ends_with(&row.doubt));
+    }
+    notes
+}
+
 /// What to do about a choice that is missing.
 #[must_use]
 pub const fn advice(missing: MissingChoice) -> &'static str {

@@ -63,6 +63,7 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
         pay_again(act, visit, "order-1001", "second-try").await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
         anna.click("#keys a.key-link").await?;
+        anna.sees("#doubts").await?;
         let fact = anna.text("#doubts [data-doubt=other_key_succeeded]").await?;
         ensure!(fact.contains("order-1001 was paid with another key"), "{fact}");
         is_readable(&anna, "key-doubt").await?;

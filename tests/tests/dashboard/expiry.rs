@@ -65,6 +65,7 @@ async fn the_audit_log_has_the_names_of_a_key_that_expired_undecided() {
         check_status(&act.send(&held_once("payments", "order-1001")).await?, 500)?;
         let upstream_key = act.executed("order-1001", 1).await?.remove(0).key.context("no key")?;
         let anna = visit.sign_in(act, "viewer", "/audit?action=expire").await?;
+        anna.sees("#audit tbody tr").await?;
         let entry = anna.text("#audit tbody tr").await?;
         for part in ["Expired undecided", "order-1001", "acme", &upstream_key] {
             ensure!(entry.contains(part), "{part}: {entry}");

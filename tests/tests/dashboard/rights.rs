@@ -264,6 +264,7 @@ async fn an_expired_token_says_so_in_the_list_and_at_the_sign_in() {
         })
         .await?;
         anna.sign_in_with(token.trim()).await?;
+        anna.sees("[role=alert]").await?;
         let refusal = anna.text("[role=alert]").await?;
         ensure!(refusal.contains("expired"), "{refusal}");
 

@@ -293,6 +293,7 @@ ORD-old,p5,sale,refused,2020-01-01 10:00:00,12.00
         for part in ["refused", "2020-01-01 10:00:00", "acme", "payments", "UTC", "earlier attempt"] {
             ensure!(old.contains(part), "{part}: {old}");
         }
+        ensure!(!anna.text(".notes").await?.contains("earlier attempt"), "a note repeats a row");
         is_readable(&anna, "settle-table").await?;
 
         // The download itself leaves the page, where the test cannot follow it.

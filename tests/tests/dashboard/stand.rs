@@ -199,9 +199,9 @@ impl Visit {
     ) -> anyhow::Result<Value> {
         let body = json!({ "client": client, "text": name });
         let found = self.api(act, token, "/keys/find", Some(&body)).await?;
-        let key = &found["keys"][0];
-        ensure!(key["key"] == name, "{name} of {client}: {found}");
-        Ok(key.clone())
+        // Other keys may have `name` as their label.
+        let key = found["keys"].as_array().into_iter().flatten().find(|key| key["key"] == name);
+        key.cloned().with_context(|| format!("{name} of {client}: {found}"))
     }
 
     /// The identity of the key `name` of the first client.

@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use super::super::fields;
 use super::super::parts::{self, live};
 use super::{Draft, table};
-use crate::logic::settle::{Step, advice};
+use crate::logic::settle::{Step, advice, further_notes};
 use crate::logic::words::{self, Tone};
 
 pub(super) fn step(draft: Draft) -> AnyView {
@@ -52,12 +52,13 @@ fn changes_of(preview: &SettlementPreview) -> AnyView {
         let advice: Vec<_> = preview.missing.iter().map(|choice| advice(*choice)).collect();
         parts::notice(Tone::Warn, title, advice.join(" "), None)
     });
-    let notes = preview.notes.iter().map(|note| view! { <li>{note.clone()}</li> }).collect_view();
+    let notes =
+        further_notes(preview).into_iter().map(|note| view! { <li>{note}</li> }).collect_view();
     view! {
         {paid_twice}{missing}
         {table::counts(preview)}
         {table::table(preview)}
-        <ul class="faint">{notes}</ul>
+        <ul class="notes faint">{notes}</ul>
     }
     .into_any()
 }

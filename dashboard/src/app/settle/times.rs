@@ -79,7 +79,7 @@ fn export_field(draft: Draft) -> AnyView {
         draft.ask();
     };
     view! {
-        <div class="filters">
+        <div class="export-time">
             <label class="field">
                 <span>{format!("Time of the export ({})", dom::time_zone())}</span>
                 <input type="datetime-local" name="exported" step="1" bind:value=shown
