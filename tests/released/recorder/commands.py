@@ -98,4 +98,7 @@ def run(programs: Programs, inputs: Path) -> Results:
             results[f"commands.{name}.exit"] = done.returncode
             if compared != "exit":
                 results |= normalise(f"commands.{name}.json", done.stdout, compared)
+            if name == "settle" and done.returncode == 1:
+                # The file has no times. Add what the refusal asks for, so that later commands meet the same keys.
+                latchkey(arguments.replace("--output result.csv", "--exported-at now"), **variables)
         return results
