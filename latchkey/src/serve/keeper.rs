@@ -18,6 +18,9 @@ use latchkey_admin_api::namespaces;
 /// Slow stores get probes too, so they must be rare. The next one comes before a failure is [`READY`] old.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How often a healthy store has to take a new entry. Without that, an idle server would miss a full disk.
+const PROOF_INTERVAL: Duration = Duration::from_secs(20);
+
 /// A ping waits this much longer than the store's own limit, to get its error.
 const PING_MARGIN: Duration = Duration::from_millis(100);
 
@@ -70,8 +73,13 @@ pub(super) async fn ping(driver: Arc<Driver>, endpoint: Endpoint, health: Arc<St
 /// Finds out whether the store takes new keys, and updates `health`.
 pub(super) async fn probe(driver: Arc<Driver>, health: Arc<StoreHealth>) {
     let (mut due, mut was_unwritable) = (every(PROBE_INTERVAL), false);
+    let mut proven_at = Instant::now();
     loop {
         due.tick().await;
+        if proven_at.elapsed() >= PROOF_INTERVAL {
+            proven_at = Instant::now();
+            driver.forget_proof_of_space();
+        }
         let failure = driver.probe().await.err().map(|error| error.to_string());
         health.note_write(Writes::NewEntries, failure, Instant::now());
         match health.unwritable(Instant::now()) {

@@ -70,7 +70,6 @@ async fn a_postgres_that_cannot_extend_its_table_is_reported_without_a_request()
               END $$;
               CREATE TRIGGER no_space AFTER INSERT ON latchkey.entries FOR EACH ROW EXECUTE FUNCTION no_space()")
         .await;
-    // In Postgres, even a ping adds a row for a moment.
     eventually("it is not ready", || {
         server.get("/readyz").text().contains("No space left").then_some(())
     });

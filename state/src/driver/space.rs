@@ -35,6 +35,11 @@ impl Driver {
         Ok(space)
     }
 
+    /// Lets the next [probe](Self::probe) try the store, even if it seems healthy.
+    pub fn forget_proof_of_space(&self) {
+        self.proven.doubt();
+    }
+
     /// Adds and deletes an entry, but only while there is a doubt, so a healthy store has no more work.
     ///
     /// # Errors

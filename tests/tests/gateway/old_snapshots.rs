@@ -40,7 +40,7 @@ async fn connect(stage: &Stage, application: &str) -> anyhow::Result<Client> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_idle_server_writes_only_its_stamp_however_many_heartbeats_it_gets() {
+async fn an_idle_server_writes_little_but_its_stamp_however_many_heartbeats_it_gets() {
     let options = Options { gateways: 0, durable: false, ..Options::on(StoreKind::Postgres) };
     Stage::prove(options, async |stage| {
         let session = connect(stage, "test").await?;
@@ -65,7 +65,9 @@ async fn an_idle_server_writes_only_its_stamp_however_many_heartbeats_it_gets() 
         }
         stamps_are_written(3).await?;
         let others = count("collection <> 8").await?;
-        ensure!(others == 0, "an idle server has written {others} rows besides its stamp");
+        // Every 20 s, the server adds and deletes a row to see whether the disk is full.
+        let probes = 1 + count("collection = 8").await? / 5;
+        ensure!(others <= 2 * probes, "an idle server has written {others} rows besides its stamp");
         Ok(())
     })
     .await;
