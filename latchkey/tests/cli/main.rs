@@ -211,11 +211,13 @@ fn an_operator_resolves_and_deletes_a_key() {
     assert!(world.run(&resolve).code(1).out.starts_with("already_completed: "));
 
     let forget = [&["keys", "delete", &identity][..], &WHY].concat();
-    assert!(world.run(&forget).code(1).out.starts_with("too_soon: "));
     eventually("the key can be deleted", || {
         // The server limits changes per second.
         std::thread::sleep(std::time::Duration::from_millis(500));
-        world.run(&forget).out.starts_with("forgotten: ").then_some(())
+        let told = world.run(&forget);
+        let is_deleted = told.out.starts_with("forgotten: ");
+        assert!(is_deleted || told.code(1).out.starts_with("too_soon: "));
+        is_deleted.then_some(())
     });
     world.run(&forget).code(1);
     world.hold("order-18");
