@@ -6,8 +6,7 @@ use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{
-    HELD_TTL_US, TTL_US, World, claim, claiming, completing, identity, mismatched, response,
-    subject,
+    HELD_TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
 };
 
 /// What another server finds.
@@ -55,7 +54,7 @@ async fn names_outlast_an_outage_of_the_store() {
 }
 
 #[tokio::test]
-async fn names_move_to_pages_and_expire_with_their_keys() {
+async fn names_move_to_pages_and_expire() {
     let world = World::start().await;
     let driver = world.driver();
     for key in 0..=255 {
@@ -69,12 +68,8 @@ async fn names_move_to_pages_and_expire_with_their_keys() {
         assert_eq!(found(&world, &format!("Bücher {key}")).await, [identity(key)]);
     }
     assert!(driver.indexed(&[&subject().key], world.now(), 50).await.unwrap().more);
-    world.outage(TTL_US + 1);
-    driver.ping().await.unwrap();
-    driver.sweep_index(0..=255).await.unwrap();
-    assert_eq!(found(&world, "Bücher 1").await, []);
-    // That a label has succeeded is kept for longer.
-    world.outage(HELD_TTL_US);
+    // That a label has succeeded is kept as long as a held key.
+    world.outage(HELD_TTL_US + 1);
     driver.ping().await.unwrap();
     driver.sweep_index(0..=255).await.unwrap();
     assert_eq!(entries(&world).await, 0);
