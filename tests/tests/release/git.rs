@@ -90,14 +90,19 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
 async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
     let (program, root) = (tempfile::tempdir()?, tempfile::tempdir()?);
     // The filter and the dashboard were built from the same bytes, but Cargo compares times.
-    output(&mut shell(
-        "find . -type f -exec touch -t 200101010000 {} +",
-        &new_program(program.path())?,
-    ))?;
+    let checkout = new_program(program.path())?;
+    output(&mut shell("find . -type f -exec touch -t 200101010000 {} +", &checkout))?;
+    // Cargo would reuse our crates as an earlier run has built them from other sources. A setting
+    // that differs for each commit prevents that.
+    let commit = output(&mut shell("git rev-parse HEAD | cut -c1-4", &checkout))?;
+    let units = 256 + u32::from_str_radix(commit.trim(), 16)?;
     let page = read("docs/install.md")?;
     let line =
         page.lines().find(|it| it.starts_with("cargo install")).and_then(|it| it.split('#').next());
-    let quick = "--debug --config profile.dev.package.latchkey-core.opt-level=0";
+    let quick = format!(
+        "--debug --config profile.dev.package.latchkey-core.opt-level=0 \
+         --config profile.dev.codegen-units={units}"
+    );
     let install = format!("{} --root . {quick} --features {FEATURES}", line.context("no command")?);
     output(shell(&install, root.path()).env("REPOSITORY", &*REPOSITORY))?;
     guards_a_service(&root.path().join("bin/latchkey")).await
