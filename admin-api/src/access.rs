@@ -6,7 +6,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use latchkey_api::problem::Code;
 use latchkey_core::hex;
@@ -104,7 +104,7 @@ impl Access {
             found = find(self.all_tokens(driver).await?);
         }
         if let Some(end_us) = found.as_ref().and_then(|it| it.expired_at_us(driver.moment().now)) {
-            let end = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_micros(end_us));
+            let end = crate::time_text::rfc3339(end_us);
             let why = format!(
                 "This token expired on {end}. Create a new one on the server with `latchkey token create`."
             );

@@ -69,6 +69,7 @@ mod slots;
 mod sso;
 mod statistics;
 mod store;
+mod time_text;
 pub mod tls;
 mod view;
 mod visitor;

@@ -1,15 +1,12 @@
 //! Doubts as facts that a person can check.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use latchkey_api::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
 use latchkey_core::label::{KEYS_MAX, Standing};
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 
-/// The last second of the year 9999. Later times cannot be printed.
-const TIME_MAX_S: u64 = 253_402_300_799;
+use crate::time_text;
 
 /// `doubt` about the key with this `record`, in sentences.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
@@ -135,9 +132,7 @@ fn standing(other: &OtherKey) -> String {
 
 /// For example `2026-05-04 14:02:11 UTC`.
 fn time(at: StoreTime) -> String {
-    let seconds = Duration::from_secs((at.0 / 1_000_000).min(TIME_MAX_S));
-    let text = humantime::format_rfc3339_seconds(UNIX_EPOCH + seconds).to_string();
-    text.replace('T', " ").replace('Z', " UTC")
+    time_text::rfc3339(at.0).replace('T', " ").replace('Z', " UTC")
 }
 
 /// The first whole second that is not before `at`.

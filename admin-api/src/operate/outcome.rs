@@ -1,13 +1,10 @@
 //! The outcome of an operation on one key, and what it means for the operator.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use latchkey_api::operations::{Operated, OperationOutcome};
 use latchkey_core::operation::{OperatorReply, Reply};
 use latchkey_state::StoreError;
 
-/// The end of the year 9999. Later times cannot be written as dates.
-const LATEST_SHOWN_US: u64 = 253_402_300_799_000_000;
+use crate::time_text;
 
 pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
 
@@ -44,9 +41,7 @@ pub(super) fn of(
 /// Says until when a resolved or kept key blocks its request, if the key could be read after the change.
 pub(super) fn name_the_expiry(operated: &mut Operated) {
     let Some(key) = &operated.key else { return };
-    let end = humantime::format_rfc3339_seconds(
-        UNIX_EPOCH + Duration::from_micros(key.expires_at_us.min(LATEST_SHOWN_US)),
-    );
+    let end = time_text::rfc3339(key.expires_at_us);
     if operated.outcome == OperationOutcome::Resolved {
         operated.detail = format!(
             "All retries get this result until {end}. After that, a retry runs as a new request."

@@ -1,0 +1,12 @@
+//! Times in sentences.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The last second of the year 9999. Later times cannot be written as dates.
+const LATEST_S: u64 = 253_402_300_799;
+
+/// For example `2026-05-04T14:02:11Z`.
+pub(crate) fn rfc3339(at_us: u64) -> String {
+    let seconds = Duration::from_secs((at_us / 1_000_000).min(LATEST_S));
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + seconds).to_string()
+}
