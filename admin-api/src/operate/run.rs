@@ -42,7 +42,10 @@ pub(super) async fn run(
     command: Command,
 ) -> ApiResult<Vec<Operated>> {
     let reason = audit::reason(&command.reason)?;
-    let mut others = search_others(&admin, actor, &keys).await;
+    let mut others = match command.what.grounds() {
+        Some(_) => search_others(&admin, actor, &keys).await,
+        None => HashMap::new(),
+    };
     let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + STORE_TIMEOUT);
     let preparing = keys.into_iter().map(|key| {
         let others = others.remove(&key.0);
