@@ -7,7 +7,7 @@ use latchkey_api::doubts::{self, Doubt};
 use latchkey_api::operations::{Proposal, SeenKey};
 use latchkey_api::problem::Code;
 use latchkey_api::retention::DAY_US;
-use latchkey_core::doubt::{Case, OtherKeys};
+use latchkey_core::doubt::{Case, NamedBy, OtherKeys};
 use latchkey_core::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record};
@@ -64,8 +64,6 @@ pub(super) enum Step {
 }
 
 /// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
-///
-/// The caller has made a whole search for other keys some time ago, as a settlement's plan does.
 pub(crate) async fn prepare(
     admin: &Admin,
     by: (&Actor, &str),
@@ -144,8 +142,13 @@ pub(super) async fn prepare_with(
         let others = match others {
             Some(others) => others,
             None => {
+                // A settlement's plan has searched the index for the keys of its file.
+                let search = match grounds.evidence() {
+                    Some(_) => Search::Histories,
+                    None => Search::Whole(NamedBy::Label),
+                };
                 let keys = [(identity, &record)];
-                let found = other_keys(admin, &actor.sees(), &keys, Search::Histories).await;
+                let found = other_keys(admin, &actor.sees(), &keys, search).await;
                 found.into_iter().next().unwrap_or_default()
             }
         };

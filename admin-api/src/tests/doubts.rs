@@ -5,6 +5,7 @@ use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_state::driver::Text;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 
@@ -172,6 +173,21 @@ async fn keys_of_a_server_without_histories_are_checked_in_the_index() {
     assert!(world.driver.delete(Collection::Labels, history).await.unwrap());
     let refused = change(&world, "release", json!({})).await;
     assert_eq!(kinds(&refused["doubts"]), ["other_key_succeeded"]);
+}
+
+#[tokio::test]
+async fn a_key_without_a_history_is_not_released_unchecked_whichever_read_fails() {
+    for failing in 1..=6 {
+        let mut world = paid_with_another_key().await;
+        flush(&world).await;
+        let history = Name(history_name(&for_order("first").subject).unwrap());
+        assert!(world.driver.delete(Collection::Labels, history).await.unwrap());
+        let body = json!({ "seen": world.seen("first").await, "reason": "a test" });
+        let store = super::failures::fail(&mut world, Fault::Refuses, failing, failing).await;
+        world.post(&format!("/keys/{}/release", identity("first").to_hex()), &body).await;
+        store.recover();
+        assert_eq!(page(&world).await["state"], "held", "call {failing} has failed");
+    }
 }
 
 #[tokio::test]

@@ -28,7 +28,12 @@ async fn held() -> (World, Value) {
 }
 
 /// Lets the store's swaps fail from the number `first` to the number `last`.
-async fn fail(world: &mut World, fault: Fault, first: usize, last: usize) -> Arc<Faulty> {
+pub(super) async fn fail(
+    world: &mut World,
+    fault: Fault,
+    first: usize,
+    last: usize,
+) -> Arc<Faulty> {
     let (store, clock) = (world.store.clone(), world.clock.clone());
     let (faulty, driver) = Faulty::start(store, clock, fault).await;
     world.plane = AdminPlane::new(driver, world.endpoint.clone(), defaults());
