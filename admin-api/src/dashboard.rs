@@ -11,8 +11,8 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, LOCATION
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 
-use super::Admin;
-use super::problem::{ApiResult, Refusal};
+use crate::Admin;
+use crate::http::problem::{ApiResult, Refusal};
 
 /// The files of the dashboard.
 #[derive(Clone, Copy)]

@@ -7,9 +7,9 @@ use axum::routing::get;
 use latchkey_api::PREFIX;
 use latchkey_api::problem::Code;
 
-use super::Admin;
-use super::extract::Viewer;
-use super::problem::Refusal;
+use crate::Admin;
+use crate::auth::extract::Viewer;
+use crate::http::problem::Refusal;
 
 pub(super) mod command_line;
 pub(super) mod cursor;

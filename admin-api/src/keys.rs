@@ -1,23 +1,33 @@
 //! One key, and the body of its response.
 
+pub(crate) mod doubts;
+pub(crate) mod expiries;
+pub(crate) mod find;
+pub(crate) mod list;
+pub(crate) mod open;
+pub(crate) mod operations;
+pub(crate) mod redact;
+pub(crate) mod responses;
+pub(crate) mod view;
+
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
 use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::keys::{Happening, KeyDetail, OpenResponse, OpenedResponse, What};
-use latchkey_api::operations::OperationOutcome;
 use latchkey_api::problem::Code;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Record, State as RecordState};
 
-use super::extract::{Viewer, identity, read_key};
-use super::json::Body;
-use super::operate::proposal;
-use super::problem::{ApiResult, Refusal};
-use super::view::View;
-use super::{Actor, Admin, audit, body, doubts};
+use crate::auth::extract::{Viewer, identity, read_key};
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::{Actor, Admin, audit};
+use operations::proposal;
+use view::View;
 
 /// How many entries of the audit log are read at once for a key's timeline.
 const ACTS_CHUNK: usize = 2_000;
@@ -129,7 +139,7 @@ pub(super) async fn open_response(
         let why = "key: this is not the client's key, or the response was changed.";
         return Err(Refusal::new(Code::Unprocessable, why));
     };
-    Ok(Json(body::opened(outcome, &admin.settings.redact)))
+    Ok(Json(responses::opened(outcome, &admin.settings.redact)))
 }
 
 /// What operators did to a key since it was created.

@@ -27,80 +27,54 @@ use latchkey_state::Driver;
 use latchkey_state::endpoint::{BodyReader, Endpoint};
 
 mod access;
-mod access_log;
 mod audit;
-mod audited;
-mod body;
-mod budgets;
-mod cipher;
-mod clients;
-mod cookie;
+mod auth;
 mod dashboard;
 mod deprecated;
-mod doubts;
-mod events;
-mod expiries;
-mod extract;
-mod find;
-mod gateways;
-mod guard;
-mod json;
+mod http;
 mod keys;
-mod list;
+mod middleware;
+mod monitoring;
 pub mod namespaces;
-mod observations;
-mod open;
 mod openapi;
-mod operate;
-mod outages;
-mod overview;
-mod problem;
-mod rate;
-mod redact;
-mod refusals;
-mod scope;
-mod seal;
 mod secrets;
-mod session;
 mod settings;
-mod settle;
-mod slots;
-#[cfg(feature = "sso")]
-mod sso;
-mod statistics;
-mod store;
+mod settlements;
 mod time_text;
-pub mod tls;
-mod view;
-mod visitor;
 
 #[cfg(test)]
 mod tests;
 
-pub use access::Actor;
-pub use access::tokens::{TokenError, create as create_token, infos as token_infos};
-pub use access::tokens::{parse as parse_token, remove as remove_token, texts as token_texts};
-pub use audit::{AuditLog, entry as audit_entry};
-pub use audit::{Flaw, FlawKind, Integrity, Uncovered, Verified, VerifyOptions};
-pub use clients::links::id as report_link_id;
+pub use audit::{
+    AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, VerifyOptions, entry as audit_entry,
+};
+pub use auth::Actor;
+pub use auth::tokens::{
+    TokenError, create as create_token, infos as token_infos, parse as parse_token,
+    remove as remove_token, texts as token_texts,
+};
 pub use dashboard::Dashboard;
-pub use expiries::audit_expiries;
-pub use open::OPEN_READ_MAX;
+pub use http::tls;
+pub use keys::expiries::audit_expiries;
+pub use keys::open::OPEN_READ_MAX;
+pub use keys::operations::proposal::id as proposal_id;
+pub use monitoring::client_reports::links::id as report_link_id;
+pub use monitoring::data_loss::{
+    acknowledge as acknowledge_loss, loss_view, status as store_status,
+};
 pub use openapi::document;
-pub use operate::proposal::id as proposal_id;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
-pub use settle::{encode_file, restore_columns, run_as_file_reader};
-pub use store::{acknowledge as acknowledge_loss, loss_view, status as store_status};
+pub use settlements::{encode_file, restore_columns, run_as_file_reader};
 
-use access::Access;
-use access_log::AccessLog;
-use events::Events;
-use open::LastOpen;
-use rate::Rates;
-use slots::Slots;
 #[cfg(feature = "sso")]
-use sso::Provider;
+use access::sso::Provider;
+use auth::Access;
+use http::rate::Rates;
+use http::slots::Slots;
+use keys::open::LastOpen;
+use middleware::access_log::AccessLog;
+use monitoring::live_updates::Events;
 
 /// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
 pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
@@ -136,11 +110,14 @@ pub(crate) struct Admin {
     rates: Rates,
     bodies: BodyReader,
     open: LastOpen,
-    sums: statistics::Blocks<statistics::Question, latchkey_api::statistics::Span>,
-    points: outages::Points,
+    sums: monitoring::statistics::Blocks<
+        monitoring::statistics::Question,
+        latchkey_api::statistics::Span,
+    >,
+    points: monitoring::outages::Points,
     events: Events,
     exports: Slots,
-    settlements: settle::Settlements,
+    settlements: settlements::Settlements,
     #[cfg(feature = "sso")]
     sso: Option<Provider>,
 }
@@ -168,11 +145,11 @@ impl AdminPlane {
             rates: Rates::default(),
             bodies: BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT),
             open: LastOpen::default(),
-            sums: statistics::Blocks::default(),
-            points: outages::Points::default(),
+            sums: monitoring::statistics::Blocks::default(),
+            points: monitoring::outages::Points::default(),
             events: Events::default(),
             exports: Slots::default(),
-            settlements: settle::Settlements::default(),
+            settlements: settlements::Settlements::default(),
             #[cfg(feature = "sso")]
             sso,
         }))
@@ -187,21 +164,24 @@ impl AdminPlane {
 
     /// Carries out the settlements that are due. Never returns.
     pub async fn settle(self) {
-        settle::work(self.0).await;
+        settlements::work(self.0).await;
     }
 
     /// Signs tokens with the first of the gateways' secrets after a rotation. Never returns.
     pub async fn sign_tokens(self) {
-        access::signature::keep_current(self.0).await;
+        auth::signature::keep_current(self.0).await;
     }
 
     /// The routes.
     pub fn router(&self) -> Router {
         let (api, _) = openapi::routes().split_for_parts();
-        let login = Router::new().route("/login", get(session::login));
-        let login = login.route(clients::PATH, get(clients::page));
+        let login = Router::new().route("/login", get(access::session::login));
+        let login =
+            login.route(monitoring::client_reports::PATH, get(monitoring::client_reports::page));
         #[cfg(feature = "sso")]
-        let login = login.route("/sso", get(sso::start)).route(sso::CALLBACK, get(sso::finish));
+        let login = login
+            .route("/sso", get(access::sso::start))
+            .route(access::sso::CALLBACK, get(access::sso::finish));
         let routes = api.merge(login).merge(deprecated::routes()).with_state(Arc::clone(&self.0));
         let routes = if self.0.settings.base_path.is_empty() {
             routes
@@ -209,6 +189,6 @@ impl AdminPlane {
             Router::new().nest(&self.0.settings.base_path, routes)
         };
         let routes = routes.merge(dashboard::routes(Arc::clone(&self.0)));
-        guard::around(routes, Arc::clone(&self.0))
+        middleware::guard::around(routes, Arc::clone(&self.0))
     }
 }

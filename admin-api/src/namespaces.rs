@@ -19,7 +19,10 @@ pub async fn add(
     for namespace in gateways.namespaces() {
         if known.len() < NAMESPACES_MAX && !known.contains(&namespace) {
             let name = Name(Sha256::digest(&namespace).into());
-            driver.add(Collection::Namespaces, name, namespace.clone(), Kept::Listed).await?;
+            driver
+                .side_data()
+                .add(Collection::Namespaces, name, namespace.clone(), Kept::Listed)
+                .await?;
             known.insert(namespace);
         }
     }
@@ -28,6 +31,7 @@ pub async fn add(
 
 /// The namespaces in the store.
 pub(crate) async fn all(driver: &Driver) -> Result<BTreeSet<String>, StoreError> {
-    let texts = driver.listed_texts(Collection::Namespaces, None, NAMESPACES_MAX).await?;
+    let texts =
+        driver.side_data().listed_texts(Collection::Namespaces, None, NAMESPACES_MAX).await?;
     Ok(texts.into_iter().filter_map(|entry| entry.text.ok()).collect())
 }

@@ -11,11 +11,13 @@ use utoipa::{Modify, OpenApi};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::access::manage;
-use super::{
-    Admin, audit, budgets, clients, events, find, gateways, keys, list, observations, operate,
-    outages, overview, refusals, session, settle, statistics, store,
+use crate::access::{manage, session};
+use crate::keys::{find, list, operations};
+use crate::monitoring::{
+    budgets, client_reports, data_loss, gateways, live_updates, observations, outages, overview,
+    refused_events, statistics,
 };
+use crate::{Admin, audit, keys, settlements};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -62,32 +64,32 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(find::find))
         .routes(routes!(keys::show))
         .routes(routes!(keys::open_response))
-        .routes(routes!(operate::bulk_release))
-        .routes(routes!(operate::bulk_resolve))
-        .routes(routes!(operate::release))
-        .routes(routes!(operate::resolve))
-        .routes(routes!(operate::forget))
-        .routes(routes!(operate::end_proposal::withdraw))
-        .routes(routes!(operate::end_proposal::decline))
-        .routes(routes!(operate::keep::keep))
-        .routes(routes!(operate::keep::bulk_keep))
-        .merge(settle::routes())
+        .routes(routes!(operations::bulk_release))
+        .routes(routes!(operations::bulk_resolve))
+        .routes(routes!(operations::release))
+        .routes(routes!(operations::resolve))
+        .routes(routes!(operations::forget))
+        .routes(routes!(operations::end_proposal::withdraw))
+        .routes(routes!(operations::end_proposal::decline))
+        .routes(routes!(operations::keep::keep))
+        .routes(routes!(operations::keep::bulk_keep))
+        .merge(settlements::routes())
         .routes(routes!(statistics::show))
         .routes(routes!(statistics::conflicts))
         .routes(routes!(observations::list))
-        .routes(routes!(refusals::list))
+        .routes(routes!(refused_events::list))
         .routes(routes!(budgets::list))
         .routes(routes!(budgets::raise))
         .routes(routes!(statistics::savings))
         .routes(routes!(outages::list))
         .routes(routes!(overview::show))
-        .routes(routes!(clients::show))
-        .routes(routes!(clients::links::list, clients::links::share))
-        .routes(routes!(clients::links::revoke))
-        .routes(routes!(events::listen))
+        .routes(routes!(client_reports::show))
+        .routes(routes!(client_reports::links::list, client_reports::links::share))
+        .routes(routes!(client_reports::links::revoke))
+        .routes(routes!(live_updates::listen))
         .routes(routes!(gateways::list))
-        .routes(routes!(store::show_store))
-        .routes(routes!(store::acknowledge_loss))
+        .routes(routes!(data_loss::show_store))
+        .routes(routes!(data_loss::acknowledge_loss))
         .routes(routes!(audit::list))
         .routes(routes!(audit::export))
         .routes(routes!(session::sign_in, session::sign_out))

@@ -1,5 +1,8 @@
 //! The gateways' secrets, and signatures with them.
 
+pub(crate) mod cipher;
+pub(crate) mod seal;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 

@@ -43,7 +43,7 @@ pub struct SsoSettings {
     pub groups: Vec<(String, Rights)>,
 }
 
-use super::secrets::GatewaySecrets;
+use crate::secrets::GatewaySecrets;
 
 /// How the admin plane is set up.
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ mod tests;
 
 use std::fmt;
 
-use crate::identity::framed_digest;
+use crate::key::identity::framed_digest;
 use crate::time::StoreTime;
 
 /// How many slots a window has.

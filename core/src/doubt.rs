@@ -9,7 +9,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::identity::Identity;
+use crate::key::identity::Identity;
 use crate::label::{Standing, is_success};
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;

@@ -23,7 +23,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
 use crate::hex;
-use crate::identity::{Identity, framed_digest};
+use crate::key::identity::{Identity, framed_digest};
 
 /// The version of a fingerprint with the body's bytes in it. A change of parts or framing needs
 /// a new number.

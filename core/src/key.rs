@@ -8,13 +8,11 @@
 //! unguarded.
 
 mod accident;
-pub mod field;
-mod find;
+pub mod identity;
 
 use std::fmt;
 
 pub use accident::template;
-pub use find::{Found, Request};
 
 /// The header's standard name, in lower case.
 pub(crate) const KEY_HEADER: &str = "idempotency-key";
@@ -95,7 +93,7 @@ pub enum KeyError {
     Placeholder(&'static str),
     /// The body's field cannot be read.
     #[error("{0}")]
-    Field(#[from] field::FieldError),
+    Field(#[from] crate::request::body_fields::FieldError),
 }
 
 /// Reads the key from the values of the field's lines.
@@ -128,7 +126,7 @@ pub fn parse(
     checked(text, length_max).map(Some)
 }
 
-fn checked(text: String, length_max: usize) -> Result<Key, KeyError> {
+pub(crate) fn checked(text: String, length_max: usize) -> Result<Key, KeyError> {
     if text.is_empty() {
         return Err(KeyError::Empty);
     }
@@ -161,7 +159,7 @@ fn bare(text: String) -> Result<String, KeyError> {
     accident::joined_lines(&text).map_or(Ok(text), |lines| Err(KeyError::SeveralLines(lines)))
 }
 
-fn printable(value: &[u8]) -> Result<String, KeyError> {
+pub(crate) fn printable(value: &[u8]) -> Result<String, KeyError> {
     match value.iter().zip(1..).find(|(byte, _)| !matches!(byte, b' '..=b'~')) {
         Some((&byte, position)) => Err(KeyError::NotAscii { position, byte }),
         None => Ok(String::from_utf8_lossy(value).into_owned()),

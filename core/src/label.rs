@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::identity::{Identity, framed_digest};
+use crate::key::identity::{Identity, framed_digest};
 use crate::operation::Seen;
 use crate::record::{CompletedBy, Record, State, Subject};
 use crate::time::StoreTime;

@@ -6,12 +6,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::bounds::TTL_MAX_S;
-use crate::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
 use crate::config::{Execute, Rule};
 use crate::hex;
-use crate::identity::{Identity, framed_digest};
-use crate::mark::{Mark, MarkKind, Stored};
+use crate::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
+use crate::key::identity::{Identity, framed_digest};
 use crate::operation::FailKind;
+use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;

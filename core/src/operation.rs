@@ -2,7 +2,7 @@
 
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
-use crate::identity::Identity;
+use crate::key::identity::Identity;
 use crate::record::{ExecutionId, Fence, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
@@ -78,7 +78,7 @@ pub struct Claim {
     pub waited: bool,
     /// Whether it must not run while the store has a loss that is not acknowledged.
     pub heeds_loss: bool,
-    /// The request's [delivery](crate::redirect::Delivery) under each secret.
+    /// The request's [delivery](crate::request::redirect::Delivery) under each secret.
     pub deliveries: Vec<[u8; 32]>,
 }
 

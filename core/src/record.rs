@@ -13,11 +13,16 @@
 //! A record is absent again when its retention ends. *Lost* is not a state: it means in progress
 //! after the lease has ended. The next operation finds that.
 
+pub mod counter;
+pub mod listening;
+pub mod mark;
+pub mod retention;
+
 use crate::fingerprint::Candidate;
-use crate::identity::{Identity, framed_digest};
-use crate::listening::Listening;
+use crate::key::identity::{Identity, framed_digest};
 use crate::strangers::Strangers;
 use crate::time::StoreTime;
+use listening::Listening;
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
 /// of its messages can still arrive.
@@ -61,7 +66,7 @@ pub struct Terms {
     pub lease_us: u64,
     /// How long a record is kept after its last transition, in µs.
     pub ttl_us: u64,
-    /// The same for a record that is stuck or resolved, in µs. See [`crate::retention`].
+    /// The same for a record that is stuck or resolved, in µs. See [`retention`].
     pub held_ttl_us: u64,
     /// `None` if the client is authenticated. One claim without it is enough.
     pub strangers: Option<Strangers>,
@@ -171,7 +176,7 @@ pub struct Sealed {
     pub redirect: Option<Box<Redirect>>,
 }
 
-/// The keyed digests of two [deliveries](crate::redirect::Delivery).
+/// The keyed digests of two [deliveries](crate::request::redirect::Delivery).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// The request that was redirected.

@@ -7,9 +7,9 @@
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
-use crate::classify::Meaning;
-use crate::classify::status::may_hide_success;
 use crate::config::{ClientName, MissingClient, Rule};
+use crate::http::classify::Meaning;
+use crate::http::classify::status::may_hide_success;
 use crate::operation::{Claim, FailKind};
 use crate::record::{CompletedBy, OnAmbiguous, Record, State, Terms};
 use crate::time::StoreTime;

@@ -42,11 +42,11 @@ mod tests;
 
 pub use operator::REST_US;
 
-use crate::counter::{Counter, Counts};
-use crate::identity::Identity;
-use crate::listening::Listening;
-use crate::mark::Mark;
+use crate::key::identity::Identity;
 use crate::operation::{Event, FilterEvent, Reply, Timing, Verdict};
+use crate::record::counter::{Counter, Counts};
+use crate::record::listening::Listening;
+use crate::record::mark::Mark;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 

@@ -39,7 +39,7 @@ mod stream;
 use std::time::Duration;
 
 use latchkey_api::access::Me;
-use latchkey_api::store::StoreLoss;
+use latchkey_api::data_loss::StoreLoss;
 use leptos::prelude::*;
 
 use crate::logic::failure::Failure;

@@ -1,7 +1,7 @@
 //! A loss of data in the store, as people read it.
 
 pub(crate) use latchkey_admin_api::{loss_view as view, store_status as status};
-use latchkey_api::store::StoreLoss;
+use latchkey_api::data_loss::StoreLoss;
 
 use crate::text::time;
 

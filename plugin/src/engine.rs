@@ -43,11 +43,11 @@ mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::classify::challenge::is_challenge;
-use latchkey_core::classify::{Advice, Route, UpstreamResponse};
 use latchkey_core::config::{AnswerWhen, Config, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::link::RoundTrip;
+use latchkey_core::http::classify::challenge::is_challenge;
+use latchkey_core::http::classify::{Advice, Route, UpstreamResponse};
+use latchkey_core::network::RoundTrip;
 use latchkey_core::operation::Verdict;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1 as wire;
@@ -654,11 +654,12 @@ impl CallResult {
                 };
                 UpstreamResponse {
                     status: *status,
-                    details: first(latchkey_core::classify::DETAILS_HEADER),
-                    attempts: first(latchkey_core::classify::ATTEMPTS_HEADER),
-                    redirected: first(latchkey_core::classify::REDIRECTED_HEADER).is_some(),
-                    service_time: first(latchkey_core::classify::SERVICE_TIME_HEADER).is_some(),
-                    outcome: first(latchkey_core::classify::OUTCOME_HEADER),
+                    details: first(latchkey_core::http::classify::DETAILS_HEADER),
+                    attempts: first(latchkey_core::http::classify::ATTEMPTS_HEADER),
+                    redirected: first(latchkey_core::http::classify::REDIRECTED_HEADER).is_some(),
+                    service_time: first(latchkey_core::http::classify::SERVICE_TIME_HEADER)
+                        .is_some(),
+                    outcome: first(latchkey_core::http::classify::OUTCOME_HEADER),
                     is_challenge: *status == Some(402) && is_challenge(headers, body),
                     advice: Advice::of(first),
                     follows_unknown: false,

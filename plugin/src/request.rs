@@ -11,19 +11,22 @@ pub use digests::Digests;
 pub use observe::refused;
 pub(crate) use observe::seen;
 
-use latchkey_core::classify::challenge::is_payment;
 use latchkey_core::config::{
     Config, Execute, KeyRule, NO_RULE, OnUnmatched, Part, Rule, RuleMode, Target, UnkeyedRetries,
     UpstreamKey, overrides_method,
 };
 use latchkey_core::fingerprint::{Parts, Secret};
-use latchkey_core::headers::{connection_names, forwarded, is_lookalike, kept_attached, ours};
-use latchkey_core::identity::Identity;
+use latchkey_core::http::classify::challenge::is_payment;
+use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::key;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
-use latchkey_core::problem::{Kind, Problem};
 use latchkey_core::record::ExecutionId;
-use latchkey_core::redirect::Delivery;
+use latchkey_core::request::find_key;
+use latchkey_core::request::headers::{
+    connection_names, forwarded, is_lookalike, kept_attached, ours,
+};
+use latchkey_core::request::redirect::Delivery;
 
 /// A request's headers, names in lower case as Envoy gives them.
 #[derive(Clone, Debug, Default)]
@@ -222,7 +225,7 @@ fn decide(
 
 /// Whether the headers alone have a key, also where the rule had it before a change.
 fn has_key(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
-    let request = key::Request { headers: &headers.0, body: &[] };
+    let request = find_key::Request { headers: &headers.0, body: &[] };
     let mut found = rule.keys().map(|it| Ok(!it.reads_body() && request.key(it)?.is_some()));
     let own = found.next().unwrap_or(Ok(false));
     let found = if own == Ok(true) || found.any(|it| it == Ok(true)) { Ok(true) } else { own };
@@ -256,7 +259,7 @@ fn plan(
 
 /// A request without a client passes unguarded, unless its key looks like a [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
-    let request = key::Request { headers: &headers.0, body: &[] };
+    let request = find_key::Request { headers: &headers.0, body: &[] };
     if !rule.key.reads_body()
         && let Ok(Some(found)) = request.key(&rule.key)
         && let Some(shape) = key::template(found.key.as_str())

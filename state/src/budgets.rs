@@ -16,10 +16,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Operation, Reply, Verdict};
 
-use crate::dropped::Dropped;
+use crate::tables::dropped::Dropped;
 use crate::{Applied, Driver, Incident, StoreError};
 use known::Known;
 use priced::Priced;

@@ -13,9 +13,6 @@
 
 mod accounts;
 mod aliases;
-mod clock_doubt;
-mod clocks;
-mod entries;
 mod expiries;
 mod index;
 mod labels;
@@ -37,29 +34,31 @@ mod waiting;
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_core::counter::Counts;
-use latchkey_core::identity::Identity;
-use latchkey_core::link::WRITE_LIVES_US;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::operation::Reply;
+use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
-use crate::dropped::Dropped;
+use crate::tables::dropped::Dropped;
 use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
 
-pub use clocks::{Moment, SILENCE_US};
-pub use entries::{ListedText, Text};
+pub use crate::clocks::{Moment, SILENCE_US};
+pub(crate) use crate::tables::side_data::value as text_value;
+pub use crate::tables::side_data::{ListedText, Text};
 pub use expiries::Expiry;
 pub use index::Indexed;
 pub use log::LogRow;
 pub(crate) use log::{name as log_name, number as log_number};
 pub use open_keys::{OpenRecords, ReadLimits};
 pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
+pub(crate) use stored::kept;
 pub use strangers::DroppedKeys;
 pub use successes::PastSuccess;
 pub use sweep::Swept;
-pub(crate) use {entries::value as text_value, stored::kept};
 
-use clocks::Clocks;
+use crate::clocks::Clocks;
+use crate::tables::side_data::{ROUNDS_MAX, SideData, busy};
 use log::LastEntry;
 use owned::Owned;
 use recent::Recent;
@@ -68,15 +67,12 @@ use stamps::Stamps;
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often a swap is tried before the entry is reported as busy. Other servers have succeeded each
-/// time.
-const ROUNDS_MAX: usize = 8;
-
 /// The one way to a store.
 #[derive(Debug)]
 pub struct Driver {
     store: Arc<dyn Store>,
-    clocks: Clocks,
+    clocks: Arc<Clocks>,
+    side_data: SideData,
     owned: Owned,
     recent: Recent,
     stamps: Stamps,
@@ -134,9 +130,11 @@ impl Driver {
     /// A driver of `store`, which measures time by `clock`. Call [`Self::ping`] before anything else.
     #[must_use]
     pub fn new(store: Arc<dyn Store>, clock: StoreClock) -> Self {
+        let clocks = Arc::new(Clocks::new(clock));
         Self {
+            side_data: SideData { store: store.clone(), clocks: clocks.clone() },
             store,
-            clocks: Clocks::new(clock),
+            clocks,
             owned: Owned::default(),
             recent: Recent::default(),
             stamps: Stamps::default(),
@@ -193,6 +191,12 @@ impl Driver {
         ]
     }
 
+    /// Everything else in the same store.
+    #[must_use]
+    pub fn side_data(&self) -> &SideData {
+        &self.side_data
+    }
+
     /// How many parts of the store can fail on their own.
     pub(crate) fn parts(&self) -> usize {
         self.store.parts()
@@ -206,7 +210,7 @@ impl Driver {
 
     /// How long a request may take, if the store is on a network.
     #[must_use]
-    pub fn time_limit(&self) -> Option<&crate::link::TimeLimit> {
+    pub fn time_limit(&self) -> Option<&crate::stores::network::TimeLimit> {
         self.store.time_limit()
     }
 
@@ -229,8 +233,4 @@ impl Driver {
     pub async fn counts(&self) -> Result<Counts, StoreError> {
         self.store.counts().await
     }
-}
-
-fn busy() -> StoreError {
-    StoreError::Unavailable("other servers keep changing the entry. Try again".to_owned())
 }

@@ -30,10 +30,10 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::budgets::Budgets;
-use crate::dropped::Dropped;
-use crate::observations::Observations;
-use crate::refusals::Refusals;
+use crate::reports::observations::Observations;
+use crate::reports::refused_events::Refusals;
 use crate::statistics::Statistics;
+use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 
 mod batch;

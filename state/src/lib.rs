@@ -10,35 +10,21 @@
 
 mod allowances;
 pub mod budgets;
-pub mod clock;
+pub mod clocks;
 pub mod driver;
-pub mod dropped;
 pub mod endpoint;
-#[cfg(feature = "faulty")]
-pub mod faulty;
-pub mod link;
-pub mod memory;
-mod migration;
-pub mod observations;
 pub mod open;
-mod pending;
-#[cfg(feature = "remote")]
-pub mod postgres;
-#[cfg(feature = "remote")]
-pub mod redis;
-pub mod refusals;
-pub mod sqlite;
+pub mod reports;
 pub mod statistics;
-pub mod store;
-pub mod tls;
+pub mod stores;
+pub mod tables;
 pub mod transfer;
-pub mod url;
 
-pub use clock::StoreClock;
 pub use driver::{Applied, Driver, Incident, IncidentKind, Moment};
 pub use open::open;
-pub use store::{
+pub use stores::clock::StoreClock;
+pub use stores::url::StoreUrl;
+pub use stores::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit, Store,
     StoreError, SwapResult, Swapped, Value, Version, Write,
 };
-pub use url::StoreUrl;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use crate::stores::migration;
 #[cfg(feature = "remote")]
-use crate::postgres::PostgresStore;
+use crate::stores::postgres::PostgresStore;
 #[cfg(feature = "remote")]
-use crate::redis::RedisStore;
-use crate::sqlite::{SqliteStore, first_format};
-use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migration};
+use crate::stores::redis::RedisStore;
+use crate::stores::sqlite::{SqliteStore, first_format};
+use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl};
 
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or redis://<host>:<port>";

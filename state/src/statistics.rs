@@ -4,7 +4,7 @@
 //! known ([`Statistics`]), and a task of the server writes the totals to the store.
 //!
 //! * Take-overs, holds, restored records and suspected duplicates are not here. The writes that
-//!   cause them count them, for all rules together ([`Counter`](latchkey_core::counter::Counter)).
+//!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
 //! * Failures, requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
 //! * Which keys and clients were rejected is in [`Rejections`].

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use latchkey_core::counter::{Counter, Counts};
-use latchkey_core::stamp::{INTERVAL_US, Loss, Stamp};
+use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
+use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 
-use crate::clock::wall_time;
 use crate::driver::{INCOMPLETE, log_number, stamp_entry, stamps_of};
+use crate::stores::clock::wall_time;
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
     Write,

@@ -10,12 +10,12 @@ use latchkey_api::audit::Action;
 use latchkey_core::hex;
 use latchkey_state::Name;
 
-use super::tokens;
 use crate::Admin;
-use crate::audited::audited;
-use crate::extract::{Operator, OperatorRole};
-use crate::json::Body;
-use crate::problem::{ApiResult, Refusal};
+use crate::audit::audited::audited;
+use crate::auth::extract::{Operator, OperatorRole};
+use crate::auth::tokens;
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
 
 /// How much of a session's name is its id. The name is a digest, so you cannot sign in with it.
 const ID_BYTES: usize = 6;

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use latchkey_api::audit::{AuditEntry, Phase};
-use latchkey_api::operations::OperationOutcome;
+use latchkey_api::keys::operations::OperationOutcome;
 
 /// A longer pause begins another bulk change, in µs.
 const PAUSE_US: u64 = 60_000_000;

@@ -15,7 +15,7 @@ use super::CHUNK;
 use super::chain::LINKS_CHUNK;
 use super::link::{Digest, StoredLink};
 use crate::Signer;
-use crate::access::tokens;
+use crate::auth::tokens;
 
 /// An entry of this age has its link, or never gets one, in µs.
 const YOUNG_US: u64 = 10_000_000;

@@ -3,11 +3,11 @@
 //! A cursor is a key's place in the default order, not a number of keys. So a script that resolves
 //! the keys of one page misses none on the next.
 
+use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::{KeySummary, is_identity};
-use latchkey_api::list::KeyQuery;
 use latchkey_api::problem::Code;
 
-use crate::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiResult, Refusal};
 
 /// Generated clients expect `1.` and 64 digits. The zeros rule out cursors from a server of 0.1.0.
 const START: &str = "1.00000000";

@@ -1,14 +1,14 @@
 //! `POST /keys/find` with `key`, which returns one key instead of a list.
 
 use latchkey_api::keys::KeyDetail;
-use latchkey_api::list::{FindKeys, FoundKeys};
+use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use latchkey_api::problem::Code;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::extract::read_key;
-use crate::problem::{ApiResult, Refusal};
+use crate::auth::extract::read_key;
+use crate::http::problem::{ApiResult, Refusal};
 use crate::{Actor, Admin};
 
 /// A search with `text`, or the deprecated one with `key`.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use latchkey_api::keys::KeySummary;
-use latchkey_api::list::FindKeys;
+use latchkey_api::keys::list::FindKeys;
 use latchkey_api::statistics::By;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 
 use crate::Admin;
-use crate::problem::ApiResult;
+use crate::http::problem::ApiResult;
 
 /// How many identities are tried.
 const TRIED_MAX: usize = 1_000;
@@ -57,6 +57,6 @@ async fn clients(admin: &Admin, query: &FindKeys) -> ApiResult<BTreeSet<String>>
     if let Some(client) = &query.client {
         return Ok(BTreeSet::from([client.clone()]));
     }
-    let active = admin.wholes(&crate::scope::Scope::ALL, By::Client, 24 * 60).await?;
+    let active = admin.wholes(&crate::auth::scope::Scope::ALL, By::Client, 24 * 60).await?;
     Ok(active.into_iter().map(|whole| whole.client).chain([String::new()]).collect())
 }

@@ -52,7 +52,8 @@ async fn only_the_same_change_of_another_operator_is_made() {
     }
     let viewer = World { operator: anna.viewer.clone(), ..anna.clone() };
     assert_eq!(key(&viewer).await["proposal"]["response"], Value::Null);
-    let stored = anna.driver.text(Collection::Proposals, Name(identity("a").0)).await.unwrap();
+    let stored =
+        anna.driver.side_data().text(Collection::Proposals, Name(identity("a").0)).await.unwrap();
     assert!(!stored.unwrap().contains("secret"));
 
     let proposal = key(&ben).await["proposal"].take();

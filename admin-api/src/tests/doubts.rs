@@ -5,7 +5,7 @@ use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_state::driver::Text;
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 
@@ -170,7 +170,7 @@ async fn keys_of_a_server_without_histories_are_checked_in_the_index() {
     let world = paid_with_another_key().await;
     flush(&world).await;
     let history = Name(history_name(&for_order("first").subject).unwrap());
-    assert!(world.driver.delete(Collection::Labels, history).await.unwrap());
+    assert!(world.driver.side_data().delete(Collection::Labels, history).await.unwrap());
     let refused = change(&world, "release", json!({})).await;
     assert_eq!(kinds(&refused["doubts"]), ["other_key_succeeded"]);
 }
@@ -181,7 +181,7 @@ async fn a_key_without_a_history_is_not_released_unchecked_whichever_read_fails(
         let mut world = paid_with_another_key().await;
         flush(&world).await;
         let history = Name(history_name(&for_order("first").subject).unwrap());
-        assert!(world.driver.delete(Collection::Labels, history).await.unwrap());
+        assert!(world.driver.side_data().delete(Collection::Labels, history).await.unwrap());
         let body = json!({ "seen": world.seen("first").await, "reason": "a test" });
         let store = super::failures::fail(&mut world, Fault::Refuses, failing, failing).await;
         world.post(&format!("/keys/{}/release", identity("first").to_hex()), &body).await;
@@ -197,7 +197,7 @@ async fn a_history_that_cannot_be_read_is_a_doubt_and_stops_no_payment() {
     let history = Name(history_name(&for_order("first").subject).unwrap());
     let kept = Kept::Until(world.clock.now().plus(60 * SECOND_US));
     let damaged = || (Some(Text::Put("{".to_owned(), kept)), ());
-    world.driver.update(Collection::Labels, history, |_, _| damaged()).await.unwrap();
+    world.driver.side_data().update(Collection::Labels, history, |_, _| damaged()).await.unwrap();
     finish(&world, for_order("second"), 402).await;
     assert_eq!(kinds(&change(&world, "release", json!({})).await["doubts"]), ["cannot_check"]);
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use latchkey_api::Named as _;
 use latchkey_api::audit::Phase;
-use latchkey_api::operations::OperationOutcome;
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_state::Name;
 use serde_json::{Value, json};
 
 use super::world::{Response, World, defaults, identity};
 use crate::AdminPlane;
-use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::stores::faulty::{Fault, Faulty};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::http::Request;
 use futures_util::StreamExt as _;
 use latchkey_api::budgets::BudgetList;
-use latchkey_api::events::Event as State;
+use latchkey_api::live_updates::Event as State;
 use latchkey_api::statistics::Statistics;
 use latchkey_core::budget::{Budget, Limits};
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply};

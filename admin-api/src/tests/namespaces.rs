@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::Request;
 use latchkey_api::access::Role;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{FailKind, FilterEvent, Reply};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::wire::Message as _;

@@ -8,7 +8,7 @@ use latchkey_core::transition::REST_US;
 use serde_json::{Value, json};
 
 use super::world::{World, claim, defaults, identity, outcome};
-use crate::access::tokens::create;
+use crate::auth::tokens::create;
 use crate::{AdminSettings, GatewaySecrets, Signer};
 
 async fn act(world: &World, name: &str, action: &str, body: &Value) -> (u16, Value) {

@@ -2,7 +2,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, Phase};
-use latchkey_api::operations::Proposal;
+use latchkey_api::keys::operations::Proposal;
 use latchkey_state::{Collection, Name};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::approvals::{change, hold, key};
 use super::namespaces::only;
 use super::world::{Response, SECOND_US, World, identity};
-use crate::cipher::Cipher;
-use crate::operate::{Grounds, What, prepare};
+use crate::keys::operations::{Grounds, What, prepare};
+use crate::secrets::cipher::Cipher;
 use crate::{Actor, Rights};
 
 /// Proposes to release the key, and returns the proposal's id.
@@ -137,7 +137,7 @@ async fn servers_of_the_last_release_can_read_a_proposal() {
     hold(&anna, "a").await;
     propose(&anna).await;
     let name = Name(identity("a").0);
-    let stored = anna.driver.text(Collection::Proposals, name).await.unwrap().unwrap();
+    let stored = anna.driver.side_data().text(Collection::Proposals, name).await.unwrap().unwrap();
     let (json, _) = Cipher::new(&anna.plane.0, name).await.unwrap().open(&stored).unwrap();
     let (_, tokens, proposal): (u64, Vec<String>, Proposal) =
         serde_json::from_slice(&json).unwrap();

@@ -7,10 +7,10 @@ use axum::body::{Body, Bytes};
 use axum::http::Request;
 use futures_util::StreamExt as _;
 use latchkey_api::Named as _;
-use latchkey_api::actions::{Effect, KeyAction};
 use latchkey_api::audit::{Action, AuditEntry};
+use latchkey_api::keys::actions::{Effect, KeyAction};
+use latchkey_api::keys::list::{FoundKeys, KeyPage};
 use latchkey_api::keys::{KeyDetail, KeyState, What};
-use latchkey_api::list::{FoundKeys, KeyPage};
 use latchkey_core::operation::{FailKind, FilterEvent};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::wire::Message as _;
@@ -21,8 +21,7 @@ use serde_json::json;
 use tower::ServiceExt as _;
 
 use super::world::{LEASE_US, SECOND_US, World, derived_key, fail, identity};
-use crate::namespaces;
-use crate::{Actor, Peer, audit_entry};
+use crate::{Actor, Peer, audit_entry, namespaces};
 
 async fn page(world: &World, query: &str) -> KeyPage {
     serde_json::from_value(world.get(&format!("/keys{query}")).await).unwrap()

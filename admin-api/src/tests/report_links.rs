@@ -44,7 +44,7 @@ async fn old_link(world: &World, secret: &str) -> Value {
     let query = json!({ "client": "acme", "language": "python" });
     let text = json!({ "query": query, "scope": null, "expires_at_us": end.0 }).to_string();
     let name = Name(Sha256::digest(secret).into());
-    world.driver.add(Collection::Links, name, text, Kept::Until(end)).await.unwrap();
+    world.driver.side_data().add(Collection::Links, name, text, Kept::Until(end)).await.unwrap();
     json!({ "path": format!("/report?link={secret}") })
 }
 
@@ -101,13 +101,13 @@ async fn operators_list_and_revoke_the_links_of_their_namespaces() {
     });
     assert_eq!(carla.get("/report/links").await["links"], json!([listed]));
     revoke(&carla, payroll["id"].as_str().unwrap()).await.check(404, "not-found");
-    let backup = anna.driver.texts(Collection::Links, None, 9).await.unwrap();
+    let backup = anna.driver.side_data().texts(Collection::Links, None, 9).await.unwrap();
 
     assert_eq!(revoke(&carla, cards["id"].as_str().unwrap()).await.json(), listed);
     let entry = anna.audit().await.pop().unwrap();
     assert_eq!((entry.action, &*entry.actor), (Action::RevokeReportLink, "carla"));
     for (name, text) in backup {
-        anna.driver.add(Collection::Links, name, text, Kept::Listed).await.unwrap();
+        anna.driver.side_data().add(Collection::Links, name, text, Kept::Listed).await.unwrap();
     }
     assert!(orders(&anna, &cards).await.is_empty());
     assert_eq!(orders(&anna, &payroll).await, ["salary"]);
@@ -142,17 +142,22 @@ async fn a_link_ends_with_the_token_of_its_author() {
 async fn links_are_limited_for_each_namespace_and_expired_ones_make_room() {
     let anna = two_namespaces().await;
     share(&anna, Some("cards")).await;
-    let (_, text) = anna.driver.texts(Collection::Links, None, 1).await.unwrap().remove(0);
+    let (_, text) =
+        anna.driver.side_data().texts(Collection::Links, None, 1).await.unwrap().remove(0);
     for number in 1..2_000 {
         let name = Name(Sha256::digest(number.to_string()).into());
-        anna.driver.add(Collection::Links, name, text.clone(), Kept::Listed).await.unwrap();
+        anna.driver
+            .side_data()
+            .add(Collection::Links, name, text.clone(), Kept::Listed)
+            .await
+            .unwrap();
     }
     share(&anna, Some("cards")).await.check(429, "too-many-requests");
     assert_eq!(share(&anna, Some("payroll")).await.status, 200);
     anna.clock.advance(WEEK_US);
     anna.driver.ping().await.unwrap();
     assert_eq!(share(&anna, Some("cards")).await.status, 200);
-    assert_eq!(anna.driver.texts(Collection::Links, None, 9).await.unwrap().len(), 1);
+    assert_eq!(anna.driver.side_data().texts(Collection::Links, None, 9).await.unwrap().len(), 1);
 }
 
 #[tokio::test]
@@ -170,5 +175,5 @@ async fn a_report_escapes_characters_that_reorder_text() {
             assert!(!text.contains('\u{202e}') && text.contains("u{202e}"), "{text}");
         }
     }
-    assert_eq!(latchkey_api::settle::csv_line(&["70\u{202e}21"], ','), r"70\u{202e}21");
+    assert_eq!(latchkey_api::settlements::csv_line(&["70\u{202e}21"], ','), r"70\u{202e}21");
 }

@@ -1,8 +1,8 @@
 //! Stuck keys that expire, are kept longer, or stand among many that wait for a retry.
 
 use latchkey_api::audit::{Action, Phase};
-use latchkey_api::list::KeyPage;
-use latchkey_api::retention::DAY_US;
+use latchkey_api::keys::list::KeyPage;
+use latchkey_api::keys::retention::DAY_US;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent};
 use latchkey_core::record::OnAmbiguous;
 use serde_json::{Value, json};

@@ -9,7 +9,7 @@ use super::world::World;
 async fn a_revoked_token_that_is_put_back_stays_revoked() {
     let anna = World::start().await;
     let vic = World { operator: anna.viewer.clone(), ..anna.clone() };
-    let backup = anna.driver.texts(Collection::Tokens, None, 9).await.unwrap();
+    let backup = anna.driver.side_data().texts(Collection::Tokens, None, 9).await.unwrap();
     let tokens = anna.get("/tokens").await["tokens"].take();
     let id = &tokens.as_array().unwrap().iter().find(|it| it["name"] == "vic").unwrap()["id"];
     let path = format!("/tokens/{}/revoke", id.as_str().unwrap());
@@ -22,9 +22,9 @@ async fn a_revoked_token_that_is_put_back_stays_revoked() {
     );
 
     for (name, text) in backup {
-        anna.driver.add(Collection::Tokens, name, text, Kept::Listed).await.unwrap();
+        anna.driver.side_data().add(Collection::Tokens, name, text, Kept::Listed).await.unwrap();
     }
-    anna.driver.delete(Collection::Revoked, Name([0; 32])).await.unwrap();
+    anna.driver.side_data().delete(Collection::Revoked, Name([0; 32])).await.unwrap();
     vic.send(vic.request("GET", "/me", None)).await.check(401, "unauthenticated");
     let later = vic.restarted().await;
     later.send(later.request("GET", "/me", None)).await.check(401, "unauthenticated");

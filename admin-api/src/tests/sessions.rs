@@ -14,9 +14,9 @@ use sha2::{Digest as _, Sha256};
 use tower::ServiceExt as _;
 
 use super::world::{Response, SECOND_US, World, defaults};
-use crate::access::tokens::create;
+use crate::auth::tokens::create;
 use crate::{AdminPlane, AdminSettings, Peer, Signer, remove_token, token_texts};
-use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::stores::faulty::{Fault, Faulty};
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 fn plain(method: &str, path: &str) -> axum::http::request::Builder {
@@ -70,7 +70,12 @@ async fn an_operator_lists_sessions_and_ends_one_on_all_servers() {
     world.clock.advance(3_600 * SECOND_US);
     world.driver.ping().await.unwrap();
     sign_in(&world, &world.viewer).await;
-    let stored = world.driver.texts(latchkey_state::Collection::Sessions, None, 9).await.unwrap();
+    let stored = world
+        .driver
+        .side_data()
+        .texts(latchkey_state::Collection::Sessions, None, 9)
+        .await
+        .unwrap();
     assert_eq!(stored.len(), 1, "the idle one is deleted");
 }
 
@@ -133,7 +138,7 @@ async fn a_page_that_is_only_open_does_not_keep_its_session() {
 #[cfg(feature = "sso")]
 #[tokio::test]
 async fn a_session_of_sso_has_the_rights_that_its_group_has_now() {
-    use crate::access::Proof;
+    use crate::auth::Proof;
     use crate::{Rights, SsoSettings};
 
     let mut world = World::start().await;
@@ -443,7 +448,7 @@ async fn the_session_of_a_token_outlasts_the_upgrade_from_a_server_that_did_not_
     });
     let text = defaults().secrets.signer().await.sign(session.to_string());
     let kept = Kept::Until(now.plus(1800 * SECOND_US));
-    world.driver.add(Collection::Sessions, name, text, kept).await.unwrap();
+    world.driver.side_data().add(Collection::Sessions, name, text, kept).await.unwrap();
     // Each sign-in deletes the sessions that it cannot read.
     sign_in(&world, &world.viewer).await;
     assert_eq!(me(&world, &format!("latchkey_session_7072={id}")).await.status, 200);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tower::ServiceExt as _;
 
 use super::world::{Response, SECOND_US, World, defaults, identity};
-use crate::access::tokens::{EXPIRED_MAX, TOKENS_MAX, create};
+use crate::auth::tokens::{EXPIRED_MAX, TOKENS_MAX, create};
 use crate::{AdminPlane, AdminSettings, GatewaySecrets, Rights, Signer, TokenError, token_texts};
 
 /// The secret with which `World` creates keys and tokens.

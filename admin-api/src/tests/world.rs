@@ -11,7 +11,7 @@ use latchkey_api::access::Role;
 use latchkey_api::audit::AuditEntry;
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
@@ -22,12 +22,12 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
 use latchkey_core::wire::{self, Message as _};
 use latchkey_state::endpoint::{BATCH_PATH, Endpoint, PROTOBUF, Tokens};
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 use serde_json::Value;
 use tower::ServiceExt as _;
 
-use crate::access::tokens::create;
+use crate::auth::tokens::create;
 use crate::{AdminPlane, AdminSettings, GatewaySecrets, Peer};
 
 pub(super) const SECOND_US: u64 = 1_000_000;

@@ -13,7 +13,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use latchkey_state::driver::LogRow;
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::transfer::put;
 use latchkey_state::{Collection, Driver, Entry, Kept, Store, StoreClock};
 use serde_json::{Value, json};
@@ -152,7 +152,7 @@ impl History {
     /// Deletes a row. The latest has the place 0.
     pub(crate) async fn delete(&self, collection: Collection, place: usize) {
         let name = self.rows(collection).await[place].name;
-        assert!(self.driver.delete(collection, name).await.unwrap());
+        assert!(self.driver.side_data().delete(collection, name).await.unwrap());
     }
 
     pub(crate) async fn backup(&self) -> Vec<Entry> {
@@ -182,7 +182,7 @@ impl History {
     /// The store loses all that was written after `backup`.
     pub(crate) async fn go_back_to(&self, backup: &[Entry]) {
         for entry in self.backup().await {
-            self.driver.delete(entry.collection, entry.name).await.unwrap();
+            self.driver.side_data().delete(entry.collection, entry.name).await.unwrap();
         }
         self.restore(backup).await;
     }

@@ -3,14 +3,15 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use latchkey_admin_api::FlawKind::{Broken, Changed, Emptied, Missing, Moved, Trimmed};
-use latchkey_admin_api::FlawKind::{Unchained, Unsigned};
+use latchkey_admin_api::FlawKind::{
+    Broken, Changed, Emptied, Missing, Moved, Trimmed, Unchained, Unsigned,
+};
 use latchkey_admin_api::Integrity::{Intact, NotCovered, NotIntact};
 use latchkey_api::audit::Action;
 use latchkey_state::Collection::{Audit, Chain};
 use latchkey_state::driver::{LogRow, Text};
 use latchkey_state::open::drive;
-use latchkey_state::sqlite::SqliteStore;
+use latchkey_state::stores::sqlite::SqliteStore;
 use latchkey_state::{Collection, Driver, Kept, Name, StoreUrl};
 use rusqlite::{Connection, params};
 use serde_json::json;
@@ -20,7 +21,7 @@ use crate::history::{DAY_US, History, digest, next_number};
 /// Writes a row, whether or not it exists.
 async fn write(history: &History, collection: Collection, name: Name, text: &str) {
     let put = |_: Option<&str>, _| (Some(Text::Put(text.to_owned(), Kept::Listed)), ());
-    history.driver.update(collection, name, put).await.unwrap();
+    history.driver.side_data().update(collection, name, put).await.unwrap();
 }
 
 async fn change_actor(history: &History, place: usize) {

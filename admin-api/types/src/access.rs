@@ -150,7 +150,7 @@ pub struct SessionList {
 #[serde(deny_unknown_fields)]
 pub struct EndAccess {
     /// Why, for the audit log; 1 to 500 characters.
-    #[cfg_attr(feature = "openapi", schema(schema_with = crate::operations::reason_schema))]
+    #[cfg_attr(feature = "openapi", schema(schema_with = crate::keys::operations::reason_schema))]
     pub reason: String,
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
 use crate::keys::HeaderLine;
-use crate::operations::{OperationOutcome, SeenKey};
+use crate::keys::operations::{OperationOutcome, SeenKey};
 
 /// The actions in the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
@@ -111,7 +111,7 @@ pub struct AuditEntry {
     pub force: bool,
     /// The doubts that the operator overrode.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub despite: Vec<crate::doubts::Doubt>,
+    pub despite: Vec<crate::keys::doubts::Doubt>,
     /// The status that the operator recorded, if the key was resolved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
@@ -123,7 +123,7 @@ pub struct AuditEntry {
     pub keep_days: Option<u32>,
     /// The names of the key, if it expired undecided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expired_key: Option<crate::retention::ExpiredKey>,
+    pub expired_key: Option<crate::keys::retention::ExpiredKey>,
     /// The result of a change to a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<OperationOutcome>,

@@ -1,5 +1,11 @@
 //! Keys, as operators see them.
 
+pub mod actions;
+pub mod doubts;
+pub mod list;
+pub mod operations;
+pub mod retention;
+
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
@@ -137,10 +143,10 @@ pub struct KeyDetail {
     pub response: Option<StoredResponse>,
     /// What speaks against each decision.
     #[serde(default)]
-    pub doubts: crate::doubts::KeyDoubts,
+    pub doubts: doubts::KeyDoubts,
     /// A change that waits for a second operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proposal: Option<crate::operations::Proposal>,
+    pub proposal: Option<operations::Proposal>,
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
     /// Deprecated: use `upstream_key`.

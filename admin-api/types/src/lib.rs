@@ -7,25 +7,20 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
-pub mod actions;
 pub mod audit;
 pub mod budgets;
-pub mod clients;
-pub mod doubts;
-pub mod events;
+pub mod client_reports;
+pub mod data_loss;
 pub mod gateways;
 pub mod keys;
-pub mod list;
+pub mod live_updates;
 pub mod observations;
-pub mod operations;
 pub mod outages;
 pub mod overview;
 pub mod problem;
-pub mod refusals;
-pub mod retention;
-pub mod settle;
+pub mod refused_events;
+pub mod settlements;
 pub mod statistics;
-pub mod store;
 pub mod text;
 
 pub use latchkey_statistics::latency;

@@ -6,7 +6,7 @@ use crate::budgets::BudgetList;
 use crate::gateways::Fleet;
 use crate::observations::ObservationList;
 use crate::outages::OutageList;
-use crate::refusals::RefusedEventList;
+use crate::refused_events::RefusedEventList;
 use crate::statistics::{Savings, Statistics};
 
 /// The responses of several endpoints.

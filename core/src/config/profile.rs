@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::senders::{Sender, Source};
 use crate::bounds::EXECUTE_TIMEOUT_DEFAULT_MS;
-use crate::classify::status::may_hide_success;
+use crate::http::classify::status::may_hide_success;
 use crate::key::KEY_LENGTH_MAX_BYTES;
 
 /// What the clients of a known API expect.

@@ -131,7 +131,7 @@ pub(super) struct Limits {
 impl State {
     /// A healthy store answers in a few ms; a client waits for this at most three times.
     fn timeout_ms() -> u32 {
-        crate::link::TIMEOUT_MS
+        crate::network::TIMEOUT_MS
     }
 }
 

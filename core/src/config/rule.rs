@@ -5,12 +5,12 @@ use serde::{Deserialize, Serialize};
 use super::matching::Match;
 use super::senders::Source;
 use crate::budget::Budget;
-use crate::classify::Statuses;
 use crate::fingerprint::Recipe;
+use crate::http::classify::Statuses;
+use crate::http::problem::{ErrorFormat, Kind};
+use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
-use crate::problem::{ErrorFormat, Kind};
 use crate::record::Terms;
-use crate::retry_after::Backoff;
 
 /// How matching requests are guarded.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,8 +9,8 @@ mod shape;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::classify::Statuses;
 use crate::fingerprint::Recipe;
+use crate::http::classify::Statuses;
 use crate::key::KeySyntax;
 
 fn example() -> Value {

@@ -10,7 +10,7 @@ use crate::bounds::{
     BYTES_MAX, CANDIDATES_MAX, EXECUTIONS_MAX, PREVIOUS_MAX, RULES_MAX, STATE_TIMEOUT_MAX_MS,
     STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
 };
-use crate::link::LEASE_MIN_STATE_TIMEOUTS;
+use crate::network::LEASE_MIN_STATE_TIMEOUTS;
 use checks::{at_most, count, name, range, unique};
 
 type Checked<T> = Result<T, ConfigError>;

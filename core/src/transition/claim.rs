@@ -3,11 +3,11 @@
 use super::handover::hand_over;
 use super::{Env, Safeguard, Step, lease_left_us, verdict};
 use crate::budget::Budget;
-use crate::counter::{Counter, Counts};
-use crate::identity::Identity;
-use crate::listening::Listening;
-use crate::mark::MarkKind;
+use crate::key::identity::Identity;
 use crate::operation::{Claim, Claimed, Detour, Reply, Verdict};
+use crate::record::counter::{Counter, Counts};
+use crate::record::listening::Listening;
+use crate::record::mark::MarkKind;
 use crate::record::{ExecutionId, Fence, History, Record, State, Subject, Terms, Trail};
 use crate::strangers::Strangers;
 use crate::time::StoreTime;

@@ -6,8 +6,8 @@
 
 use super::settle::{self, fenced, owns};
 use super::{Env, Safeguard, Step, forgery};
-use crate::counter::Counts;
 use crate::operation::{Fail, FailKind, Reply, Ticket};
+use crate::record::counter::Counts;
 use crate::record::{Record, Sealed, State};
 
 pub(super) fn complete(

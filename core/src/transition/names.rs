@@ -4,9 +4,9 @@
 //! So a gateway that knows any one name finds either the record or a mark.
 
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
-use crate::identity::Identity;
-use crate::mark::{Mark, MarkKind, Stored};
+use crate::key::identity::Identity;
 use crate::record::State;
+use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::time::StoreTime;
 
 /// Retention begins when the execution ends.

@@ -1,11 +1,11 @@
 //! Renew, Complete and Fail: what an execution reports.
 
 use super::{Env, Safeguard, Step, verdict};
-use crate::classify::status::may_hide_success;
-use crate::counter::{Counter, Counts};
 use crate::fingerprint::Fingerprint;
-use crate::listening::{Listening, OpenCall};
+use crate::http::classify::status::may_hide_success;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
+use crate::record::counter::{Counter, Counts};
+use crate::record::listening::{Listening, OpenCall};
 use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
 use crate::time::StoreTime;
 

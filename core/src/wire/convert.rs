@@ -2,21 +2,20 @@
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
-use super::state_v1 as wire;
-use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError};
-use crate::bounds::CLAIM_CANDIDATES_MAX;
+use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, state_v1 as wire};
 use crate::bounds::{
-    ATTEMPTS_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS, RETRY_AFTER_MAX_S, TTL_MAX_S,
+    ATTEMPTS_MAX, CLAIM_CANDIDATES_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS,
+    RETRY_AFTER_MAX_S, TTL_MAX_S,
 };
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
-use crate::headers::is_valid;
-use crate::identity::Identity;
+use crate::key::identity::Identity;
 use crate::operation::{
     Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
     Verdict,
 };
 use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Subject, Terms};
+use crate::request::headers::is_valid;
 use crate::strangers::{KEYS_MAX_LIMIT, Strangers};
 use crate::time::StoreTime;
 

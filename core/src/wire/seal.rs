@@ -12,7 +12,7 @@ use prost::Message;
 use super::convert::{decode_outcome, encode_outcome};
 use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
-use crate::identity::Identity;
+use crate::key::identity::Identity;
 use crate::record::Outcome;
 pub use crate::record::Sealed;
 

@@ -2,16 +2,15 @@
 
 use prost::Message;
 
-use super::WireError;
 use super::checks::{execution, fixed, optional_status};
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
     encode_subject, encode_terms,
 };
-use super::record_v1 as wire;
-use crate::identity::Identity;
-use crate::listening::OpenCall;
-use crate::mark::{Mark, MarkKind, Stored};
+use super::{WireError, record_v1 as wire};
+use crate::key::identity::Identity;
+use crate::record::listening::OpenCall;
+use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Trail};
 use crate::time::StoreTime;
 

@@ -2,7 +2,7 @@
 //! create any.
 
 use latchkey_api::access::{SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};
-use latchkey_api::clients::ReportLinkInfo;
+use latchkey_api::client_reports::ReportLinkInfo;
 use leptos::prelude::*;
 
 use super::confirm::{Confirming, Question, RequestBody};

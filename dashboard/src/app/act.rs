@@ -11,10 +11,10 @@ mod preview;
 mod send;
 mod supplied;
 
-use latchkey_api::actions::KeyAction;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::operations::{BULK_MAX, Operated, Proposal};
+use latchkey_api::keys::retention::KEEP_DAYS_DEFAULT;
 use latchkey_api::keys::{KeyDetail, KeySummary};
-use latchkey_api::operations::{BULK_MAX, Operated, Proposal};
-use latchkey_api::retention::KEEP_DAYS_DEFAULT;
 use leptos::prelude::*;
 
 use super::parts::live;

@@ -1,7 +1,7 @@
 //! A report for each client, to send to its developer.
 
 use latchkey_api::Named as _;
-use latchkey_api::clients::{
+use latchkey_api::client_reports::{
     ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
 };
 use latchkey_api::statistics::{Statistics, Whole};

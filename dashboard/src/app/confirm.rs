@@ -1,7 +1,7 @@
 //! The dialog that ends something for good: a token, a session, a link, a proposal or a settlement.
 
 use latchkey_api::access::EndAccess;
-use latchkey_api::operations::EndProposal;
+use latchkey_api::keys::operations::EndProposal;
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
 

@@ -1,6 +1,6 @@
 //! Doubts as facts: what speaks against a decision about a key.
 
-use latchkey_api::doubts::Doubt;
+use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;
 
 use super::location::href;

@@ -78,7 +78,7 @@ pub(crate) fn reason(
     view! {
         <label class="field wide">
             <span>"Reason (for the audit log)"</span>
-            <input type="text" required maxlength=latchkey_api::operations::REASON_MAX.to_string()
+            <input type="text" required maxlength=latchkey_api::keys::operations::REASON_MAX.to_string()
                 list=id autocomplete="off" data-focus="" bind:value=reason />
             <datalist id=id>{options}</datalist>
         </label>

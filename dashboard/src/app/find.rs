@@ -1,6 +1,6 @@
 //! Finding a key by any of its names.
 
-use latchkey_api::list::{FindKeys, FoundKeys};
+use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use leptos::prelude::*;
 
 use super::location::href;

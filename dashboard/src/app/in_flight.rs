@@ -11,8 +11,8 @@ mod row;
 mod rows;
 mod table;
 
-use latchkey_api::actions::KeyAction;
-use latchkey_api::list::{Groups, KeyPage, KeyQuery, PAGE_MAX};
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::list::{Groups, KeyPage, KeyQuery, PAGE_MAX};
 use leptos::prelude::*;
 
 use super::poll::{Poll, on_change, poll};

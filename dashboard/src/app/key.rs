@@ -7,9 +7,9 @@ mod proposal;
 mod response;
 mod timeline;
 
-use latchkey_api::actions::KeyAction;
 use latchkey_api::keys::KeyDetail;
-use latchkey_api::operations::SeenKey;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::operations::SeenKey;
 use leptos::prelude::*;
 
 use super::confirm::Confirming;

@@ -1,6 +1,6 @@
 //! Says on every page that the store has lost data, until an operator acknowledges it.
 
-use latchkey_api::store::{Acknowledge, StoreLoss, StoreStatus};
+use latchkey_api::data_loss::{Acknowledge, StoreLoss, StoreStatus};
 use leptos::prelude::*;
 
 use super::parts::{failed, live, notice, utc};

@@ -1,6 +1,6 @@
 //! The links to clients' reports that work now.
 
-use latchkey_api::clients::{ReportLinkInfo, ReportLinkList};
+use latchkey_api::client_reports::{ReportLinkInfo, ReportLinkList};
 use leptos::prelude::*;
 
 use super::confirm::{Confirming, Question, RequestBody};

@@ -7,7 +7,7 @@ mod list;
 mod table;
 mod times;
 
-use latchkey_api::settle::SettlementList;
+use latchkey_api::settlements::SettlementList;
 use leptos::prelude::*;
 
 use super::confirm::Confirming;

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use latchkey_api::PREFIX;
-use latchkey_api::events::Event;
+use latchkey_api::live_updates::Event;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::closure::Closure;

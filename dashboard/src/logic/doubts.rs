@@ -3,7 +3,8 @@
 //! The API overrides doubts by their kind, but a person overrides each fact. So a decision is only sent
 //! when every doubt against it is ticked.
 
-use latchkey_api::doubts::{self, Doubt, DoubtKind, KeyDoubts};
+use latchkey_api::keys::doubts;
+use latchkey_api::keys::doubts::{Doubt, DoubtKind, KeyDoubts};
 
 /// What speaks against decisions about one key, and what you accept.
 ///

@@ -2,7 +2,7 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::KeyState;
-use latchkey_api::list::KeyQuery;
+use latchkey_api::keys::list::KeyQuery;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -41,7 +41,7 @@ pub fn narrows(query: &KeyQuery) -> bool {
 mod tests {
     use latchkey_api::audit::{Action, AuditQuery};
     use latchkey_api::keys::Cause;
-    use latchkey_api::list::SortBy;
+    use latchkey_api::keys::list::SortBy;
 
     use super::*;
 

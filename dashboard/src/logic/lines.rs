@@ -1,9 +1,9 @@
 //! Commands to copy, which do the same as the page.
 
 use latchkey_api::PREFIX;
-use latchkey_api::actions::KeyAction;
-use latchkey_api::list::KeyQuery;
-use latchkey_api::operations::SeenKey;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::operations::SeenKey;
 
 use super::filters;
 
@@ -84,12 +84,12 @@ mod tests {
     fn the_body_is_what_the_api_takes() {
         let line = curl("http://h:1/ops", Some(KeyAction::Resolve), "ab", SEEN);
         let body = line.split('\'').nth(3).unwrap();
-        let parsed: latchkey_api::operations::Resolve = serde_json::from_str(body).unwrap();
+        let parsed: latchkey_api::keys::operations::Resolve = serde_json::from_str(body).unwrap();
         assert_eq!((parsed.seen, parsed.status), (SEEN, 200));
         assert!(line.ends_with(" http://h:1/ops/api/v1/keys/ab/resolve"), "{line}");
         let line = curl("http://h", Some(KeyAction::Release), "ab", SEEN);
         let body = line.split('\'').nth(3).unwrap();
-        assert!(serde_json::from_str::<latchkey_api::operations::Release>(body).is_ok());
+        assert!(serde_json::from_str::<latchkey_api::keys::operations::Release>(body).is_ok());
     }
 
     #[test]

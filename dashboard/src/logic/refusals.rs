@@ -1,6 +1,6 @@
 //! Why events were refused, and what to do.
 
-use latchkey_api::refusals::RefusedEvent;
+use latchkey_api::refused_events::RefusedEvent;
 
 use super::words::many;
 

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::logic::tally::tests::key;
     use latchkey_api::keys::KeyState;
-    use latchkey_api::operations::Selected;
+    use latchkey_api::keys::operations::Selected;
 
     fn rows(count: usize) -> Vec<KeySummary> {
         (0..count).map(|at| key(&at.to_string(), KeyState::Held)).collect()

@@ -1,6 +1,6 @@
 //! What the page that settles keys from a file decides and says.
 
-use latchkey_api::settle::{
+use latchkey_api::settlements::{
     LineSelection, MatchBy, MissingChoice, RowAction, SettleChoices, Settlement, SettlementPreview,
     SettlementState,
 };

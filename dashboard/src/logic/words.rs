@@ -2,9 +2,9 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_api::keys::{KeyState, What};
 use latchkey_api::observations::{ObservedAs, ObservedRequest};
-use latchkey_api::operations::{Operated, OperationOutcome};
 pub use latchkey_api::text::many;
 
 /// Why it matters that a stuck key expires.

@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use latchkey_core::config::{Config, Rule};
-use latchkey_core::link::{
+use latchkey_core::network::{
     LEASE_MIN_STATE_TIMEOUTS, TIMEOUT_MAX_MS, WRITE_LIVES_US, store_timeout_ms, timeout_needed_ms,
 };
 

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use latchkey_api::doubts::DoubtKind;
+use latchkey_api::keys::doubts::DoubtKind;
+use latchkey_api::keys::list::SortBy;
+use latchkey_api::keys::retention::{KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 use latchkey_api::keys::{Cause, HeaderLine, KeyState};
-use latchkey_api::list::SortBy;
-use latchkey_api::retention::{KEEP_DAYS_DEFAULT, KEEP_DAYS_MAX};
 
 use super::deprecated::{KeyFlags, ListFlags};
 use super::settle::SettleArguments;

@@ -2,7 +2,7 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::audit::Action;
-use latchkey_api::clients::Language;
+use latchkey_api::client_reports::Language;
 use latchkey_api::statistics::By;
 
 use super::keys::KeysCommand;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use latchkey_admin_api::tls::trusting;
-use latchkey_state::tls::{certificates, system_authorities};
+use latchkey_state::stores::tls::{certificates, system_authorities};
 use ureq::tls::TlsConfig;
 
 use super::failure::Failure;

@@ -8,13 +8,13 @@ use std::io::Read as _;
 use std::path::Path;
 
 use latchkey_api::Named as _;
-use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
-use latchkey_api::doubts::DoubtKind;
-use latchkey_api::keys::{KeyState, KeySummary};
-use latchkey_api::operations::{
+use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::doubts::DoubtKind;
+use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Proposal,
     Release, Resolve, Selected, SuppliedResponse,
 };
+use latchkey_api::keys::{KeyState, KeySummary};
 
 use super::deprecated::Results;
 use super::failure::Failure;
@@ -215,7 +215,7 @@ fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
     // Older servers do not say how long a result stays.
     let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
     if action == KeyAction::Resolve && shortest_us > 0 {
-        let retention = latchkey_api::retention::rounded_down(shortest_us);
+        let retention = latchkey_api::keys::retention::rounded_down(shortest_us);
         plan += &format!(
             "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"
         );

@@ -1,7 +1,7 @@
 //! What scripts for 0.1.0 pass to commands, and read from them.
 
-use latchkey_api::operations::Operated;
-use latchkey_core::identity::Identity;
+use latchkey_api::keys::operations::Operated;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::key::{KEY_LENGTH_MAX_BYTES, KeySyntax, parse};
 use serde::Serialize;
 

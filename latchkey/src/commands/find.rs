@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
+use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
 use latchkey_api::keys::{KeyDetail, KeySummary, is_identity};
-use latchkey_api::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
 use latchkey_api::problem::Code;
 
 use super::failure::Failure;

@@ -1,7 +1,7 @@
 //! `keys keep`.
 
-use latchkey_api::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};
-use latchkey_api::retention::BulkKeep;
+use latchkey_api::keys::operations::{BULK_MAX, BulkOperated, OperationOutcome, Selected};
+use latchkey_api::keys::retention::BulkKeep;
 
 use super::change::{report, unknown};
 use super::failure::Failure;

@@ -1,7 +1,7 @@
 //! `keys list` and `keys show`.
 
 use latchkey_api::keys::KeyState;
-use latchkey_api::list::{KeyPage, KeyQuery};
+use latchkey_api::keys::list::{KeyPage, KeyQuery};
 
 use super::failure::Failure;
 use super::http::{ApiResponse, Client};

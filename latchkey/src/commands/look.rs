@@ -3,9 +3,8 @@
 use latchkey_api::Named as _;
 use latchkey_api::access::Me;
 use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
-use latchkey_api::doubts;
 use latchkey_api::gateways::GatewayList;
-use latchkey_api::keys::is_identity;
+use latchkey_api::keys::{doubts, is_identity};
 
 use super::failure::Failure;
 use super::http::Client;

@@ -1,6 +1,6 @@
 //! `keys withdraw` and `keys decline`.
 
-use latchkey_api::operations::{EndProposal, Proposal};
+use latchkey_api::keys::operations::{EndProposal, Proposal};
 use serde_json::json;
 
 use super::failure::Failure;

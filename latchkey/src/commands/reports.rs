@@ -2,7 +2,7 @@
 
 use latchkey_admin_api::report_link_id;
 use latchkey_api::access::EndAccess;
-use latchkey_api::clients::{
+use latchkey_api::client_reports::{
     ClientReport, ReportLink, ReportLinkInfo, ReportLinkList, ReportQuery, ShareReport,
 };
 use serde_json::json;

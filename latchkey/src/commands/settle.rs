@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{encode_file, restore_columns};
 use latchkey_api::keys::HeaderLine;
-use latchkey_api::operations::SuppliedResponse;
-use latchkey_api::settle::{
+use latchkey_api::keys::operations::SuppliedResponse;
+use latchkey_api::settlements::{
     FILE_BYTES_MAX, LineSelection, MatchBy, PreviewSettlement, RowAction, SettleChoices,
     Settlement, SettlementList, SettlementPreview, SettlementState, StartSettlement,
 };

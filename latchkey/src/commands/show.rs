@@ -1,8 +1,8 @@
 //! Prints a key's details.
 
 use latchkey_api::Named as _;
+use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
-use latchkey_api::operations::Proposal;
 
 use super::table::{Table, fields};
 use super::text;

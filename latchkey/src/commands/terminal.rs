@@ -2,7 +2,8 @@
 
 use std::io::{BufRead as _, IsTerminal as _};
 
-use latchkey_api::operations::{self, REASON_MAX};
+use latchkey_api::keys::operations;
+use latchkey_api::keys::operations::REASON_MAX;
 
 use super::failure::Failure;
 use crate::cli::keys::ChangeArguments;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use latchkey_state::dropped::Dropped;
 use latchkey_state::endpoint::Endpoint;
+use latchkey_state::tables::dropped::Dropped;
 use tracing::warn;
 
 use super::keeper::every;

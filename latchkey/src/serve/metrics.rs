@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use latchkey_admin_api::token_infos;
-use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind, STORE_BOUNDS_MS};
-use latchkey_state::refusals::Refusals;
+use latchkey_state::reports::refused_events::Refusals;
 use latchkey_state::{Driver, Space, SpaceLimit};
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_admin_api::{AuditLog, audit_expiries};
-use latchkey_core::retention::Waiting;
+use latchkey_core::record::retention::Waiting;
 use latchkey_state::driver::Swept;
 use latchkey_state::{Driver, StoreError, budgets, statistics};
 use tokio::time::sleep;

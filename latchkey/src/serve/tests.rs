@@ -4,18 +4,18 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{Request, StatusCode};
-use latchkey_core::counter::Counts;
-use latchkey_core::stamp::{LARGE_JUMP_US, STEADY_US};
+use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
+use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Tokens;
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, StoreClock, Value, Write};
 use std::sync::atomic::Ordering;
 use tower::ServiceExt as _;
 
 use super::*;
-use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::stores::faulty::{Fault, Faulty};
 
 const START: StoreTime = StoreTime(1_800_000_000_000_000);
 

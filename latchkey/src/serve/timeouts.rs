@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use latchkey_core::link::{TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms, timeout_needed_ms};
+use latchkey_core::network::{TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms, timeout_needed_ms};
 use latchkey_state::Driver;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Endpoint;

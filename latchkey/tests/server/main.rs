@@ -15,7 +15,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
 use latchkey_core::time::StoreTime;

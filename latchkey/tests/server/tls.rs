@@ -7,7 +7,7 @@ use std::sync::Arc;
 use latchkey_harness::latchkey::http::{batch_head, connect};
 use latchkey_harness::latchkey::{Home, Server};
 use latchkey_harness::wait::eventually;
-use latchkey_state::tls::{authorities, certificates, private_key, provider};
+use latchkey_state::stores::tls::{authorities, certificates, private_key, provider};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyPair, RevokedCertParams,

@@ -1,6 +1,6 @@
 //! Calls to the state: puts operations into them, and reads the replies.
 
-use latchkey_core::classify::{Origin, Route, origin};
+use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{

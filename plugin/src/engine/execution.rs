@@ -2,14 +2,14 @@
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Fingerprint, Secret};
-use latchkey_core::identity::Identity;
+use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::key;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Claimed, Fail, FailKind, FilterEvent, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::{Outcome, Redirect, Sealed};
-use latchkey_core::redirect::Delivery;
-use latchkey_core::retry_after::RetryAfter;
+use latchkey_core::request::redirect::Delivery;
 use latchkey_core::seal::Lock;
 
 use super::listening::Listening;

@@ -4,7 +4,7 @@
 //! After each failure, the execution renews its lease before it tries again. So an outage counts as one
 //! failure, however long it lasts.
 
-use latchkey_core::link::LARGE_BYTES;
+use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
 
 use super::execution::{Execution, Failures, Op, Settlement, Stage, Stored};

@@ -1,11 +1,11 @@
 //! From the upstream's response to the state and the client.
 
-use latchkey_core::classify::{Meaning, Origin, meaning, origin};
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::classify::{Meaning, Origin, meaning, origin};
+use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::{OnAmbiguous, Redirect};
-use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::time::StoreTime;
 
 use super::execution::{Execution, Fresh, Settlement, Stage, Stored};

@@ -2,9 +2,9 @@
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::fingerprint::{Candidate, Secret};
-use latchkey_core::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
 use latchkey_core::operation::{Claim, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
+use latchkey_core::request::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
 use latchkey_core::wire::OperationResult;
 
 use super::execution::{Execution, Need, Op, Request, Stage, Stored};

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 

@@ -1,7 +1,7 @@
 //! Sends the filter's own responses, each with the headers for its client.
 
-use latchkey_core::cors::allow_error;
-use latchkey_core::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
+use latchkey_core::request::cors::allow_error;
+use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
 
 use super::host::{Host, Map};
 use crate::request::Headers;

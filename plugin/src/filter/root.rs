@@ -14,7 +14,7 @@ use std::rc::Rc;
 use latchkey_core::config::{Config, SecretRef};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
-use latchkey_core::problem::should_retry;
+use latchkey_core::http::problem::should_retry;
 use latchkey_core::wire::{
     BATCH_PATH, OBSERVATIONS_PATH, TEXT_BYTES_MAX, state_v1 as wire, stream,
 };

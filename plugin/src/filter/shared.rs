@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Config, Execute, RuleMode};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 use latchkey_core::record::ExecutionId;
+use latchkey_core::request::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 
 use super::arriving::Arriving;
 use super::bodies::Bodies;

@@ -11,11 +11,13 @@ mod observe;
 
 use std::rc::Rc;
 
-use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};
-use latchkey_core::headers::{EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours};
-use latchkey_core::problem::Problem;
-use latchkey_core::retry_after::Backoff;
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::http::problem::Problem;
+use latchkey_core::http::retry_after::Backoff;
+use latchkey_core::request::headers::{
+    EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
+};
 use latchkey_core::wire::state_v1::Observation;
 
 use super::bodies::Bodies;

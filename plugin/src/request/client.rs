@@ -1,7 +1,7 @@
 //! Finds the name of a request's client.
 
 use latchkey_core::config::{ClientName, ClientRule, MissingClient};
-use latchkey_core::problem::{Kind, Problem};
+use latchkey_core::http::problem::{Kind, Problem};
 
 use super::{Attributes, Headers};
 

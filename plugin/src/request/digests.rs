@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use latchkey_core::config::{Execute, Rule, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
 
 use super::Send;

@@ -2,9 +2,9 @@
 
 use latchkey_core::config::{Config, KeyScope, Rule, Target, plain_host};
 use latchkey_core::fingerprint::Recipe;
-use latchkey_core::key;
-use latchkey_core::problem::Problem;
+use latchkey_core::http::problem::Problem;
 use latchkey_core::record::Subject;
+use latchkey_core::request::find_key;
 use latchkey_core::wire::PREVIOUS_MAX;
 
 use super::{Plan, evidence, key_invalid, key_missing};
@@ -20,7 +20,7 @@ impl Plan {
         rule: &'r Rule,
         body: &[u8],
     ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
-        let request = key::Request { headers: &self.headers, body };
+        let request = find_key::Request { headers: &self.headers, body };
         let own = request.key(&rule.key);
         let old: Vec<_> =
             rule.previous.iter().map(|it| request.key(&it.key).ok().flatten()).collect();

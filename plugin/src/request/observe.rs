@@ -2,9 +2,9 @@
 
 use latchkey_core::config::{Config, KeyRule, Rule};
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
-use latchkey_core::identity::Identity;
+use latchkey_core::http::problem::{Kind, Problem};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::name_by_content;
-use latchkey_core::problem::{Kind, Problem};
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::Observation;
 

@@ -7,7 +7,7 @@ mod properties;
 
 use latchkey_core::config::Config;
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::problem::Kind;
+use latchkey_core::http::problem::Kind;
 use latchkey_core::record::ExecutionId;
 use serde_json::{Value, json};
 

@@ -8,8 +8,8 @@ use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use crate::driver::{ListedText, Text};
-use crate::dropped::DropCounter;
 use crate::statistics::Width;
+use crate::tables::dropped::DropCounter;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// The most budgets of clients that a server lists in a day.
@@ -72,14 +72,28 @@ impl Known {
         lock(&self.written).retain(|_, (_, at)| now.since(*at) < LISTED_US);
         let due: Vec<_> = lock(&self.unwritten).extract_if(.., |_, _| true).take(CHUNK).collect();
         let names: Vec<_> = due.iter().map(|(id, _)| Name(id.digest())).collect();
-        let written = driver.update_all(Collection::Budgets, &names, |at, _, moment| {
-            let (AccountId { namespace, rule, client, window_s }, limits) = due[at].clone();
-            let (Limits { ratio_permille, min_per_s, .. }, used_at_us) = (limits, moment.now.0);
-            let stored =
-                Stored { namespace, rule, client, window_s, ratio_permille, min_per_s, used_at_us };
-            // Texts and numbers serialise.
-            (Some(Text::Put(serde_json::to_string(&stored).unwrap_or_default(), Kept::Listed)), ())
-        });
+        let written =
+            driver.side_data().update_all(Collection::Budgets, &names, |at, _, moment| {
+                let (AccountId { namespace, rule, client, window_s }, limits) = due[at].clone();
+                let (Limits { ratio_permille, min_per_s, .. }, used_at_us) = (limits, moment.now.0);
+                let stored = Stored {
+                    namespace,
+                    rule,
+                    client,
+                    window_s,
+                    ratio_permille,
+                    min_per_s,
+                    used_at_us,
+                };
+                // Texts and numbers serialise.
+                (
+                    Some(Text::Put(
+                        serde_json::to_string(&stored).unwrap_or_default(),
+                        Kept::Listed,
+                    )),
+                    (),
+                )
+            });
         let result = written.await.into_iter().collect::<Result<(), _>>();
         if let Err(StoreError::Unavailable(_)) = result {
             lock(&self.unwritten).extend(due);
@@ -94,7 +108,7 @@ impl Known {
         let unwritten = lock(&self.unwritten).clone();
         let (mut all, mut after, now) = (BTreeMap::new(), None, driver.moment().now);
         for _ in 0..2 * KNOWN_MAX / (5 * CHUNK) {
-            let texts = driver.texts(Collection::Budgets, after, 5 * CHUNK).await?;
+            let texts = driver.side_data().texts(Collection::Budgets, after, 5 * CHUNK).await?;
             all.extend(texts.iter().filter_map(|(_, text)| read(text, now)));
             after = texts.get(5 * CHUNK - 1).map(|(name, _)| *name);
             if after.is_none() {
@@ -113,9 +127,11 @@ impl Known {
 pub async fn sweep(driver: &Driver) -> Result<(), StoreError> {
     let after = Name(std::array::from_fn(|_| fastrand::u8(..)));
     let after = Some(after).filter(|_| fastrand::u8(..) > 15);
-    for ListedText { name, text } in driver.listed_texts(Collection::Budgets, after, CHUNK).await? {
+    for ListedText { name, text } in
+        driver.side_data().listed_texts(Collection::Budgets, after, CHUNK).await?
+    {
         if text.is_ok_and(|text| read(&text, driver.moment().now).is_none()) {
-            driver.delete(Collection::Budgets, name).await?;
+            driver.side_data().delete(Collection::Budgets, name).await?;
         }
     }
     Ok(())

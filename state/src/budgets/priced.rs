@@ -1,7 +1,7 @@
 //! A claim under a budget, kept while the store applies it.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, Event, FilterEvent, Operation};
 use latchkey_core::time::StoreTime;
 

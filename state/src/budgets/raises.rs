@@ -84,7 +84,8 @@ impl LastRaises {
     }
 
     pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
-        let raises = Raises::parse(driver.text(Collection::Budgets, NAME).await?.as_deref());
+        let raises =
+            Raises::parse(driver.side_data().text(Collection::Budgets, NAME).await?.as_deref());
         let read_at_us = driver.moment().now.0;
         *self.lock() = Last { raises: raises.clone(), read_at_us, is_needed: false };
         Ok(raises)
@@ -96,7 +97,7 @@ impl LastRaises {
         (namespace, rule): (&str, &str),
         raise: Raise,
     ) -> Result<(), StoreError> {
-        let set = driver.update(Collection::Budgets, NAME, |text, moment| {
+        let set = driver.side_data().update(Collection::Budgets, NAME, |text, moment| {
             let Raises(mut all) = Raises::parse(text);
             all.retain(|_, it| it.until_us > moment.now.0);
             if all.len() >= RULES_MAX && !all.contains_key(&key(namespace, rule)) {

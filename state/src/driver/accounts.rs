@@ -6,8 +6,8 @@ use std::sync::{Mutex, PoisonError};
 use latchkey_core::budget::{Account, AccountId, Posted, Posting};
 use tokio::sync::oneshot;
 
-use super::entries::Text;
 use super::{Driver, Moment, busy};
+use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError, Value};
 
 /// How many accounts are remembered. Others need one more round trip.
@@ -76,7 +76,7 @@ impl Driver {
             let kept = Kept::Until(account.expires_at(id.window_s));
             (changed.then(|| Text::Put(account.to_string(), kept)), posted)
         };
-        let posted = self.update_known(Collection::Accounts, &names, known, post).await;
+        let posted = self.side_data().update_known(Collection::Accounts, &names, known, post).await;
         let mut results = vec![Ok(Posted::Done); count];
         for (posted, (_, postings)) in posted.into_iter().zip(&accounts) {
             for (nth, (at, _)) in postings.iter().enumerate() {
@@ -93,7 +93,7 @@ impl Driver {
     pub async fn accounts(&self, ids: &[AccountId]) -> Result<Vec<Account>, StoreError> {
         let names: Vec<_> = ids.iter().map(|id| Name(id.digest())).collect();
         let read = |_, text: Option<&str>, _| (None, parse(text));
-        self.update_all(Collection::Accounts, &names, read).await.into_iter().collect()
+        self.side_data().update_all(Collection::Accounts, &names, read).await.into_iter().collect()
     }
 }
 

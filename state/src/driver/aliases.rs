@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 
 use super::Driver;
@@ -16,7 +16,7 @@ impl Driver {
     pub async fn aliased(&self, namespace: &str, key: &str) -> Result<Vec<Identity>, StoreError> {
         let (namespace, key) = (namespace.to_owned(), key.to_owned());
         let alias = Name(Identity::of(&Subject { namespace, key, ..Subject::default() }).0);
-        let text = self.text(Collection::Aliases, alias).await?.unwrap_or_default();
+        let text = self.side_data().text(Collection::Aliases, alias).await?.unwrap_or_default();
         let expiries: BTreeMap<String, u64> = serde_json::from_str(&text).unwrap_or_default();
         Ok(expiries.keys().filter_map(|it| Identity::from_hex(it)).collect())
     }

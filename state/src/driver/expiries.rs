@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -107,7 +107,7 @@ impl Driver {
             return Ok(());
         }
         let notes = by_name.iter().map(|(name, expiry)| (*name, expiry.text(), Kept::Listed));
-        let answers = self.add_all(Collection::Expired, notes.collect()).await;
+        let answers = self.side_data().add_all(Collection::Expired, notes.collect()).await;
         let mut result = Ok(());
         for (expiry, answer) in by_name.values().zip(answers) {
             match answer {
@@ -152,7 +152,7 @@ impl Driver {
             (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
         };
         let mut taken = Vec::new();
-        for answer in self.update_all(Collection::Expired, &names, take).await {
+        for answer in self.side_data().update_all(Collection::Expired, &names, take).await {
             match answer {
                 Ok(expiry) => taken.extend(expiry),
                 Err(StoreError::Unreadable(_)) => {}
@@ -171,6 +171,6 @@ impl Driver {
         let finish = |_, _: Option<&str>, moment: Moment| {
             (Some(Text::Put(String::new(), Kept::Until(moment.now.plus(REPORTED_US)))), ())
         };
-        self.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
+        self.side_data().update_all(Collection::Expired, &names, finish).await.into_iter().collect()
     }
 }

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use sha2::{Digest as _, Sha256};
 
 use super::successes::IndexedSuccess;
 use super::{Driver, Text};
-use crate::dropped::DropCounter;
+use crate::tables::dropped::DropCounter;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// The start of a name's digest, and an identity. A digest, because a key opens its response.

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey};
 use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
 
 use super::{Driver, ROUNDS_MAX, Text, busy};
-use crate::dropped::DropCounter;
+use crate::tables::dropped::DropCounter;
 use crate::{Collection, Kept, Name, StoreError};
 
 /// The most notes that wait for the store.
@@ -83,7 +83,9 @@ impl Driver {
         names.dedup();
         let mut histories = BTreeMap::new();
         for chunk in names.chunks(WRITTEN_AT_ONCE) {
-            let read = self.update_all(Collection::Labels, chunk, |_, text, _| (None, parse(text)));
+            let read = self
+                .side_data()
+                .update_all(Collection::Labels, chunk, |_, text, _| (None, parse(text)));
             histories.extend(chunk.iter().copied().zip(read.await));
         }
         let history = |subject: &Subject| match name(subject).and_then(|it| histories.get(&it)) {
@@ -122,7 +124,7 @@ impl Driver {
             by_history.entry(key.history).or_default().push(key);
         }
         let names: Vec<_> = by_history.keys().copied().collect();
-        let updating = self.update_all(Collection::Labels, &names, |at, text, _| {
+        let updating = self.side_data().update_all(Collection::Labels, &names, |at, text, _| {
             (reduced(text, &by_history[&names[at]]), ())
         });
         for updated in updating.await {
@@ -154,7 +156,7 @@ impl Driver {
             }
             let names: Vec<_> = entries.iter().map(|(name, ..)| *name).collect();
             for (name, added) in
-                names.into_iter().zip(self.add_all(Collection::Labels, entries).await)
+                names.into_iter().zip(self.side_data().add_all(Collection::Labels, entries).await)
             {
                 let is_taken = matches!(added, Ok(Some(_)));
                 if !is_taken {
@@ -168,9 +170,10 @@ impl Driver {
                 break;
             }
             let names: Vec<_> = unwritten.keys().copied().collect();
-            let updating = self.update_all(Collection::Labels, &names, |at, text, _| {
-                (extended(text, &unwritten[&names[at]]), ())
-            });
+            let updating =
+                self.side_data().update_all(Collection::Labels, &names, |at, text, _| {
+                    (extended(text, &unwritten[&names[at]]), ())
+                });
             for (name, updated) in names.iter().zip(updating.await) {
                 if updated != Err(busy()) {
                     unwritten.remove(name);

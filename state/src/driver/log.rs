@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use sha2::{Digest as _, Sha256};
 
-use super::entries::read;
 use super::{Driver, Text};
+use crate::tables::side_data::read;
 use crate::{Collection, Entry, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// The number of this server's last entry, so that its own entries do not compete for numbers.
@@ -113,7 +113,7 @@ impl Driver {
         limit: usize,
     ) -> Result<Vec<LogRow>, StoreError> {
         let row = |(name, text)| LogRow { name, number: number(&name), text };
-        Ok(self.texts(collection, after, limit).await?.into_iter().map(row).collect())
+        Ok(self.side_data().texts(collection, after, limit).await?.into_iter().map(row).collect())
     }
 
     /// The name of the entry or link with this number.
@@ -127,7 +127,7 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn add_link(&self, number: u64, text: String) -> Result<bool, StoreError> {
-        self.add(Collection::Chain, name(number), text, Kept::Listed).await
+        self.side_data().add(Collection::Chain, name(number), text, Kept::Listed).await
     }
 
     /// Adds a link of a backup whose number another link has taken. That happens if a store has lost its latest
@@ -139,7 +139,7 @@ impl Driver {
         // A damaged link must not stop the restore of keys. A verification reports its entries.
         let Ok(text) = read(&link.value) else { return Ok(()) };
         let name = displaced_name(number(&link.name), text);
-        self.add(Collection::Chain, name, text.to_owned(), Kept::Listed).await.map(drop)
+        self.side_data().add(Collection::Chain, name, text.to_owned(), Kept::Listed).await.map(drop)
     }
 
     /// Drops these links.
@@ -148,11 +148,11 @@ impl Driver {
     /// If the store cannot be reached.
     pub async fn drop_links(&self, names: &[Name]) -> Result<(), StoreError> {
         let delete = |_, text: Option<&str>, _| (text.map(|_| Text::Delete), ());
-        let results = self.update_all(Collection::Chain, names, delete).await;
+        let results = self.side_data().update_all(Collection::Chain, names, delete).await;
         for (name, result) in names.iter().zip(results) {
             match result {
                 Err(StoreError::Unreadable(_)) => {
-                    self.delete(Collection::Chain, *name).await?;
+                    self.side_data().delete(Collection::Chain, *name).await?;
                 }
                 result => result?,
             }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::counter::Counter;
-use latchkey_core::identity::Identity;
-use latchkey_core::mark::{Mark, MarkKind, Stored};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::record::counter::Counter;
+use latchkey_core::record::mark::{Mark, MarkKind, Stored};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
 use latchkey_core::wire::encode_mark;

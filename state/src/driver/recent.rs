@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::identity::Identity;
+use latchkey_core::data_loss::{Trace, suspect};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Reply;
 use latchkey_core::record::{ExecutionId, Fence, Record, State, Subject};
-use latchkey_core::stamp::{Trace, suspect};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::encode_record;
 

@@ -1,12 +1,12 @@
 //! Operations on records.
 
 use latchkey_core::budget::Budget;
-use latchkey_core::counter::Counts;
-use latchkey_core::identity::Identity;
-use latchkey_core::mark::{Mark, Stored};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Detour, Event, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
+use latchkey_core::record::counter::Counts;
+use latchkey_core::record::mark::{Mark, Stored};
 use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
@@ -242,7 +242,8 @@ impl Driver {
     /// If the store cannot be reached, or the record is unreadable.
     pub async fn get(&self, identity: Identity) -> Result<Option<Record>, StoreError> {
         let name = Name(identity.0);
-        let (moment, result) = self.ask(Collection::Records, Write::read(name, None)).await?;
+        let (moment, result) =
+            self.side_data().ask(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
         let record = read(&name, &value)?.record();
         Ok(record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)))

@@ -38,7 +38,7 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn revoked_tokens(&self) -> Result<Vec<String>, StoreError> {
-        let stored = self.texts(Collection::Revoked, None, 1).await?.pop();
+        let stored = self.side_data().texts(Collection::Revoked, None, 1).await?.pop();
         let stored = parse(stored.as_ref().map(|(_, text)| text.as_str()));
         let count = stored.len();
         let known = self.revoked.add(stored);
@@ -61,7 +61,7 @@ impl Driver {
             let kept = all[all.len().saturating_sub(REVOKED_MAX)..].join(" ");
             (Some(Text::Put(kept, Kept::Listed)), ())
         };
-        self.update(Collection::Revoked, NAME, add).await
+        self.side_data().update(Collection::Revoked, NAME, add).await
     }
 }
 

@@ -54,10 +54,14 @@ impl Driver {
             fastrand::fill(&mut name.0[1..]);
             // Every version knows this collection, and reads it only by name.
             let (collection, kept) = (Collection::Accounts, Kept::Until(self.moment().now));
-            result = self.add(collection, name, " ".repeat(PROBE_BYTES), kept).await.map(drop);
+            result = self
+                .side_data()
+                .add(collection, name, " ".repeat(PROBE_BYTES), kept)
+                .await
+                .map(drop);
             if result.is_ok() {
                 // Otherwise it expires.
-                let _ = self.delete(collection, name).await;
+                let _ = self.side_data().delete(collection, name).await;
                 break;
             }
         }

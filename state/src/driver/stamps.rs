@@ -1,12 +1,13 @@
-//! Keeps the store's [stamps](latchkey_core::stamp), and compares them with what was seen before.
+//! Keeps the store's [stamps](latchkey_core::data_loss), and compares them with what was seen before.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::stamp::{Cause, Loss, Sighting, Stamp};
+use latchkey_core::data_loss::{Cause, Loss, Sighting, Stamp};
 use latchkey_core::time::StoreTime;
 
-use super::{Driver, Moment, PING_INTERVAL, SILENCE_US, Text, entries};
+use super::{Driver, Moment, PING_INTERVAL, SILENCE_US, Text};
+use crate::tables::side_data;
 use crate::{Collection, Entry, Kept, Name, Store, StoreError};
 
 /// Why a store that is half filled is not used.
@@ -133,7 +134,7 @@ impl Driver {
             change(&mut stamp, moment);
             (Some(Text::Put(write(&stamp), Kept::Listed)), ())
         };
-        self.update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
+        self.side_data().update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
     }
 
     pub(super) fn part(&self, name: &Name) -> usize {
@@ -183,6 +184,7 @@ impl Driver {
             };
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
         let read = self
+            .side_data()
             .update_all(Collection::Stamps, &names, |at, text, now| decide(at, text, now, None));
         let (read, lost_writes) = tokio::join!(read, self.lost_writes(parts, advances));
         let mut stamps = Vec::new();
@@ -190,10 +192,11 @@ impl Driver {
             let stamp = match lost_write {
                 Ok(None) => read,
                 Ok(lost) => {
-                    self.update(Collection::Stamps, names[at], |text, now| {
-                        decide(at, text, now, lost)
-                    })
-                    .await
+                    self.side_data()
+                        .update(Collection::Stamps, names[at], |text, now| {
+                            decide(at, text, now, lost)
+                        })
+                        .await
                 }
                 Err(error) => Err(error),
             };
@@ -225,12 +228,12 @@ impl Driver {
 /// The stamps of `store`. Writes nothing.
 pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
     let listed = store.list(Collection::Stamps, None, store.parts()).await?;
-    Ok(listed.iter().filter_map(|(_, value)| parse(entries::read(value).ok()?)).collect())
+    Ok(listed.iter().filter_map(|(_, value)| parse(side_data::read(value).ok()?)).collect())
 }
 
 /// The entry that gives `part` this stamp.
 pub(crate) fn stamp_entry(part: usize, stamp: &Stamp) -> Entry {
-    let (name, value) = (Name::first_in(part), entries::value(&write(stamp)));
+    let (name, value) = (Name::first_in(part), side_data::value(&write(stamp)));
     Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
 }
 

@@ -1,7 +1,7 @@
 //! Records as values in a store.
 
-use latchkey_core::mark::Stored;
 use latchkey_core::record::Record;
+use latchkey_core::record::mark::Stored;
 use latchkey_core::wire::decode_stored;
 
 use crate::{Kept, Name, StoreError, Value};

@@ -16,7 +16,7 @@ mod trim;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::Record;
@@ -26,9 +26,9 @@ use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
 
 use super::Driver;
 use crate::allowances::{Allowances, Share};
-use crate::dropped::{DropCounter, Dropped};
 use crate::statistics::{NO_RULE, RULES_MAX};
-use crate::store::KEPT_LONGER_US;
+use crate::stores::KEPT_LONGER_US;
+use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Name, StoreError, Version};
 use queue::{Batch, Item, ItemLabel, Queue, QueueId};
 

@@ -5,7 +5,7 @@
 //! the store several times as large. So a success leaves one item of 37 bytes in the [index](super::index).
 //! Like all of the index, it is lost if its server crashes within a second.
 
-use latchkey_core::identity::{Identity, framed_digest};
+use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::label::{self, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;

@@ -1,7 +1,7 @@
 //! Drops expired entries to free their space. They already count as absent.
 
-use latchkey_core::counter::Counts;
-use latchkey_core::retention::Waiting;
+use latchkey_core::record::counter::Counts;
+use latchkey_core::record::retention::Waiting;
 use latchkey_core::transition;
 
 use super::waiting::{Found, collection_of};

@@ -10,7 +10,7 @@
 use std::collections::HashMap;
 
 use latchkey_core::record::Record;
-use latchkey_core::retention::Waiting;
+use latchkey_core::record::retention::Waiting;
 
 use super::{Driver, Text, stored};
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
@@ -69,7 +69,7 @@ impl Driver {
             // An old pointer gets a new version, since another server may be about to delete it.
             let names: Vec<_> = waiting.iter().map(|found| found.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
-            for written in self.update_all(collection_of(kind), &names, put).await {
+            for written in self.side_data().update_all(collection_of(kind), &names, put).await {
                 written?;
             }
             let writes = waiting.into_iter().map(|found| self.unlisting(found)).collect();

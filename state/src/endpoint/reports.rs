@@ -5,7 +5,7 @@ use latchkey_core::wire::state_v1::Observation;
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX};
 
 use super::refusal::Refusal;
-use crate::observations::Reported;
+use crate::reports::observations::Reported;
 
 /// The most reports in a call: more than a filter sends.
 const REPORTS_MAX: usize = 4096;

@@ -5,7 +5,7 @@ use axum::body::{Body, Bytes, HttpBody, to_bytes};
 use axum::http::{HeaderMap, Method, StatusCode};
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
@@ -18,8 +18,8 @@ use latchkey_statistics::latency::BUCKETS;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::faulty::{Fault, Faulty};
 use crate::statistics::{Statistic, Width, read};
+use crate::stores::faulty::{Fault, Faulty};
 use crate::{Driver, StoreClock};
 
 mod side_data;

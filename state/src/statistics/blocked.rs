@@ -3,7 +3,7 @@
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::pending::Evidence;
+use crate::tables::buffered::Evidence;
 
 /// The rejected requests of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,12 +6,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
 use super::Width;
-use crate::pending::Evidence;
+use crate::tables::buffered::Evidence;
 
 /// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
 const CLASHES_MAX: usize = 512;

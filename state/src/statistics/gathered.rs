@@ -14,7 +14,7 @@ use latchkey_statistics::latency::bucket;
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
 use super::{NO_RULE, Names, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
-use crate::dropped::{DropCounter, Dropped};
+use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
 /// The most pairs of rule and client that are counted separately in a minute. As many again are if they

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::note::Who;
 use super::{Statistic, seconds};
-use crate::pending::Evidence;
+use crate::tables::buffered::Evidence;
 
 /// How many days are kept, with today.
 pub const HISTORY_DAYS: u64 = 90;

@@ -54,7 +54,7 @@ impl Incidents {
 
 #[cfg(test)]
 mod tests {
-    use latchkey_core::identity::Identity;
+    use latchkey_core::key::identity::Identity;
 
     use super::*;
 

@@ -42,7 +42,7 @@ pub(super) async fn write(
     text: String,
 ) -> Result<(), StoreError> {
     let put = |_: Option<&str>, _| (Some(Text::Put(text.clone(), Kept::Listed)), ());
-    driver.update(Collection::Statistics, name(start_s, server), put).await
+    driver.side_data().update(Collection::Statistics, name(start_s, server), put).await
 }
 
 /// The entry with the `rows` of one minute, as if one server had counted them in its first part.
@@ -103,7 +103,7 @@ pub async fn each(
     let mut after = Some(name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
     while let Some(left_s) = after.and_then(|after| range.end.checked_sub(start_of(&after) + 1)) {
         let chunk = usize::try_from(left_s / 60 + 2).map_or(CHUNK, |it| it.min(CHUNK));
-        let listed = driver.texts(Collection::Statistics, after, chunk).await?;
+        let listed = driver.side_data().texts(Collection::Statistics, after, chunk).await?;
         after = listed.get(chunk - 1).map(|(name, _)| *name);
         for (name, text) in listed.iter().filter(|(name, _)| start_of(name) < range.end) {
             let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
@@ -154,11 +154,11 @@ pub async fn read(
 /// If the store cannot be reached.
 pub async fn sweep(driver: &Driver, limit: usize) -> Result<(), StoreError> {
     let oldest = Width::Minute.oldest(driver.moment().now);
-    for (name, _) in driver.texts(Collection::Statistics, None, limit).await? {
+    for (name, _) in driver.side_data().texts(Collection::Statistics, None, limit).await? {
         if start_of(&name) >= oldest {
             break;
         }
-        driver.delete(Collection::Statistics, name).await?;
+        driver.side_data().delete(Collection::Statistics, name).await?;
     }
     Ok(())
 }

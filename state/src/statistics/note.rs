@@ -1,6 +1,6 @@
 //! How an operation and its reply are counted.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };

@@ -1,6 +1,6 @@
 //! Which keys and clients had their requests rejected.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::strangers::KEYS_MAX_DEFAULT;
 use latchkey_core::time::StoreTime;
 
@@ -9,8 +9,8 @@ use super::history::Histories;
 use super::note::{CountedOperation, Who};
 use super::{Blocked, Clash, HISTORY_DAYS, History, Note, Statistic};
 use crate::allowances::{Allowances, Share};
-use crate::dropped::Dropped;
-use crate::pending::{Evidence as _, Pending};
+use crate::tables::buffered::{Evidence as _, Pending};
+use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
 
 const HISTORY_US: u64 = HISTORY_DAYS * 24 * 60 * 60 * 1_000_000;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use latchkey_core::budget::{Budget, Denied, Scope};
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
@@ -12,7 +12,7 @@ use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 
 use super::*;
-use crate::faulty::{Fault, Faulty};
+use crate::stores::faulty::{Fault, Faulty};
 use crate::{Collection, Driver, Store, StoreClock};
 
 /// The start of a minute, in s.

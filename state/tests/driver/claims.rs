@@ -1,8 +1,9 @@
 //! Claim, in every state.
 
-use latchkey_core::listening::Listening;
-use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply, Verdict};
-use latchkey_core::operation::{Event, OperatorEvent};
+use latchkey_core::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Verdict,
+};
+use latchkey_core::record::listening::Listening;
 use latchkey_core::record::{Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
 use latchkey_core::record::OnAmbiguous;
-use latchkey_core::stamp::{LARGE_JUMP_US, STEADY_US};
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 
 use crate::support::{SECOND_US, START, claim_under, claiming, fail, identity, in_time, response};

@@ -12,14 +12,16 @@ const NAME: Name = Name([7; 32]);
 async fn a_text_is_added_once_read_and_deleted() {
     let world = World::start().await;
     let driver = world.driver();
-    let add = |text: &str| driver.add(Collection::Tokens, NAME, text.to_owned(), Kept::Listed);
-    assert_eq!(driver.text(Collection::Tokens, NAME).await, Ok(None));
+    let add = |text: &str| {
+        driver.side_data().add(Collection::Tokens, NAME, text.to_owned(), Kept::Listed)
+    };
+    assert_eq!(driver.side_data().text(Collection::Tokens, NAME).await, Ok(None));
     assert_eq!((add("one").await, add("two").await), (Ok(true), Ok(false)));
-    assert_eq!(driver.text(Collection::Tokens, NAME).await, Ok(Some("one".to_owned())));
-    let listed = driver.texts(Collection::Tokens, None, 10).await;
+    assert_eq!(driver.side_data().text(Collection::Tokens, NAME).await, Ok(Some("one".to_owned())));
+    let listed = driver.side_data().texts(Collection::Tokens, None, 10).await;
     assert_eq!(listed, Ok(vec![(NAME, "one".to_owned())]));
-    assert_eq!(driver.delete(Collection::Tokens, NAME).await, Ok(true));
-    assert_eq!(driver.delete(Collection::Tokens, NAME).await, Ok(false));
+    assert_eq!(driver.side_data().delete(Collection::Tokens, NAME).await, Ok(true));
+    assert_eq!(driver.side_data().delete(Collection::Tokens, NAME).await, Ok(false));
 }
 
 #[tokio::test]
@@ -36,12 +38,14 @@ async fn concurrent_servers_lose_no_update() {
                     (Some(Text::Put(text, Kept::Listed)), ())
                 };
                 // A server that never comes first gives up, and says so.
-                added += u32::from(driver.update(Collection::Tokens, NAME, add).await.is_ok());
+                added += u32::from(
+                    driver.side_data().update(Collection::Tokens, NAME, add).await.is_ok(),
+                );
             }
         });
     }
     servers.join_all().await;
-    let text = world.driver().text(Collection::Tokens, NAME).await.unwrap().unwrap();
+    let text = world.driver().side_data().text(Collection::Tokens, NAME).await.unwrap().unwrap();
     assert_eq!(text.len(), 30);
 }
 
@@ -54,8 +58,8 @@ async fn a_text_of_a_newer_version_is_unreadable_and_can_only_be_deleted() {
     world.store.swap(Collection::Tokens, vec![put]).await;
     let driver = world.driver();
     let change = |_: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
-    let changed = driver.update(Collection::Tokens, NAME, change).await;
+    let changed = driver.side_data().update(Collection::Tokens, NAME, change).await;
     assert!(matches!(changed, Err(StoreError::Unreadable(_))), "{changed:?}");
     assert_eq!(world.store.list(Collection::Tokens, None, 1).await, Ok(vec![(NAME, newer)]));
-    assert_eq!(driver.delete(Collection::Tokens, NAME).await, Ok(true));
+    assert_eq!(driver.side_data().delete(Collection::Tokens, NAME).await, Ok(true));
 }

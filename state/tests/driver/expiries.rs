@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply,
 };
 use latchkey_core::record::{OnAmbiguous, Subject};
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 
 use crate::support::{
     HELD_TTL_US, SECOND_US, World, claim, claim_under, claiming, fail, identity, in_time, subject,

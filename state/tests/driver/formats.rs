@@ -3,9 +3,9 @@
 use latchkey_core::config::Target;
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
 use latchkey_core::hex;
-use latchkey_core::identity::Identity;
-use latchkey_core::mark::{Mark, MarkKind, Stored};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
+use latchkey_core::record::mark::{Mark, MarkKind, Stored};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{WireError, decode_operation, decode_stored, state_v1};
 use latchkey_state::Collection;

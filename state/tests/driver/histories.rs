@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use latchkey_core::budget::{Account, AccountId, Budget, Entry, Limits, Posting};
-use latchkey_core::counter::Counts;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen, Ticket,
 };
+use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{Fence, OnAmbiguous, Record, Terms};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::{self, REST_US};

@@ -1,8 +1,8 @@
 //! Completed keys are found by each of their names.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{OperatorEvent, Reply};
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Subject};
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{TTL_US, World, claim_under, claiming, in_time, response, scattered, subject};

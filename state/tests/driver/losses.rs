@@ -18,7 +18,7 @@ async fn an_outcome_that_is_newer_than_the_stamp_is_missed_too() {
     for key in [1, 2] {
         world.complete(key, &world.win(key, key).await, response(key)).await;
     }
-    driver.delete(Collection::Records, Name(identity(2).0)).await.unwrap();
+    driver.side_data().delete(Collection::Records, Name(identity(2).0)).await.unwrap();
     world.outage(SECOND_US / 10);
     assert_eq!(world.claim_as(2, heeding(3)).await, Reply::Suspended);
     assert!(matches!(world.claim_as(1, heeding(4)).await, Reply::Refused(Verdict::Completed(_))));
@@ -55,7 +55,7 @@ async fn a_lost_claim_that_ran_again_is_counted_once_with_or_without_its_gateway
     driver.watch().await.unwrap();
     world.outage(10);
     let first = world.win(1, 1).await;
-    driver.delete(Collection::Records, Name(identity(1).0)).await.unwrap();
+    driver.side_data().delete(Collection::Records, Name(identity(1).0)).await.unwrap();
     world.outage(SECOND_US / 10);
     driver.watch().await.unwrap();
     world.win(1, 2).await;

@@ -1,6 +1,6 @@
 //! A key has a name in each of two namespaces.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
 use latchkey_state::Driver;

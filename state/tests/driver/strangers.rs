@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
 use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
@@ -11,7 +11,7 @@ use latchkey_core::record::{OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US, Strangers};
 use latchkey_state::Collection;
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 
 use crate::support::{
     SECOND_US, World, candidate, claim, claiming, fail, in_time, response, subject,

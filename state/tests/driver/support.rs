@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use latchkey_core::budget::Budget;
-use latchkey_core::counter::Counts;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
     Seen, Ticket, Timing, Verdict,
 };
+use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::REST_US;
 use latchkey_state::driver::SILENCE_US;
-use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::stores::faulty::{Fault, Faulty};
 use latchkey_state::{Driver, StoreClock, StoreError};
 
 pub(crate) const SECOND_US: u64 = 1_000_000;

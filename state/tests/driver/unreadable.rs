@@ -1,6 +1,6 @@
 //! Unreadable records are rejected and reported. They are not executed or changed.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
@@ -81,7 +81,7 @@ async fn refuses_everything(kind: Damage) {
     let listed: Vec<Identity> = world.listed(1).await.into_iter().map(|(it, _)| it).collect();
     assert_eq!(listed, [identity(2)], "others are listed, beyond it too");
     assert_eq!(present(&world, identity(1)).await, before, "nothing was changed");
-    assert_eq!(world.counts().await, latchkey_core::counter::Counts::default());
+    assert_eq!(world.counts().await, latchkey_core::record::counter::Counts::default());
 }
 
 #[tokio::test]

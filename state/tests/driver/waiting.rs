@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::OnAmbiguous;
-use latchkey_core::retention::Waiting;
+use latchkey_core::record::retention::Waiting;
 use latchkey_state::driver::ReadLimits;
-use latchkey_state::faulty::Fault;
+use latchkey_state::stores::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{SECOND_US, TTL_US, World, claim, claim_under, claiming, fail, in_time};

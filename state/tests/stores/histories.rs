@@ -1,6 +1,6 @@
 //! In random histories, each store behaves like the store in memory.
 
-use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 use latchkey_state::{Change, Collection, Kept, Store, Swapped, Version, Write};
 use proptest::prelude::*;

@@ -6,9 +6,9 @@ pub(crate) mod sqlite;
 
 use std::sync::Arc;
 
-use latchkey_core::counter::Counts;
+use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{
     Change, Collection, Kept, Name, Store, StoreClock, SwapResult, Swapped, Value, Version, Write,
 };

@@ -1,8 +1,8 @@
 //! One server.
 
-use latchkey_core::counter::{Counter, Counts};
+use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
-use latchkey_state::store::KEPT_LONGER_US;
+use latchkey_state::stores::KEPT_LONGER_US;
 use latchkey_state::{Change, Collection, Kept, Swapped, Write};
 
 use crate::support::{EVER, Fixture, get, listed, name, now, put, swap, swap_in, value};

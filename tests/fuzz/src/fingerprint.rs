@@ -3,7 +3,7 @@
 mod value;
 
 use latchkey_core::fingerprint::{BodyMode, Parts, Recipe, RequestDigest, Secret};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use serde::de::IgnoredAny;
 
 use crate::bytes::Bytes;

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 
 use anyhow::ensure;
-use latchkey_core::problem::SHOULD_RETRY;
+use latchkey_core::http::problem::SHOULD_RETRY;
 use serde_json::json;
 
 use super::upstreams::SUSPECTED;

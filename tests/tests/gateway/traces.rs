@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, ensure};
 use latchkey_core::hex;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{EVERY_MODE, Mode, check_status, play_scripted};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use latchkey_core::problem::{ErrorFormat, Kind, Problem};
+use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_tests::manual::{ROOT, pages};
 
 /// Tests have no internet. Open an address before you add it here.

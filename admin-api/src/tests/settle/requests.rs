@@ -1,6 +1,6 @@
 //! Requests of any client and rule, and how they end.
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply, Ticket, Timing};
 use latchkey_core::record::OnAmbiguous;
 use serde_json::Value;

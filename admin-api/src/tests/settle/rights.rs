@@ -3,7 +3,7 @@
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use latchkey_api::access::Role;
-use latchkey_api::operations::OperationOutcome;
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_state::driver::Text;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use tower::ServiceExt as _;
 use super::super::namespaces::{self, only};
 use super::super::world::{SECOND_US, World};
 use super::{choices, finish, held, preview, start, start_of, state, work_until};
-use crate::access::tokens::create;
+use crate::auth::tokens::create;
 use crate::{Rights, Signer};
 
 /// A file in which each of these orders is paid.
@@ -37,13 +37,15 @@ async fn resolved_by(world: &World, name: &str) -> usize {
 
 /// Writes each settlement's progress as 0.3.0 does, which drops the fields that it does not know.
 async fn drop_new_fields(world: &World) {
-    for (name, text) in world.driver.texts(Collection::Settlements, None, 9).await.unwrap() {
+    for (name, text) in
+        world.driver.side_data().texts(Collection::Settlements, None, 9).await.unwrap()
+    {
         let mut progress: Value = serde_json::from_str(&text).unwrap();
         for field in ["proof", "namespace"] {
             progress.as_object_mut().unwrap().remove(field).unwrap();
         }
         let put = |_: Option<&str>, _| (Some(Text::Put(progress.to_string(), Kept::Listed)), ());
-        world.driver.update(Collection::Settlements, name, put).await.unwrap();
+        world.driver.side_data().update(Collection::Settlements, name, put).await.unwrap();
     }
 }
 
@@ -143,7 +145,7 @@ async fn a_settlement_goes_on_after_its_actor_has_signed_out() {
 #[tokio::test(start_paused = true)]
 async fn a_settlement_of_sso_outlasts_its_session_but_not_the_rights_of_its_group() {
     use super::super::world::defaults;
-    use crate::access::Proof;
+    use crate::auth::Proof;
     use crate::{AdminPlane, AdminSettings, SsoSettings};
 
     let everywhere = |role| Rights::everywhere(role, false);
@@ -214,13 +216,20 @@ async fn all_namespaces_together_have_a_limit_that_deletes_nothing_of_others() {
     namespaces::hold(&anna, "payroll", "order-2").await;
     leave_stopped(&anna, 1).await;
     // Copies are much faster than 199 uploads.
-    let (_, text) = anna.driver.texts(Collection::Settlements, None, 1).await.unwrap().remove(0);
+    let (_, text) =
+        anna.driver.side_data().texts(Collection::Settlements, None, 1).await.unwrap().remove(0);
     let mut copy: Value = serde_json::from_str(&text).unwrap();
     for number in 1..200_u8 {
         copy["id"] = json!(format!("copy-{number}"));
         copy["namespace"] = json!(format!("team-{}", number % 10));
         let (name, text) = (Name([number; 32]), copy.to_string());
-        assert!(anna.driver.add(Collection::Settlements, name, text, Kept::Listed).await.unwrap());
+        assert!(
+            anna.driver
+                .side_data()
+                .add(Collection::Settlements, name, text, Kept::Listed)
+                .await
+                .unwrap()
+        );
     }
     // A namespace that has a settlement of its own can still replace that one.
     leave_stopped(&anna, 1).await;

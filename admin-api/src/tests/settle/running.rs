@@ -4,15 +4,15 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use latchkey_api::access::Role;
-use latchkey_api::operations::OperationOutcome;
-use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_api::keys::operations::OperationOutcome;
+use latchkey_state::stores::faulty::{Fault, Faulty};
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::super::world::{SECOND_US, World, defaults, identity};
 use super::{choices, finish, held, preview, result, start, start_of, state, work_until};
-use crate::access::tokens::create;
+use crate::auth::tokens::create;
 use crate::{AdminPlane, AdminSettings, Signer};
 
 /// A settlement that has started, in which even orders are paid.
@@ -115,15 +115,16 @@ async fn only_a_token_with_the_secret_records_responses() {
     let (mut world, path) = started(1).await;
     // An administrator of the store can neither read the file, nor replace it.
     let name = Name(Sha256::digest(format!("{}/0", &path["/settlements/".len()..])).into());
-    let stored = world.driver.text(Collection::Settlements, name).await.unwrap().unwrap();
+    let stored =
+        world.driver.side_data().text(Collection::Settlements, name).await.unwrap().unwrap();
     assert!(!stored.contains("0,paid"), "{stored}");
     let (key, seen) = (identity("order-0").to_hex(), world.seen("order-0").await);
     let step = json!({ "identity": key, "seen": seen, "paid": { "status": 200 } });
     let line = json!({ "text": "", "verdict": "to_resolve", "detail": "", "step": step });
     let forged = format!("open {}", json!({ "separator": ",", "lines": [line] }));
-    world.driver.delete(Collection::Settlements, name).await.unwrap();
+    world.driver.side_data().delete(Collection::Settlements, name).await.unwrap();
     let kept = Kept::Until(world.clock.now().plus(3_600 * SECOND_US));
-    world.driver.add(Collection::Settlements, name, forged, kept).await.unwrap();
+    world.driver.side_data().add(Collection::Settlements, name, forged, kept).await.unwrap();
     assert_eq!(finish(&world).await["summary"], "1 failed.");
 
     let unsigned = create(
@@ -161,7 +162,10 @@ async fn deleting_a_stopped_settlement_leaves_nothing_in_the_store_and_its_other
     for part in ["", "0", "1", "2"] {
         let name =
             Name(Sha256::digest(format!("{}/{part}", &path["/settlements/".len()..])).into());
-        assert_eq!(world.driver.text(Collection::Settlements, name).await.unwrap(), None);
+        assert_eq!(
+            world.driver.side_data().text(Collection::Settlements, name).await.unwrap(),
+            None
+        );
     }
     assert_eq!(state(&world, "order-200").await, "held");
     world.post(&delete, &Value::Null).await.check(404, "not-found");

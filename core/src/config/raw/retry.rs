@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::bounds::*;
 #[cfg(feature = "schema")]
 use crate::budget::{MIN_PER_S_MAX, WINDOW_MAX_S};
-use crate::retry_after;
+use crate::http::retry_after;
 
 /// How often and when a request can run again.
 #[derive(Debug, Serialize, Deserialize)]

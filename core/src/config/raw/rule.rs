@@ -12,10 +12,10 @@ use crate::config::{
 #[cfg(feature = "schema")]
 use crate::config::{NO_RULE, schema::*};
 use crate::fingerprint::{BodyMode, Format, HostMode};
+use crate::http::problem::ErrorFormat;
 #[cfg(feature = "schema")]
 use crate::key::KEY_LENGTH_MAX_BYTES;
 use crate::key::KeySyntax;
-use crate::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
 
 /// How matching requests are guarded.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::fingerprint::BodyMode;
-use crate::problem::{ErrorFormat, Kind};
+use crate::http::problem::{ErrorFormat, Kind};
 
 fn rule(fields: &Value) -> Result<Rule, String> {
     let mut config = example();

@@ -12,12 +12,12 @@ use crate::bounds::{
     MISMATCH_STATUSES, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S,
     STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
 };
-use crate::classify::Statuses;
 use crate::config::{
     ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
     OnStoreLoss, Previous, Profile, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
+use crate::http::classify::Statuses;
 use crate::record::Terms;
 use crate::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use key::{key, label};

@@ -8,7 +8,7 @@ use crate::doubt::{
     Case, Decision, Doubt, Evidence, Gap, NamedBy, OtherKey, OtherKeys, SERVICE_WORKS_US,
     TimeRange, doubts,
 };
-use crate::identity::Identity;
+use crate::key::identity::Identity;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use crate::operation::{Fail, FailKind, FilterEvent, Timing};
 use crate::time::StoreTime;

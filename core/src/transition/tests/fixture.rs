@@ -1,12 +1,12 @@
 //! A store with one record, and short helpers for its operations.
 
 use crate::budget::Budget;
-use crate::counter::Counts;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen,
     Ticket, Timing, Verdict,
 };
+use crate::record::counter::Counts;
 use crate::record::{ExecutionId, Fence, OnAmbiguous, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 use crate::transition::{self, Env, REST_US, Step};

@@ -2,11 +2,11 @@
 
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
-use crate::identity::Identity;
-use crate::mark::{Mark, MarkKind};
+use crate::key::identity::Identity;
 use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
+use crate::record::mark::{Mark, MarkKind};
 use crate::record::{HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
 use crate::time::StoreTime;
 use crate::transition::apply_marked;

@@ -4,10 +4,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::fixture::*;
-use crate::counter::Counts;
 use crate::operation::{
     Event, Fail, FailKind, FilterEvent, OperatorEvent, Reply, Seen, Ticket, Verdict,
 };
+use crate::record::counter::Counts;
 use crate::record::{Fence, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 use crate::transition::{self, verdict};

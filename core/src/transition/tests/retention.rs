@@ -4,8 +4,8 @@ use super::fixture::*;
 use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
 };
+use crate::record::retention::Waiting;
 use crate::record::{OnAmbiguous, State};
-use crate::retention::Waiting;
 use crate::time::StoreTime;
 
 #[test]

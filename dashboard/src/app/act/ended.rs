@@ -1,7 +1,7 @@
 //! The result for each key.
 
 use latchkey_api::Named as _;
-use latchkey_api::operations::Operated;
+use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;
 
 use super::super::location::href;

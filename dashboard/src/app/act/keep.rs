@@ -1,7 +1,7 @@
 //! For how long to keep stuck keys.
 
 use latchkey_api::keys::KeySummary;
-use latchkey_api::retention::KEEP_DAYS_MAX;
+use latchkey_api::keys::retention::KEEP_DAYS_MAX;
 use leptos::prelude::*;
 
 use super::super::parts;

@@ -1,6 +1,6 @@
 //! The doubts against a decision about one key. You override each with a tick.
 
-use latchkey_api::doubts::Doubt;
+use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;
 
 use super::super::doubts::other_key_link;

@@ -1,7 +1,7 @@
 //! What an action will do to the keys.
 
 use latchkey_api::Named as _;
-use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
 

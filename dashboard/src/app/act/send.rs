@@ -1,13 +1,13 @@
 //! Sends what you entered: one key with the doubts that you override, or many keys a part at a time.
 
-use latchkey_api::actions::KeyAction;
-use latchkey_api::doubts::{Doubt, DoubtKind};
 use latchkey_api::keys::KeyDetail;
-use latchkey_api::operations::{
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, Selected,
     SuppliedResponse,
 };
-use latchkey_api::retention::BulkKeep;
+use latchkey_api::keys::retention::BulkKeep;
 use leptos::ev;
 use leptos::prelude::*;
 

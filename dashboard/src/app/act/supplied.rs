@@ -1,8 +1,8 @@
 //! The result that an operator records.
 
-use latchkey_api::actions::KeyAction;
 use latchkey_api::keys::HeaderLine;
-use latchkey_api::operations::SuppliedResponse;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::operations::SuppliedResponse;
 use leptos::prelude::*;
 
 /// What is in the fields.

@@ -1,6 +1,6 @@
 //! The selected keys, and what you can do to them.
 
-use latchkey_api::actions::KeyAction;
+use latchkey_api::keys::actions::KeyAction;
 use leptos::prelude::*;
 
 use super::super::parts::live;

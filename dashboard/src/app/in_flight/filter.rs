@@ -2,7 +2,7 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::Cause;
-use latchkey_api::list::{Group, Groups, KeyQuery};
+use latchkey_api::keys::list::{Group, Groups, KeyQuery};
 use leptos::prelude::*;
 
 use super::super::fields;

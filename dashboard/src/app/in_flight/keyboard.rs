@@ -1,6 +1,6 @@
 //! Keyboard shortcuts of this page. None of them changes a key without a dialog.
 
-use latchkey_api::actions::KeyAction;
+use latchkey_api::keys::actions::KeyAction;
 use leptos::prelude::*;
 
 use super::super::{dom, help};

@@ -1,8 +1,8 @@
 //! One row.
 
 use latchkey_api::Named as _;
+use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
-use latchkey_api::list::KeyQuery;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
 use web_sys::{HtmlInputElement, MouseEvent};
@@ -12,9 +12,8 @@ use super::super::parts;
 use super::super::parts::live;
 use super::Page;
 use super::rows::Row;
-use crate::logic::filters;
 use crate::logic::route::Route;
-use crate::logic::words;
+use crate::logic::{filters, words};
 
 /// The id of a row's link. The link of the current row has the focus.
 pub(super) fn link_id(identity: &str) -> String {

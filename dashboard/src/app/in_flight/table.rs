@@ -1,6 +1,6 @@
 //! The table of keys, and its pages.
 
-use latchkey_api::list::SortBy;
+use latchkey_api::keys::list::SortBy;
 use leptos::prelude::*;
 
 use super::super::parts::{self, live};

@@ -1,8 +1,8 @@
 //! What happened, how to check it, and what you can do.
 
 use latchkey_api::access::LinkTemplate;
-use latchkey_api::actions::{Effect, KeyAction, STILL_LISTENING};
-use latchkey_api::doubts::DoubtKind;
+use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
 use leptos::prelude::*;
 

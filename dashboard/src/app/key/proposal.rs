@@ -1,7 +1,7 @@
 //! A change that waits for a second operator.
 
 use latchkey_api::keys::KeyDetail;
-use latchkey_api::operations::Proposal;
+use latchkey_api::keys::operations::Proposal;
 use leptos::prelude::*;
 
 use super::super::confirm::{Question, RequestBody};

@@ -1,6 +1,6 @@
 //! A card for each outage.
 
-use latchkey_api::list::KeyQuery;
+use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::outages::{Outage, WaitingClient};
 use leptos::prelude::*;
 

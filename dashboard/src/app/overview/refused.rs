@@ -1,6 +1,6 @@
 //! Events that did not reach the service.
 
-use latchkey_api::refusals::RefusedEvent;
+use latchkey_api::refused_events::RefusedEvent;
 use leptos::prelude::*;
 
 use super::super::{App, page, parts};

@@ -1,6 +1,6 @@
 //! Step 2: what the file's columns and values mean. Each change asks for a new preview.
 
-use latchkey_api::settle::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
+use latchkey_api::settlements::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
 use leptos::prelude::*;
 
 use super::super::icons::{self, icon};

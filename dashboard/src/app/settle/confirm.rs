@@ -1,6 +1,6 @@
 //! Step 3: you check the table, and confirm it.
 
-use latchkey_api::settle::{RowAction, SettlementPreview};
+use latchkey_api::settlements::{RowAction, SettlementPreview};
 use leptos::prelude::*;
 
 use super::super::fields;

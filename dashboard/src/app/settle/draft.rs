@@ -1,6 +1,6 @@
 //! The file that you are about to settle, and the requests about it.
 
-use latchkey_api::settle::{
+use latchkey_api::settlements::{
     FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,
     StartSettlement,
 };

@@ -1,7 +1,7 @@
 //! The settlements on the server, with their progress.
 
 use latchkey_api::PREFIX;
-use latchkey_api::settle::{Settlement, SettlementList, SettlementState};
+use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};
 use leptos::prelude::*;
 
 use super::super::confirm::{Confirming, Question, RequestBody};

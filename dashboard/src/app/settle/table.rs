@@ -1,6 +1,6 @@
 //! What a file will change: each line next to its key.
 
-use latchkey_api::settle::{ActionCount, RowAction, SettlementPreview, SettlementRow};
+use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};
 use leptos::prelude::*;
 
 use super::super::location::href;

@@ -1,6 +1,6 @@
 //! The fields that say how recent the file is. An old "failed" must not release a later attempt.
 
-use latchkey_api::settle::MissingChoice;
+use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;
 
 use super::super::parts::live;

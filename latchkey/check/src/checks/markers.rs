@@ -1,6 +1,6 @@
 //! Whether internal listeners mark who sent a response.
 
-use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;

@@ -1,7 +1,7 @@
 //! The order of filters, and what a detached execution skips.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
-use latchkey_core::headers::SENT_ONCE;
+use latchkey_core::request::headers::SENT_ONCE;
 use serde_json::Value;
 
 use super::{Case, Findings, Lint, executing};

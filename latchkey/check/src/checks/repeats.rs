@@ -1,7 +1,7 @@
 //! Whether Envoy could execute a request more than once under one claim.
 
 use latchkey_core::config::{Execute, ExecuteTo};
-use latchkey_core::headers::SENT_ONCE;
+use latchkey_core::request::headers::SENT_ONCE;
 
 use super::{Case, Findings, Lint, Place, executing};
 use crate::node::Node;

@@ -2,7 +2,7 @@
 
 use latchkey_core::config::{Config, MissingClient, Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::BodyMode;
-use latchkey_core::problem::ErrorFormat;
+use latchkey_core::http::problem::ErrorFormat;
 use serde_json::Value;
 
 use crate::finding::{Findings, Place};

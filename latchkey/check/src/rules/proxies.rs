@@ -1,8 +1,8 @@
 //! Whether a header that the gateway adds lets a proxy behind it repeat a request.
 
 use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
-use latchkey_core::headers::REPEATED_BY_GO;
 use latchkey_core::record::OnAmbiguous;
+use latchkey_core::request::headers::REPEATED_BY_GO;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;

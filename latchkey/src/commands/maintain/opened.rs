@@ -5,11 +5,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_core::stamp::Stamp;
+use latchkey_core::data_loss::Stamp;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::connect;
-use latchkey_state::sqlite::SqliteStore;
+use latchkey_state::stores::sqlite::SqliteStore;
 use latchkey_state::transfer::{Pages, raise_counts, whole_stamp};
 use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
 

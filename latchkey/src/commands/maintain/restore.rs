@@ -5,10 +5,10 @@ use std::path::Path;
 
 use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
-use latchkey_api::operations::OperationOutcome;
-use latchkey_api::store::StoreLoss;
+use latchkey_api::data_loss::StoreLoss;
+use latchkey_api::keys::operations::OperationOutcome;
+use latchkey_core::data_loss::{Cause, Loss, Stamp, ran_twice, replaces};
 use latchkey_core::record::Record;
-use latchkey_core::stamp::{Cause, Loss, Stamp, ran_twice, replaces};
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{Filling, put, whole_stamp};

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use latchkey_api::settle::{
+use latchkey_api::settlements::{
     EXPORTED_NOW, MatchBy, MissingChoice, SettleChoices, SettlementPreview,
 };
 

@@ -1,6 +1,6 @@
 //! Executions that Envoy's router makes, and requests that pass without the state.
 
-use latchkey_core::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::operation::FailKind;
 use serde_json::json;
 

@@ -1,8 +1,8 @@
 //! What is held is counted, bounded, and given back.
 
+use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
-use latchkey_core::retry_after::RetryAfter;
 
 use super::fixture::{Fixture, LEASE, PATIENCE, SECOND_CALL, answered};
 use super::replies::*;

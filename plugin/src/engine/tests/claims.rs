@@ -1,7 +1,7 @@
 //! Nothing is sent before its claim is granted, and no claim is left behind.
 
+use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{Event, FailKind};
-use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::time::StoreTime;
 
 use super::fixture::{AHEAD, Fixture, LEASE, MS, PATIENCE, TIMEOUT, answered};

@@ -1,9 +1,9 @@
 //! What each answer of the upstream means for the record and for the client.
 
+use latchkey_core::http::problem::should_retry;
+use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{Claimed, FailKind, FilterEvent, Reply};
-use latchkey_core::problem::should_retry;
 use latchkey_core::record::{Fence, OnAmbiguous, Outcome};
-use latchkey_core::retry_after::RetryAfter;
 use latchkey_core::wire::encode_reply;
 
 use super::fixture::{Fixture, LEASE, answered};

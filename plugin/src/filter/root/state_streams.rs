@@ -4,7 +4,7 @@
 //! every second, and end after any failure. They open and end in ticks, because Envoy goes on using a stream
 //! after its message's callback has returned (`Grpc::AsyncStreamImpl::onData`).
 
-use latchkey_core::classify::SERVICE_TIME_HEADER;
+use latchkey_core::http::classify::SERVICE_TIME_HEADER;
 use latchkey_core::wire::stream::{GO_AWAY, PING};
 
 use super::Pending;

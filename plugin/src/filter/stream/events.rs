@@ -1,8 +1,8 @@
 //! Reports events that the gateway refuses for good. Their senders would lose them in silence.
 
 use latchkey_core::config::Rule;
-use latchkey_core::key;
-use latchkey_core::problem::Kind;
+use latchkey_core::http::problem::Kind;
+use latchkey_core::request::find_key;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{HostAttributes, Stream};
@@ -23,7 +23,7 @@ impl Stream {
     /// The headers of an event are here.
     pub(super) fn expect_event(&mut self, index: usize, rule: &Rule) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
-        let id = key::Request { headers: &headers.0, body: &[] }.shown_id(&rule.key);
+        let id = find_key::Request { headers: &headers.0, body: &[] }.shown_id(&rule.key);
         let report = seen(rule, headers, &HostAttributes(self.host.as_ref()));
         self.event = Some(Box::new(Event { rule: index, report }));
         self.name_event(id.as_deref());
@@ -35,7 +35,7 @@ impl Stream {
             let headers = self.host.map(Map::RequestHeaders);
             let size = size.min(rule.request_body_max_bytes as usize);
             let body = self.host.buffer(Buffer::RequestBody, size);
-            let id = key::Request { headers: &headers, body: &body }.shown_id(&rule.key);
+            let id = find_key::Request { headers: &headers, body: &body }.shown_id(&rule.key);
             self.name_event(id.as_deref());
         }
     }

@@ -3,10 +3,10 @@
 //! The filter copies the body while it passes, and reports the request after its response. It holds
 //! nothing up. If there is no room, or the server is away, a report is dropped and counted.
 
-use latchkey_core::classify::{ATTEMPTS_HEADER, Advice, DETAILS_HEADER, UpstreamResponse};
 use latchkey_core::config::Rule;
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, Advice, DETAILS_HEADER, UpstreamResponse};
+use latchkey_core::http::problem::Problem;
 use latchkey_core::observe::note_outcome;
-use latchkey_core::problem::Problem;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{HostAttributes, Stream, StreamState};

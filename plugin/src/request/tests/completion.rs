@@ -256,7 +256,7 @@ fn a_key_in_the_body_is_read_when_the_body_is_here() {
 
 #[test]
 fn keys_of_the_first_release_are_recognised_with_large_bodies_and_json() {
-    use latchkey_core::identity::Identity;
+    use latchkey_core::key::identity::Identity;
     use latchkey_core::operation::{Event, FilterEvent, Reply, Verdict};
     use latchkey_core::transition::{Env, apply};
     let large = format!("\"{}\"", "a".repeat(20_000));

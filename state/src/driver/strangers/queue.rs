@@ -3,7 +3,7 @@
 //! An entry holds a batch of items. Its name is the queue's id, the time and a random number, so a
 //! list returns one queue's entries in the order in which they were written.
 
-use latchkey_core::identity::framed_digest;
+use latchkey_core::key::identity::framed_digest;
 use latchkey_core::record::Subject;
 use latchkey_core::strangers::Leftover;
 use latchkey_core::time::StoreTime;
@@ -15,7 +15,7 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version,
 /// The first byte of an entry. A server leaves entries with another one alone.
 const FORMAT: u8 = 1;
 
-/// The most items in an entry, which then stays below [`latchkey_core::link::LARGE_BYTES`].
+/// The most items in an entry, which then stays below [`latchkey_core::network::LARGE_BYTES`].
 const BATCH_ITEMS_MAX: usize = 200;
 
 /// The most entries in one request to the store. Claims wait while it reads them.
@@ -137,7 +137,7 @@ impl Driver {
             let count = batch.items.len().min(BATCH_ITEMS_MAX);
             let part = Batch { items_max: batch.items_max, items: batch.items[..count].to_vec() };
             let write = self.queue_write(id.entry(written_at, number), None, &part);
-            if self.ask(Collection::Strangers, write).await?.1 == Swapped::Void {
+            if self.side_data().ask(Collection::Strangers, write).await?.1 == Swapped::Void {
                 return Err(too_late());
             }
             batch.items.drain(..count);

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
-use latchkey_core::counter::Counts;
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
 use latchkey_core::operation::Seen;
+use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{Fence, Record, State};
 use latchkey_core::strangers::REFUSED_KEPT_US;
 use latchkey_core::time::StoreTime;

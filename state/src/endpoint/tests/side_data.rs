@@ -1,7 +1,7 @@
 //! What a server gathers besides keys.
 
 use super::*;
-use crate::dropped::Dropped;
+use crate::tables::dropped::Dropped;
 use crate::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use latchkey_core::counter::Counts;
+use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 use latchkey_state::{Collection, Kept, Store, StoreError, Swapped, Value, Version, Write};
 use tokio_postgres::{Client, NoTls};

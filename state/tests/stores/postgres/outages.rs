@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use latchkey_harness::postgres::PostgresServer;
-use latchkey_state::postgres::PostgresStore;
+use latchkey_state::stores::postgres::PostgresStore;
 use latchkey_state::{Collection, Kept, Name, Store as _, StoreError, Swapped, Value, Write};
 use tokio::task::JoinSet;
 

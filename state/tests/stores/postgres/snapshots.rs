@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_state::{Collection, Driver, Kept, Store as _, StoreClock, Swapped, Write};
 
 use crate::support::postgres::{SHARED, connect, eventually, new_schema};
@@ -37,8 +37,8 @@ async fn pings_and_reads_write_no_row_and_the_stamp_writes_one() {
     driver.ping().await.unwrap();
     driver.apply(Vec::new()).await.unwrap();
     assert_eq!(driver.get(Identity([7; 32])).await, Ok(None));
-    assert_eq!(driver.text(Collection::Tokens, name(1)).await, Ok(None));
-    assert_eq!(driver.delete(Collection::Tokens, name(1)).await, Ok(false));
+    assert_eq!(driver.side_data().text(Collection::Tokens, name(1)).await, Ok(None));
+    assert_eq!(driver.side_data().delete(Collection::Tokens, name(1)).await, Ok(false));
     assert_eq!(SHARED.run(&count).await, ["0"]);
 
     driver.watch().await.unwrap();

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::wait::until_some;
-use latchkey_state::postgres::PostgresStore;
+use latchkey_state::stores::postgres::PostgresStore;
 use latchkey_state::{Store, StoreError};
 
 use super::Fixture;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use latchkey_harness::redis::{Cluster, RedisServer};
-use latchkey_state::redis::RedisStore;
+use latchkey_state::stores::redis::RedisStore;
 use latchkey_state::{Store, StoreError};
 use tokio::sync::{Mutex, MutexGuard};
 

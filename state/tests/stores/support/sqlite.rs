@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use latchkey_state::sqlite::SqliteStore;
+use latchkey_state::stores::sqlite::SqliteStore;
 use latchkey_state::{Store, StoreError, StoreUrl};
 
 use super::Fixture;

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Waker};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message as _, decode_operation, encode_reply, state_v1 as wire};
 use latchkey_state::budgets::Budgets;
-use latchkey_state::memory::MemoryStore;
+use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 
 use super::host::Call;

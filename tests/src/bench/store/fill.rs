@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
-use latchkey_core::identity::Identity;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };

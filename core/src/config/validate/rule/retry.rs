@@ -4,7 +4,7 @@ use super::{At, Checked, error, range};
 use crate::bounds::{RATIO_MAX, RETRY_AFTER_MAX_S};
 use crate::budget::{Budget, Limits, MIN_PER_S_MAX, WINDOW_MAX_S};
 use crate::config::{RetryRule, raw};
-use crate::retry_after::Backoff;
+use crate::http::retry_after::Backoff;
 
 pub(super) fn retry(path: At<'_>, raw: &raw::Retry) -> Checked<RetryRule> {
     let retry_after_max_s = raw.retry_after_max_s;

@@ -4,10 +4,10 @@
 
 use std::collections::HashSet;
 
-use crate::identity::Identity;
-use crate::mark::{MarkKind, Stored};
+use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::Subject;
+use crate::record::mark::{MarkKind, Stored};
 use crate::time::StoreTime;
 use crate::transition::names::{Home, locate, reserve};
 use crate::transition::tests::fixture::{HOLD, START, TTL, claim};

@@ -3,7 +3,7 @@
 use super::Config;
 use super::events::{OPERATOR, candidate, execution_id, outcome, outcome_by, subject};
 use super::time::{PackedFence, RETENTION, from_now, ticks_until};
-use crate::listening::Listening;
+use crate::record::listening::Listening;
 use crate::record::{CompletedBy, History, Hop, Past, Record, State, Trail};
 use crate::time::StoreTime;
 

@@ -1,0 +1,155 @@
+//! Sessions: a browser signs in with a token, or by the link that the server printed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::{Extension, State};
+use axum::http::header::{LOCATION, SET_COOKIE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{AppendHeaders, IntoResponse as _, Response};
+use latchkey_api::access::{Me, SignIn};
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::problem::Code;
+use serde::Deserialize;
+use tracing::info;
+
+use crate::auth::author::LOCAL_USER;
+use crate::auth::extract::{QueryParams, SignInFrom, Viewer};
+use crate::auth::sessions::LIFE;
+use crate::auth::{Actor, Proof};
+use crate::http::cookie::SESSION;
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::http::visitor::Visitor;
+use crate::{Admin, audit};
+
+/// The longest request to sign in, in bytes. Anyone can send it.
+const SIGN_IN_BYTES_MAX: u32 = 4 << 10;
+
+/// Signs `actor` in for up to `life`. Returns the cookie. `how` is for the audit log.
+pub(crate) async fn begin(
+    admin: &Admin,
+    visitor: &Visitor,
+    actor: &Actor,
+    (proof, life): (Proof, Duration),
+    how: &str,
+) -> ApiResult<String> {
+    if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
+        let why = "You have signed in too often. Wait a minute. Scripts can send the token with each request.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    }
+    log(admin, actor, Action::SignIn, how).await?;
+    let signer = admin.settings.secrets.signer().await;
+    let session =
+        admin.access.sessions.begin(&admin.driver, &signer, (proof, life), &actor.address).await?;
+    info!(address = actor.address, actor = actor.name, "signed in {how}");
+    Ok(SESSION.set(admin, visitor, &session, life))
+}
+
+/// Sends the browser to another page.
+pub(crate) fn redirect<const COOKIES: usize>(to: &str, cookies: [String; COOKIES]) -> Response {
+    let cookies = AppendHeaders(cookies.map(|cookie| (SET_COOKIE, cookie)));
+    (StatusCode::SEE_OTHER, [(LOCATION, to)], cookies).into_response()
+}
+
+async fn log(admin: &Admin, actor: &Actor, action: Action, reason: &str) -> ApiResult<()> {
+    let entry = audit::entry(&admin.driver, actor, action);
+    let entry = AuditEntry { phase: Phase::Outcome, reason: reason.to_owned(), ..entry };
+    Ok(admin.log.append(&[entry]).await.map(drop)?)
+}
+
+/// Sign in with a token
+///
+/// For browsers. The response sets a session cookie.
+#[utoipa::path(
+    post, path = "/session", tag = "access", request_body = SignIn,
+    responses((status = 200, body = Me), Refusal),
+    security(()),
+)]
+pub(crate) async fn sign_in(
+    State(admin): State<Arc<Admin>>,
+    SignInFrom(visitor): SignInFrom,
+    Body(SignIn { token }, _room): Body<SignIn, SIGN_IN_BYTES_MAX>,
+) -> ApiResult<Response> {
+    let Some(token) = admin.access.by_token(&admin.driver, token.trim().as_bytes()).await? else {
+        admin.rates.sign_ins.count(visitor.address);
+        let why = "Invalid or revoked token. Create one with `latchkey token create`.";
+        return Err(Refusal::new(Code::Unauthenticated, why));
+    };
+    let proof = Proof::Token(token.info.id.clone());
+    let actor = Actor::from(token).at(&visitor);
+    let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with a token").await?;
+    Ok((AppendHeaders([(SET_COOKIE, cookie)]), Json(me_of(&admin, actor))).into_response())
+}
+
+/// Sign out
+#[utoipa::path(
+    delete, path = "/session", tag = "access",
+    responses((status = 204), Refusal),
+    security(()),
+)]
+pub(crate) async fn sign_out(
+    State(admin): State<Arc<Admin>>,
+    Extension(visitor): Extension<Visitor>,
+    actor: Option<Extension<Actor>>,
+    headers: HeaderMap,
+) -> ApiResult<Response> {
+    if let Some((session, Extension(actor))) = SESSION.read(&admin, &visitor, &headers).zip(actor) {
+        admin.access.sessions.end(&admin.driver, &session).await?;
+        log(&admin, &actor, Action::SignOut, "").await?;
+        info!(address = actor.address, actor = actor.name, "signed out");
+    }
+    let cookie = SESSION.set(&admin, &visitor, "", Duration::ZERO);
+    Ok((StatusCode::NO_CONTENT, AppendHeaders([(SET_COOKIE, cookie)])).into_response())
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Once {
+    once: String,
+}
+
+/// The link that the server printed: good once.
+pub(crate) async fn login(
+    State(admin): State<Arc<Admin>>,
+    SignInFrom(visitor): SignInFrom,
+    headers: HeaderMap,
+    QueryParams(Once { once }): QueryParams<Once>,
+) -> ApiResult<Response> {
+    // Another page could otherwise use up the sign-ins of your address.
+    if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+        return Err(Refusal::new(Code::CrossOrigin, "Paste the link into the address bar."));
+    }
+    let base = &admin.settings.base_path;
+    if !admin.access.take_once(&admin.driver, &once).await? {
+        admin.rates.sign_ins.count(visitor.address);
+        // The page says why, unless you are signed in already.
+        return Ok(redirect(&format!("{base}/?link=used"), []));
+    }
+    let actor = Actor::without_token(LOCAL_USER, "").at(&visitor);
+    let proof = admin.access.by_link();
+    let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with the one-time link").await?;
+    Ok(redirect(&format!("{base}/"), [cookie]))
+}
+
+/// Get the current user and role
+#[utoipa::path(
+    get, path = "/me", tag = "access",
+    responses((status = 200, body = Me), Refusal),
+)]
+pub(crate) async fn me(State(admin): State<Arc<Admin>>, Viewer(actor): Viewer) -> Json<Me> {
+    Json(me_of(&admin, actor))
+}
+
+fn me_of(admin: &Admin, actor: Actor) -> Me {
+    Me {
+        role: actor.role(),
+        may_see_bodies: actor.may_see_bodies(),
+        namespaces: actor.sees().list(),
+        actor: actor.name,
+        read_only: admin.settings.read_only,
+        environment: admin.settings.environment.clone(),
+        links: admin.settings.links.clone(),
+        version: crate::VERSION.to_owned(),
+    }
+}

@@ -1,0 +1,183 @@
+//! Single sign-on (OIDC): the authorization code flow with PKCE.
+//!
+//! The browser keeps what a sign-in needs until it returns. So strangers cannot fill the memory, and the
+//! browser can return to any server of the fleet.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::{Extension, State};
+use axum::http::HeaderMap;
+use axum::response::Response;
+use latchkey_api::Named as _;
+use latchkey_api::problem::Code;
+use latchkey_core::hex;
+use serde::{Deserialize, Serialize};
+
+use super::session::{begin, redirect};
+use crate::Admin;
+use crate::auth::extract::{QueryParams, SignInFrom};
+use crate::auth::sessions::LIFE;
+use crate::auth::{Actor, Proof};
+use crate::http::cookie::SSO;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::http::visitor::Visitor;
+use crate::settings::Rights;
+
+mod provider;
+
+pub(crate) use provider::Provider;
+use provider::{Started, User};
+
+/// How long a sign-in may take at the provider.
+const SIGN_IN_LIFE: Duration = Duration::from_secs(600);
+
+/// The longest address of a page to return to. A cookie has up to 4 KiB.
+const PAGE_BYTES_MAX: usize = 1024;
+
+/// The path of the redirect URI, after the base path.
+pub(crate) const CALLBACK: &str = "/sso/callback";
+
+/// What the browser keeps in a cookie until it returns.
+#[derive(Serialize, Deserialize)]
+struct SignIn {
+    started: Started,
+    page: String,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Page {
+    /// The page to return to, without the base path.
+    #[serde(default)]
+    page: String,
+}
+
+/// What the provider adds to the redirect URI.
+#[derive(Deserialize)]
+pub(crate) struct Returned {
+    #[serde(default)]
+    state: String,
+    code: Option<String>,
+    error: Option<String>,
+}
+
+fn provider(admin: &Admin) -> ApiResult<&Provider> {
+    admin.sso.as_ref().ok_or_else(|| Refusal::not_found("page"))
+}
+
+/// The redirect URI, as the browser knows this server.
+fn callback(admin: &Admin, visitor: &Visitor) -> String {
+    let scheme = if visitor.is_secure { "https" } else { "http" };
+    format!("{scheme}://{}{}{CALLBACK}", visitor.host, admin.settings.base_path)
+}
+
+/// Sends the browser to the provider.
+pub(crate) async fn start(
+    State(admin): State<Arc<Admin>>,
+    Extension(visitor): Extension<Visitor>,
+    QueryParams(Page { page }): QueryParams<Page>,
+) -> ApiResult<Response> {
+    let provider = provider(&admin)?;
+    let (url, started) = match provider.start(callback(&admin, &visitor)).await {
+        Ok(started) => started,
+        Err(why) => return Ok(failed(&admin, &visitor, &Refusal::new(Code::Internal, why))),
+    };
+    let page = if is_page(&page) { page } else { "/".to_owned() };
+    // Texts serialise.
+    let sign_in = serde_json::to_vec(&SignIn { started, page }).unwrap_or_default();
+    let cookie = SSO.set(&admin, &visitor, &hex::encode(&sign_in), SIGN_IN_LIFE);
+    Ok(redirect(&url, [cookie]))
+}
+
+/// Whether a path is on this server. Two slashes would lead to another host.
+fn is_page(path: &str) -> bool {
+    path.starts_with('/')
+        && !path.starts_with("//")
+        && !path.contains('\\')
+        && path.len() <= PAGE_BYTES_MAX
+        && path.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+/// The provider has sent the browser back.
+pub(crate) async fn finish(
+    State(admin): State<Arc<Admin>>,
+    SignInFrom(visitor): SignInFrom,
+    headers: HeaderMap,
+    QueryParams(returned): QueryParams<Returned>,
+) -> ApiResult<Response> {
+    let provider = provider(&admin)?;
+    match sign_in(&admin, provider, &visitor, &headers, returned).await {
+        Ok((page, session)) => {
+            let used = SSO.set(&admin, &visitor, "", Duration::ZERO);
+            Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session]))
+        }
+        Err(refusal) => {
+            // Another page can send a browser here, too.
+            if SSO.read(&admin, &visitor, &headers).is_some() {
+                admin.rates.sign_ins.count(visitor.address);
+            }
+            Ok(failed(&admin, &visitor, &refusal))
+        }
+    }
+}
+
+/// Sends the browser to the sign-in page, which says what to do. The log has the reason.
+fn failed(admin: &Admin, visitor: &Visitor, refusal: &Refusal) -> Response {
+    admin.access_log.rejected("sign-in with SSO failed", refusal, visitor, None);
+    let to = format!("{}/?sso={}", admin.settings.base_path, refusal.code.name());
+    redirect(&to, [SSO.set(admin, visitor, "", Duration::ZERO)])
+}
+
+/// Returns the page to return to, and the session's cookie.
+async fn sign_in(
+    admin: &Admin,
+    provider: &Provider,
+    visitor: &Visitor,
+    headers: &HeaderMap,
+    returned: Returned,
+) -> ApiResult<(String, String)> {
+    let refused = |why: String| Refusal::new(Code::Unauthenticated, why);
+    let begun = SSO.read(admin, visitor, headers).and_then(|text| hex::decode(&text));
+    let begun = begun.and_then(|text| serde_json::from_slice::<SignIn>(&text).ok());
+    let Some(SignIn { started, page }) = begun.filter(|it| it.started.state == returned.state)
+    else {
+        let why = "The sign-in began in another browser, or more than 10 minutes ago.";
+        return Err(refused(why.to_owned()));
+    };
+    let Some(code) = returned.code else {
+        let error: String = returned.error.unwrap_or_default().chars().take(100).collect();
+        return Err(refused(format!("The provider returned the error {error}.")));
+    };
+    let user = provider.finish(callback(admin, visitor), started, code).await;
+    let User { id, name, mut groups, life } = user.map_err(refused)?;
+    let rights = admin.access.rights(&groups);
+    if rights.is_empty() {
+        let why = format!("{name} is in no group of admin_oidc_groups.");
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    let name = crate::auth::names::of_sso_user(&name, &id);
+    let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);
+    // A user can be in hundreds of other groups.
+    groups.retain(|group| !admin.access.rights(std::slice::from_ref(group)).is_empty());
+    let is_everywhere = rights.iter().all(|it| it.namespaces.is_empty());
+    let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
+    let proof = Proof::Sso { name, rights, groups };
+    let how = "with SSO";
+    let session = begin(admin, visitor, &actor, (proof, life.min(LIFE)), how).await?;
+    Ok((page, session))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn browsers_return_to_this_server_only() {
+        assert!(is_page("/") && is_page("/in-flight?state=held"));
+        for other in
+            ["", "x", "//evil.example", "/\\evil.example", "https://evil.example", "/\r\na"]
+        {
+            assert!(!is_page(other), "{other}");
+        }
+    }
+}

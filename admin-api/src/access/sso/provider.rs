@@ -1,0 +1,253 @@
+//! The provider of single sign-on.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use latchkey_state::stores::tls::system_authorities;
+use openidconnect::core::{
+    CoreAuthDisplay, CoreAuthPrompt, CoreAuthenticationFlow, CoreErrorResponseType,
+    CoreGenderClaim, CoreJsonWebKey, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm,
+    CoreProviderMetadata, CoreRevocableToken, CoreRevocationErrorResponse,
+    CoreTokenIntrospectionResponse, CoreTokenType,
+};
+use openidconnect::{
+    AdditionalClaims, AuthorizationCode, Client, ClientId, ClientSecret, CsrfToken,
+    EmptyExtraTokenFields, EndpointMaybeSet, EndpointNotSet, EndpointSet, HttpRequest,
+    HttpResponse, IdTokenClaims, IdTokenFields, Nonce, PkceCodeChallenge, PkceCodeVerifier,
+    RedirectUrl, Scope, StandardErrorResponse, StandardTokenResponse, TokenResponse as _,
+};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use ureq::Agent;
+
+use crate::http::tls::trusting;
+use crate::settings::SsoSettings;
+
+/// How long a request to the provider may take.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the provider's addresses and keys are kept. Strangers can ask for them.
+const FRESH: Duration = Duration::from_secs(60);
+
+/// The same if the provider did not answer.
+const TRY_AGAIN: Duration = Duration::from_secs(5);
+
+/// The longest response of a provider, in bytes.
+const BYTES_MAX: u64 = 1 << 20;
+
+/// The longest name of a user, in characters.
+const NAME_MAX: usize = 100;
+
+/// Optional information to ask for, if the provider has it.
+const SCOPES: [&str; 3] = ["profile", "email", "groups"];
+
+/// The groups in an ID token.
+#[derive(Debug, Serialize, Deserialize)]
+struct Groups {
+    #[serde(default)]
+    groups: Names,
+}
+
+/// Some providers write a single group without a list.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Names {
+    Many(Vec<String>),
+    One(String),
+}
+
+impl AdditionalClaims for Groups {}
+
+impl Default for Names {
+    fn default() -> Self {
+        Self::Many(Vec::new())
+    }
+}
+
+type Fields = IdTokenFields<
+    Groups,
+    EmptyExtraTokenFields,
+    CoreGenderClaim,
+    CoreJweContentEncryptionAlgorithm,
+    CoreJwsSigningAlgorithm,
+>;
+
+type OidcClient = Client<
+    Groups,
+    CoreAuthDisplay,
+    CoreGenderClaim,
+    CoreJweContentEncryptionAlgorithm,
+    CoreJsonWebKey,
+    CoreAuthPrompt,
+    StandardErrorResponse<CoreErrorResponseType>,
+    StandardTokenResponse<Fields, CoreTokenType>,
+    CoreTokenIntrospectionResponse,
+    CoreRevocableToken,
+    CoreRevocationErrorResponse,
+    EndpointSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointNotSet,
+    EndpointMaybeSet,
+    EndpointMaybeSet,
+>;
+
+/// What proves that the browser that returns is the one that was sent away.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Started {
+    pub(super) state: String,
+    nonce: Nonce,
+    verifier: PkceCodeVerifier,
+}
+
+/// A user, as the provider describes them.
+pub(super) struct User {
+    /// The id, which never changes.
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) groups: Vec<String>,
+    /// How long the provider's statement is valid.
+    pub(super) life: Duration,
+}
+
+/// The provider's metadata or why there is none, and when it was read.
+type Known = Option<(Instant, Result<Arc<CoreProviderMetadata>, String>)>;
+
+pub(crate) struct Provider {
+    settings: SsoSettings,
+    agent: Agent,
+    known: Mutex<Known>,
+}
+
+impl Provider {
+    pub(crate) fn new(settings: SsoSettings) -> Self {
+        let agent = Agent::config_builder()
+            .http_status_as_error(false)
+            .max_redirects(0)
+            .max_redirects_will_error(false)
+            .tls_config(trusting(&system_authorities()))
+            .timeout_global(Some(TIMEOUT))
+            .build()
+            .new_agent();
+        Self { settings, agent, known: Mutex::default() }
+    }
+
+    /// Where to send the browser, and what it has to return with.
+    pub(super) async fn start(&self, callback: String) -> Result<(String, Started), String> {
+        let metadata = self.metadata().await?;
+        let client = self.client(&metadata, callback)?;
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
+        let flow = CoreAuthenticationFlow::AuthorizationCode;
+        let known = metadata.scopes_supported().map(Vec::as_slice).unwrap_or_default();
+        let scopes = SCOPES.map(|scope| Scope::new(scope.to_owned()));
+        let (url, state, nonce) = client
+            .authorize_url(flow, CsrfToken::new_random, Nonce::new_random)
+            .add_scopes(scopes.into_iter().filter(|scope| known.contains(scope)))
+            .set_pkce_challenge(challenge)
+            .url();
+        Ok((url.into(), Started { state: state.into_secret(), nonce, verifier }))
+    }
+
+    /// The user who returned with `code`.
+    pub(super) async fn finish(
+        &self,
+        callback: String,
+        started: Started,
+        code: String,
+    ) -> Result<User, String> {
+        let metadata = self.metadata().await?;
+        let client = self.client(&metadata, callback)?;
+        let (agent, id) = (self.agent.clone(), self.settings.client_id.clone());
+        blocking(move || {
+            let request = client.exchange_code(AuthorizationCode::new(code));
+            let request = request.map_err(|error| chain(&error))?;
+            let request = request.set_pkce_verifier(started.verifier);
+            let response = request.request(&|request| send(&agent, request));
+            let response = response.map_err(|error| chain(&error))?;
+            let token = response.id_token().ok_or("the provider returned no ID token")?;
+            let claims = token.claims(&client.id_token_verifier(), &started.nonce);
+            let claims = claims.map_err(|error| chain(&error))?;
+            // OpenID Connect Core 1.0, 3.1.3.7, which the library leaves to us.
+            if claims.authorized_party().is_some_and(|party| **party != id) {
+                return Err("the ID token is for another party".to_owned());
+            }
+            Ok(user(claims))
+        })
+        .await
+    }
+
+    fn client(
+        &self,
+        metadata: &CoreProviderMetadata,
+        callback: String,
+    ) -> Result<OidcClient, String> {
+        let SsoSettings { client_id, client_secret_file, .. } = &self.settings;
+        // Read for each sign-in, since administrators replace it.
+        let secret = std::fs::read_to_string(client_secret_file)
+            .map_err(|error| format!("cannot read admin_oidc_client_secret_file: {error}"))?;
+        let (id, secret) =
+            (ClientId::new(client_id.clone()), ClientSecret::new(secret.trim().to_owned()));
+        let callback = RedirectUrl::new(callback).map_err(|error| error.to_string())?;
+        let client = Client::from_provider_metadata(metadata.clone(), id, Some(secret));
+        Ok(client.set_redirect_uri(callback))
+    }
+
+    /// One request at a time reads it. Others wait for its result.
+    async fn metadata(&self) -> Result<Arc<CoreProviderMetadata>, String> {
+        let mut known = self.known.lock().await;
+        if let Some((read_at, metadata)) = &*known
+            && read_at.elapsed() < if metadata.is_ok() { FRESH } else { TRY_AGAIN }
+        {
+            return metadata.clone();
+        }
+        let (agent, issuer) = (self.agent.clone(), self.settings.issuer.clone());
+        let read = blocking(move || {
+            CoreProviderMetadata::discover(&issuer, &|request| send(&agent, request))
+                .map_err(|error| chain(&error))
+        });
+        let metadata = read.await.map(Arc::new);
+        *known = Some((Instant::now(), metadata.clone()));
+        metadata
+    }
+}
+
+fn user(claims: &IdTokenClaims<Groups, CoreGenderClaim>) -> User {
+    let id = claims.subject().as_str();
+    let email = claims.email().filter(|_| claims.email_verified() != Some(false));
+    let name = email.map(|email| email.as_str());
+    let name = name.or(claims.preferred_username().map(|name| name.as_str())).unwrap_or(id);
+    let plain = |text: &str| text.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
+    User {
+        id: plain(id),
+        name: plain(name),
+        groups: match &claims.additional_claims().groups {
+            Names::Many(names) => names.clone(),
+            Names::One(name) => vec![name.clone()],
+        },
+        life: (claims.expiration() - claims.issue_time()).to_std().unwrap_or_default(),
+    }
+}
+
+fn send(agent: &Agent, request: HttpRequest) -> Result<HttpResponse, ureq::Error> {
+    let (head, mut body) = agent.run(request)?.into_parts();
+    let body = body.with_config().limit(BYTES_MAX).read_to_vec()?;
+    Ok(HttpResponse::from_parts(head, body))
+}
+
+async fn blocking<T: Send + 'static>(
+    call: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(call).await.unwrap_or_else(|error| Err(error.to_string()))
+}
+
+/// An error with its causes.
+fn chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text = format!("{text}: {error}");
+        cause = error.source();
+    }
+    text
+}

@@ -1,0 +1,38 @@
+//! Changes that leave keys as they are, between two entries of the audit log.
+
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+
+use crate::http::problem::{ApiResult, Refusal};
+use crate::{Actor, Admin, audit};
+
+/// Makes the `change` of `subject`. If that fails, the log has only its intent.
+pub(crate) async fn audited<T, E: Into<Refusal>>(
+    admin: &Admin,
+    (actor, reason): (&Actor, &str),
+    (action, subject, label): (Action, String, Option<String>),
+    change: impl Future<Output = Result<T, E>>,
+) -> ApiResult<T> {
+    let intent = AuditEntry {
+        reason: audit::reason(reason)?.to_owned(),
+        subject: Some(subject),
+        label,
+        ..audit::entry(&admin.driver, actor, action)
+    };
+    audited_as(admin, intent, change).await
+}
+
+/// The same with an `entry` that the caller has filled in.
+pub(crate) async fn audited_as<T, E: Into<Refusal>>(
+    Admin { driver, log, .. }: &Admin,
+    entry: AuditEntry,
+    change: impl Future<Output = Result<T, E>>,
+) -> ApiResult<T> {
+    let intent = log.append(std::slice::from_ref(&entry)).await?.pop();
+    let changed = change.await.map_err(Into::into)?;
+    let at_us = driver.moment().now.0;
+    let outcome = AuditEntry { phase: Phase::Outcome, intent, at_us, ..entry };
+    if let Err(error) = log.append(&[outcome]).await {
+        tracing::error!(intent, %error, "an outcome may be missing in the audit log");
+    }
+    Ok(changed)
+}

@@ -1,0 +1,254 @@
+//! Authentication: who sends a request.
+//!
+//! A request has a token or a session. The store keeps digests of tokens. The server caches them
+//! for [`FRESH`], or while the store is down. So a revoked token and its sessions end within that
+//! time.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use latchkey_api::problem::Code;
+use latchkey_core::hex;
+use latchkey_state::Driver;
+use serde::{Deserialize, Serialize};
+use subtle::ConstantTimeEq as _;
+use tokio::time::Instant;
+
+mod actor;
+pub(super) mod author;
+pub(crate) mod extract;
+pub(super) mod names;
+pub(crate) mod scope;
+pub(super) mod sessions;
+pub(super) mod signature;
+pub(super) mod tokens;
+
+pub use actor::Actor;
+use sessions::{Sessions, Use};
+use tokens::{Token, digest};
+
+use crate::GatewaySecrets;
+use crate::http::problem::Refusal;
+use crate::settings::{AdminSettings, Rights};
+
+/// How old the copy of the tokens may be.
+const FRESH: Duration = Duration::from_secs(2);
+
+/// How long the link that the server prints is valid. Standard output often ends up in a journal.
+const LINK_LIFE: Duration = Duration::from_secs(600);
+
+/// How the actor signed in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Proof {
+    /// With the token that has this id.
+    Token(String),
+    /// With the link that the server with this id printed. It ends with that server, or the first token.
+    Link(String),
+    /// With single sign-on. The provider gave the user and their groups. Only older servers go by `rights`.
+    /// They know no namespaces, so a user with some has none, and these servers reject the session.
+    Sso {
+        name: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        rights: Option<Rights>,
+        #[serde(default)]
+        groups: Vec<String>,
+    },
+}
+
+/// Tokens, sessions, and the link.
+pub(super) struct Access {
+    tokens: Mutex<Option<(Instant, Vec<Token>)>>,
+    /// How many unknown tokens were presented, and how many of them before the last read began.
+    misses: AtomicU64,
+    misses_covered: tokio::sync::Mutex<u64>,
+    pub(super) sessions: Sessions,
+    /// The digest of the link's code, and when the link ends.
+    once: Mutex<Option<(String, Instant)>>,
+    /// This server's id.
+    server: String,
+    secrets: GatewaySecrets,
+    groups: Vec<(String, Rights)>,
+}
+
+// === impl Access ===
+
+impl Access {
+    pub(super) fn new(settings: &AdminSettings) -> Self {
+        Self {
+            tokens: Mutex::new(None),
+            misses: AtomicU64::new(0),
+            misses_covered: tokio::sync::Mutex::new(0),
+            sessions: Sessions::default(),
+            once: Mutex::new(None),
+            server: tokens::random_hex::<8>(),
+            secrets: settings.secrets.clone(),
+            groups: settings.sso.iter().flat_map(|it| it.groups.clone()).collect(),
+        }
+    }
+
+    /// The owner of `token`.
+    pub(super) async fn by_token(
+        &self,
+        driver: &Driver,
+        token: &[u8],
+    ) -> Result<Option<Token>, Refusal> {
+        let presented = hex::encode(&digest(token));
+        let find = |tokens: Vec<Token>| {
+            // Compare all pairs, so that no token takes longer than another.
+            let is_it = |it: &Token| bool::from(it.digest.as_bytes().ct_eq(presented.as_bytes()));
+            tokens.into_iter().filter(is_it).reduce(|_, last| last)
+        };
+        let mut found = find(self.all_tokens(driver).await?);
+        if found.is_none() {
+            self.look_again(driver).await;
+            found = find(self.all_tokens(driver).await?);
+        }
+        if let Some(end_us) = found.as_ref().and_then(|it| it.expired_at_us(driver.moment().now)) {
+            let end = crate::time_text::rfc3339(end_us);
+            let why = format!(
+                "This token expired on {end}. Create a new one on the server with `latchkey token create`."
+            );
+            return Err(Refusal::new(Code::Unauthenticated, why));
+        }
+        if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
+            let why = "The store has lost data, so this token may have been revoked. On the server, check \
+                       `latchkey token list`, then run `latchkey token confirm`.";
+            return Err(Refusal::new(Code::Unauthenticated, why));
+        }
+        Ok(found)
+    }
+
+    /// Reads the tokens, so that a new one works at once. Strangers can cause this, so all who wait
+    /// share the next read.
+    pub(super) async fn look_again(&self, driver: &Driver) {
+        let arrival = self.misses.fetch_add(1, Ordering::SeqCst);
+        let mut covered = self.misses_covered.lock().await;
+        if *covered <= arrival {
+            let misses = self.misses.load(Ordering::SeqCst);
+            // During an outage, the old copy decides.
+            let _ = self.read_tokens(driver).await;
+            *covered = misses;
+        }
+    }
+
+    /// The owner of a session. Revoking a token ends its sessions.
+    pub(super) async fn by_session(
+        &self,
+        driver: &Driver,
+        session: &str,
+        use_of: Use,
+    ) -> Result<Option<Actor>, Refusal> {
+        let signer = self.secrets.signer().await;
+        let Some((proof, is_signed)) =
+            self.sessions.proof(driver, &signer, session, use_of).await?
+        else {
+            return Ok(None);
+        };
+        let actor = self.by_proof(driver, proof).await?;
+        Ok(actor.map(|mut actor| {
+            actor.is_signed &= is_signed;
+            actor
+        }))
+    }
+
+    /// The user who signed in with `proof`, with the rights that they have now.
+    pub(super) async fn by_proof(
+        &self,
+        driver: &Driver,
+        proof: Proof,
+    ) -> Result<Option<Actor>, Refusal> {
+        let actor = match &proof {
+            // The link was only in this server's own output.
+            Proof::Link(server) => (*server == self.server
+                && self.all_tokens(driver).await?.is_empty())
+            .then(|| Actor::without_token(author::LOCAL_USER, "")),
+            Proof::Sso { name, groups, .. } => {
+                let rights = self.rights(groups);
+                (!rights.is_empty()).then(|| Actor::new(name.clone(), rights, true))
+            }
+            Proof::Token(id) => {
+                let mut tokens = self.tokens(driver).await?.into_iter();
+                tokens.find(|it| it.info.id == *id && !is_in_doubt(driver, it)).map(Actor::from)
+            }
+        };
+        Ok(actor.map(|actor| actor.with_proof(proof)))
+    }
+
+    /// The rights of each of `groups` that has any.
+    pub(super) fn rights(&self, groups: &[String]) -> Vec<Rights> {
+        let all = self.groups.iter().filter(|(group, _)| groups.contains(group));
+        all.map(|(_, rights)| rights.clone()).collect()
+    }
+
+    /// The proof for a user of the sign-in link.
+    pub(super) fn by_link(&self) -> Proof {
+        Proof::Link(self.server.clone())
+    }
+
+    /// A one-time code.
+    pub(super) fn once(&self) -> String {
+        let code = tokens::random_hex::<24>();
+        *lock(&self.once) = Some((digest_hex(&code), Instant::now() + LINK_LIFE));
+        code
+    }
+
+    /// Whether this is the code. It is valid once, and only until a token exists.
+    pub(super) async fn take_once(&self, driver: &Driver, code: &str) -> Result<bool, Refusal> {
+        let code = digest_hex(code);
+        let is_it = |(good, ends_at): &mut (String, Instant)| {
+            Instant::now() < *ends_at && bool::from(good.as_bytes().ct_eq(code.as_bytes()))
+        };
+        let taken = lock(&self.once).take_if(is_it).is_some();
+        Ok(taken && tokens::texts(driver).await?.is_empty())
+    }
+
+    /// The ids of the valid tokens with this name.
+    pub(super) async fn token_ids(
+        &self,
+        driver: &Driver,
+        name: &str,
+    ) -> Result<Vec<String>, Refusal> {
+        let tokens = self.tokens(driver).await?.into_iter().filter(|it| !is_in_doubt(driver, it));
+        Ok(tokens.filter(|it| it.info.name == name).map(|it| it.info.id).collect())
+    }
+
+    /// All tokens that have not expired.
+    async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+        let mut tokens = self.all_tokens(driver).await?;
+        let now = driver.moment().now;
+        tokens.retain(|token| token.expired_at_us(now).is_none());
+        Ok(tokens)
+    }
+
+    async fn all_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+        let kept = lock(&self.tokens).clone();
+        if let Some((read_at, tokens)) = &kept
+            && read_at.elapsed() < FRESH
+        {
+            return Ok(tokens.clone());
+        }
+        // Keep the old copy, so that operators can sign in during an outage.
+        self.read_tokens(driver).await.or_else(|error| kept.map(|(_, tokens)| tokens).ok_or(error))
+    }
+
+    /// Replaces the copy of the tokens.
+    pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+        let tokens = tokens::all(driver, &self.secrets.signer().await).await?;
+        *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
+        Ok(tokens)
+    }
+}
+
+fn is_in_doubt(driver: &Driver, token: &Token) -> bool {
+    token.info.created_at_us < driver.doubts_tokens_before_us()
+}
+
+fn digest_hex(text: &str) -> String {
+    hex::encode(&digest(text.as_bytes()))
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // The value is replaced as a whole, so a poisoned lock is safe to use.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

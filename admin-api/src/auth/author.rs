@@ -1,0 +1,101 @@
+//! The rights of someone who sends no request now.
+//!
+//! Settlements, proposals and links to reports outlast the request that made them. Each stores its
+//! author's [`Proof`], and works only while that still gives the right. So they end with a token.
+//! They do not end with a session: you can sign out while your settlement runs.
+
+use std::io;
+use std::time::Duration;
+
+use latchkey_api::access::Role;
+use latchkey_state::Driver;
+
+use super::{Access, Actor, FRESH, Proof, is_in_doubt, names};
+use crate::http::problem::ApiResult;
+use crate::settings::Rights;
+
+/// The name of whoever has signed in with the link that the server printed.
+pub(crate) const LOCAL_USER: &str = "local";
+
+/// Who has started something that goes on.
+#[derive(Clone, Copy)]
+pub(crate) struct Author<'a> {
+    pub(crate) name: &'a str,
+    /// Servers of 0.3.0 store none, and drop it when they write a settlement's progress.
+    pub(crate) proof: Option<&'a Proof>,
+    /// When they started it, in µs since the Unix epoch.
+    pub(crate) since_us: u64,
+}
+
+impl Access {
+    /// `author` with the rights that they have now, unless these have ended.
+    pub(crate) async fn author(
+        &self,
+        driver: &Driver,
+        author: Author<'_>,
+    ) -> ApiResult<Option<Actor>> {
+        if let Some(actor) = self.cached_author(driver, author).await? {
+            return Ok(Some(actor));
+        }
+        // The token may be newer than this server's copy, but only if the author's work is too. So a
+        // list with a thousand links of a revoked token does not read the tokens a thousand times.
+        let age_us = driver.moment().now.0.saturating_sub(author.since_us);
+        if Duration::from_micros(age_us) > 2 * FRESH {
+            return Ok(None);
+        }
+        self.look_again(driver).await;
+        self.cached_author(driver, author).await
+    }
+
+    /// Breaks off a download whose reader has lost their rights. A slow reader can keep it open for
+    /// longer than their token lasts.
+    pub(crate) async fn check_reader(
+        &self,
+        driver: &Driver,
+        proof: Option<&Proof>,
+    ) -> io::Result<()> {
+        let Some(proof) = proof else { return Ok(()) };
+        match self.by_proof(driver, proof.clone()).await {
+            Ok(Some(_)) => Ok(()),
+            Ok(None) => Err(io::Error::other("the reader's token has ended")),
+            Err(refusal) => Err(io::Error::other(refusal.detail)),
+        }
+    }
+
+    async fn cached_author(&self, driver: &Driver, author: Author<'_>) -> ApiResult<Option<Actor>> {
+        match author.proof {
+            // The link's session ends with its server, but its work goes on until the first token.
+            Some(Proof::Link(_)) => self.by_proof(driver, self.by_link()).await,
+            Some(proof) => self.by_proof(driver, proof.clone()).await,
+            None => self.author_by_name(driver, author).await,
+        }
+    }
+
+    async fn author_by_name(
+        &self,
+        driver: &Driver,
+        Author { name, since_us, .. }: Author<'_>,
+    ) -> ApiResult<Option<Actor>> {
+        let (mut rights, mut is_signed) = (Vec::new(), false);
+        for token in self.tokens(driver).await? {
+            // A new token with the same name must not revive the work of a stolen one.
+            let existed = token.info.created_at_us <= since_us;
+            if token.info.name == name && existed && !is_in_doubt(driver, &token) {
+                is_signed |= token.signature.is_valid();
+                rights.push(token.rights());
+            }
+        }
+        if !rights.is_empty() {
+            return Ok(Some(Actor::new(name.to_owned(), rights, is_signed)));
+        }
+        if names::sso_id(name).is_some() && !self.groups.is_empty() {
+            // Their groups are unknown. Their work has only keys that they could change.
+            let rights = vec![Rights::everywhere(Role::Operator, false)];
+            return Ok(Some(Actor::new(name.to_owned(), rights, true)));
+        }
+        if name == LOCAL_USER {
+            return self.by_proof(driver, self.by_link()).await;
+        }
+        Ok(None)
+    }
+}

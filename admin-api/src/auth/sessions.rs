@@ -1,0 +1,216 @@
+//! Sessions of browsers. They are in the store, so they work on every server, and survive a restart.
+
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+
+use super::tokens::{digest, random_hex};
+use super::{Proof, lock};
+use crate::Signer;
+
+/// How long a session lasts: a shift.
+pub(crate) const LIFE: Duration = Duration::from_secs(12 * 3600);
+
+/// How long a session lasts while its user does nothing.
+const IDLE: Duration = Duration::from_secs(30 * 60);
+
+/// How often the store learns that a session is in use. An idle session ends up to this
+/// much early.
+const WRITE_INTERVAL: Duration = Duration::from_secs(120);
+
+/// How many sessions are remembered for when the store is away.
+const REMEMBERED_MAX: usize = 1024;
+
+/// How many are read from the store at once.
+const PAGE: usize = 500;
+
+/// The sessions that this server has seen. It needs them only while the store is away, when operators
+/// have to see what is wrong.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<HashMap<Name, Session>>);
+
+/// A session, as it is stored.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Session {
+    proof: Proof,
+    ends_at_us: u64,
+    used_at_us: u64,
+    /// From where the user signed in.
+    #[serde(default)]
+    address: String,
+    /// Its name in the store, so that a copy under another name is not valid.
+    name: String,
+    /// Whether it was made with the gateways' secret.
+    #[serde(skip)]
+    is_signed: bool,
+}
+
+/// An open session.
+pub(crate) struct Listed {
+    pub(crate) name: Name,
+    pub(crate) proof: Proof,
+    pub(crate) used_at_us: u64,
+    pub(crate) address: String,
+}
+
+/// What a session is looked up for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Use {
+    /// A request, which keeps the session open.
+    Request,
+    /// To see if it is still open.
+    Check,
+}
+
+// === impl Sessions ===
+
+impl Sessions {
+    /// Begins one, and returns its id.
+    pub(crate) async fn begin(
+        &self,
+        driver: &Driver,
+        signer: &Signer,
+        (proof, life): (Proof, Duration),
+        address: &str,
+    ) -> Result<String, StoreError> {
+        // Only a sign-in adds an entry, so this is where the old ones go.
+        self.list(driver).await?;
+        let id = random_hex::<32>();
+        let now = driver.moment().now;
+        let session = Session {
+            proof,
+            ends_at_us: now.plus(us(life)).0,
+            used_at_us: now.0,
+            address: address.to_owned(),
+            name: hex::encode(&name(&id).0),
+            is_signed: true,
+        };
+        let text = session.text(signer);
+        driver.side_data().add(Collection::Sessions, name(&id), text, Kept::Listed).await?;
+        self.remember(name(&id), Some(session));
+        Ok(id)
+    }
+
+    /// Whether this server has seen the session of this id.
+    pub(crate) fn know(&self, id: &str) -> bool {
+        lock(&self.0).contains_key(&name(id))
+    }
+
+    /// How the session of this id began, if it is not over.
+    pub(super) async fn proof(
+        &self,
+        driver: &Driver,
+        signer: &Signer,
+        id: &str,
+        use_of: Use,
+    ) -> Result<Option<(Proof, bool)>, StoreError> {
+        let name = name(id);
+        let read = driver.side_data().update(Collection::Sessions, name, |text, moment| {
+            let session = text.and_then(|text| Session::read(text, &name, signer));
+            let Some(session) = session.filter(|it| it.is_open(moment.now)) else {
+                return (None, None);
+            };
+            let is_due = moment.now >= StoreTime(session.used_at_us).plus(us(WRITE_INTERVAL));
+            if use_of == Use::Check || !is_due {
+                return (None, Some(session));
+            }
+            let session = Session { used_at_us: moment.now.0, ..session };
+            (Some(Text::Put(session.text(signer), Kept::Listed)), Some(session))
+        });
+        let session = match read.await {
+            Ok(session) => {
+                self.remember(name, session.clone());
+                session
+            }
+            Err(error) => match lock(&self.0).get(&name) {
+                Some(session) => Some(session.clone()),
+                None => return Err(error),
+            },
+        };
+        let now = driver.moment().now;
+        Ok(session.filter(|it| it.is_open(now)).map(|it| (it.proof, it.is_signed)))
+    }
+
+    fn remember(&self, name: Name, session: Option<Session>) {
+        let mut remembered = lock(&self.0);
+        remembered.remove(&name);
+        if remembered.len() >= REMEMBERED_MAX {
+            remembered.clear();
+        }
+        remembered.extend(session.map(|session| (name, session)));
+    }
+
+    /// The open sessions. Deletes the others.
+    pub(crate) async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
+        let (mut open, mut after) = (Vec::new(), None);
+        loop {
+            let page = driver.side_data().listed_texts(Collection::Sessions, after, PAGE).await?;
+            after = page.get(PAGE - 1).map(|entry| entry.name);
+            for entry in page {
+                // A newer server may have written an unreadable session, and ends it.
+                let (name, Ok(text)) = (entry.name, entry.text) else { continue };
+                match Session::read(&text, &name, &Signer::default()) {
+                    Some(it) if it.is_open(driver.moment().now) => {
+                        let Session { proof, used_at_us, address, .. } = it;
+                        open.push(Listed { name, proof, used_at_us, address });
+                    }
+                    Some(_) | None => self.delete(driver, name).await?,
+                }
+            }
+            if after.is_none() {
+                return Ok(open);
+            }
+        }
+    }
+
+    pub(crate) async fn end(&self, driver: &Driver, id: &str) -> Result<(), StoreError> {
+        self.delete(driver, name(id)).await
+    }
+
+    pub(crate) async fn delete(&self, driver: &Driver, name: Name) -> Result<(), StoreError> {
+        self.remember(name, None);
+        let ended = driver.side_data().delete(Collection::Sessions, name).await;
+        ended.map(drop).inspect_err(|error| warn!(%error, "a session could not be ended"))
+    }
+}
+
+// === impl Session ===
+
+impl Session {
+    fn end(&self) -> StoreTime {
+        StoreTime(self.ends_at_us).min(StoreTime(self.used_at_us).plus(us(IDLE)))
+    }
+
+    fn is_open(&self, now: StoreTime) -> bool {
+        now < self.end()
+    }
+
+    fn text(&self, signer: &Signer) -> String {
+        // Texts and numbers serialise.
+        let text = serde_json::to_string(self).unwrap_or_default();
+        if self.is_signed { signer.sign(text) } else { text }
+    }
+
+    fn read(text: &str, name: &Name, signer: &Signer) -> Option<Self> {
+        let (text, is_signed) = signer.verify(text);
+        let session = serde_json::from_str::<Self>(text).ok()?;
+        let is_own = session.name == hex::encode(&name.0);
+        Some(Self { is_signed: is_signed && is_own, ..session })
+    }
+}
+
+fn us(time: Duration) -> u64 {
+    time.as_secs() * 1_000_000
+}
+
+/// The id itself is not stored.
+fn name(id: &str) -> Name {
+    Name(digest(id.as_bytes()))
+}

@@ -1,0 +1,68 @@
+//! Cookies. Scripts cannot read them.
+
+use std::time::Duration;
+
+use axum::http::HeaderMap;
+use axum::http::header::COOKIE;
+
+use super::visitor::{Visitor, without_port};
+use crate::Admin;
+
+/// A cookie.
+pub(crate) struct Cookie {
+    /// The name without the port.
+    name: &'static str,
+    same_site: &'static str,
+}
+
+/// The session. Other sites cannot send it.
+pub(crate) const SESSION: Cookie = Cookie { name: "latchkey_session", same_site: "Strict" };
+
+/// A sign-in with SSO that has begun. The provider's site sends the browser back with it.
+pub(crate) const SSO: Cookie = Cookie { name: "latchkey_sso", same_site: "Lax" };
+
+impl Cookie {
+    /// The cookie's value in `headers`.
+    pub(crate) fn read(
+        &self,
+        admin: &Admin,
+        visitor: &Visitor,
+        headers: &HeaderMap,
+    ) -> Option<String> {
+        let wanted = self.full_name(admin, visitor);
+        let lines = headers.get_all(COOKIE).into_iter().filter_map(|line| line.to_str().ok());
+        let mut pairs =
+            lines.flat_map(|line| line.split(';')).filter_map(|it| it.trim().split_once('='));
+        pairs.find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
+    }
+
+    /// The value of `Set-Cookie`.
+    pub(crate) fn set(
+        &self,
+        admin: &Admin,
+        visitor: &Visitor,
+        value: &str,
+        life: Duration,
+    ) -> String {
+        let (name, same_site) = (self.full_name(admin, visitor), self.same_site);
+        let base = &admin.settings.base_path;
+        let path = if base.is_empty() { "/" } else { base };
+        let secure = if visitor.is_secure { "; Secure" } else { "" };
+        let life_s = life.as_secs();
+        format!(
+            "{name}={value}; Path={path}; Max-Age={life_s}; HttpOnly; SameSite={same_site}{secure}"
+        )
+    }
+
+    /// Browsers send cookies to all ports of a host. With the port in its name, the cookie of one
+    /// server does not replace that of another.
+    fn full_name(&self, admin: &Admin, Visitor { host, is_secure, .. }: &Visitor) -> String {
+        let prefix = match (is_secure, admin.settings.base_path.is_empty()) {
+            (false, _) => "",
+            (true, true) => "__Host-",
+            (true, false) => "__Secure-",
+        };
+        let port = host.strip_prefix(without_port(host)).unwrap_or_default().replace(':', "_");
+        format!("{prefix}{}{port}", self.name)
+    }
+}

@@ -1,0 +1,96 @@
+//! Errors as problem details (RFC 9457).
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use latchkey_api::Named as _;
+use latchkey_api::problem::{Code, Problem};
+use latchkey_state::StoreError;
+use utoipa::IntoResponses;
+use utoipa::openapi::{ContentBuilder, Ref, RefOr, ResponseBuilder};
+
+/// The media type of problems.
+const PROBLEM: &str = "application/problem+json";
+
+/// What every problem's `type` begins with. The page is `docs/api.md`.
+pub(crate) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
+
+/// Why a request is rejected.
+#[derive(Clone, Debug)]
+pub(crate) struct Refusal {
+    pub(crate) code: Code,
+    pub(crate) detail: String,
+}
+
+/// What handlers return.
+pub(crate) type ApiResult<T> = Result<T, Refusal>;
+
+// === impl Refusal ===
+
+impl Refusal {
+    pub(crate) fn new(code: Code, detail: impl Into<String>) -> Self {
+        Self { code, detail: detail.into() }
+    }
+
+    pub(crate) fn not_found(what: &str) -> Self {
+        Self::new(Code::NotFound, format!("No such {what}."))
+    }
+
+    /// The response to the request of this id.
+    pub(crate) fn problem(self, request: &str) -> Response {
+        let Self { code, detail } = self;
+        let status = StatusCode::from_u16(code.status());
+        let problem = Problem {
+            r#type: format!("{TYPE_BASE}{}", code.name()),
+            title: code.title().to_owned(),
+            status: code.status(),
+            detail,
+            code,
+            request: request.to_owned(),
+        };
+        let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        (status, [(CONTENT_TYPE, PROBLEM)], Json(problem)).into_response()
+    }
+}
+
+impl IntoResponses for Refusal {
+    fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
+        let problem = Ref::from_schema_name("Problem");
+        let content = ContentBuilder::new().schema(Some(problem)).build();
+        let refused = ResponseBuilder::new()
+            .description("What went wrong, and what to do (RFC 9457).")
+            .content(PROBLEM, content)
+            .build();
+        BTreeMap::from([("default".to_owned(), refused.into())])
+    }
+}
+
+impl From<StoreError> for Refusal {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Damaged(why) => {
+                Self::new(Code::StoreUnavailable, format!("The store is damaged: {why}."))
+            }
+            StoreError::Unavailable(why) | StoreError::Unfit(why) => Self::new(
+                Code::StoreUnavailable,
+                format!(
+                    "The store is unavailable: {why}. Nothing was changed. Try again when it is back."
+                ),
+            ),
+            StoreError::Unreadable(why) => Self::new(
+                Code::Internal,
+                format!("The stored record is damaged, or of a newer version: {why}."),
+            ),
+        }
+    }
+}
+
+/// The guard makes it a [`problem`](Refusal::problem).
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        Extension(self).into_response()
+    }
+}

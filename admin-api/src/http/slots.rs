@@ -1,0 +1,45 @@
+//! Limits on what one actor has open at the same time.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+type Counts = Mutex<HashMap<String, usize>>;
+
+/// How many each actor has open.
+#[derive(Default)]
+pub(crate) struct Slots(Arc<Counts>);
+
+/// One of an actor's slots, until it is dropped.
+pub(crate) struct Slot {
+    counts: Arc<Counts>,
+    actor: String,
+}
+
+impl Slots {
+    /// Another slot for `actor`, unless it has `most` already.
+    pub(crate) fn take(&self, actor: &str, most: usize) -> Option<Slot> {
+        let mut counts = lock(&self.0);
+        let count = counts.entry(actor.to_owned()).or_default();
+        (*count < most).then(|| {
+            *count += 1;
+            Slot { counts: Arc::clone(&self.0), actor: actor.to_owned() }
+        })
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut counts = lock(&self.counts);
+        if let Some(count) = counts.get_mut(&self.actor) {
+            *count -= 1;
+            if *count == 0 {
+                counts.remove(&self.actor);
+            }
+        }
+    }
+}
+
+fn lock(counts: &Counts) -> MutexGuard<'_, HashMap<String, usize>> {
+    // Nothing panics while it is locked.
+    counts.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,141 @@
+//! Doubts as facts that a person can check.
+
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
+use latchkey_core::label::{KEYS_MAX, Standing};
+use latchkey_core::record::{Record, State};
+use latchkey_core::time::StoreTime;
+
+use crate::time_text;
+
+/// `doubt` about the key with this `record`, in sentences.
+pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
+    let order = &record.subject.label;
+    let (kind, fact, other) = match doubt {
+        doubt::Doubt::StillWorking { until } => {
+            let cause = match record.state {
+                State::InProgress { .. } | State::Held { lost_lease: true, .. } => {
+                    "The gateway was lost during the request"
+                }
+                State::Held { .. } | State::Retryable { .. } | State::Completed { .. } => {
+                    "The request timed out"
+                }
+            };
+            let fact = format!(
+                "{cause}. The upstream may still be working on it until {}, even if its records show nothing yet.",
+                time(*until)
+            );
+            (DoubtKind::StillWorking, fact, None)
+        }
+        doubt::Doubt::OtherKeySucceeded(other) => {
+            let fact = if other.is_same_rule {
+                format!("Order {order} was paid with another key at {}.", time(other.at))
+            } else {
+                format!(
+                    "Order {order} succeeded under another rule at {}. If one of the rules is for \
+                     refunds, it needs `label_repeats`.",
+                    time(other.at)
+                )
+            };
+            (DoubtKind::OtherKeySucceeded, fact, Some(other))
+        }
+        doubt::Doubt::OtherKeyOpen(other) => {
+            let fact = format!("Order {order} has {}, which {}.", whose(other), standing(other));
+            (DoubtKind::OtherKeyOpen, fact, Some(other))
+        }
+        doubt::Doubt::LineFitsOtherKey(other) => {
+            let name = if other.shares == NamedBy::Label { "label" } else { "text" };
+            let remedy = remedy_for_line(other, record);
+            let fact = format!(
+                "The line could be about {} with the same {name}, which {}. {remedy}",
+                whose(other),
+                standing(other)
+            );
+            (DoubtKind::LineFitsOtherKey, fact, Some(other))
+        }
+        doubt::Doubt::EvidenceTooOld { evidence_at, needed_at } => {
+            let fact = format!(
+                "The line or its file is from {}, so it may be about an earlier attempt. This request \
+                 needs one from {} or later.",
+                time(*evidence_at),
+                next_second(*needed_at)
+            );
+            (DoubtKind::OldEvidence, fact, None)
+        }
+        doubt::Doubt::EvidenceUndated { needed_at } => {
+            let about_now = if doubt::accepts_export_from_now(record) {
+                ""
+            } else {
+                " The key has run again, perhaps after a release by this file, so `now` does not count."
+            };
+            let fact = format!(
+                "The line may be about an earlier attempt. State when the file was exported \
+                 (--exported-at). That must be {} or later.{about_now}",
+                next_second(*needed_at)
+            );
+            (DoubtKind::OldEvidence, fact, None)
+        }
+        doubt::Doubt::CannotCheck(Gap::Unreadable) => {
+            let fact = "Latchkey cannot check whether another key has paid this order, because the \
+                        store did not return the other keys. Try again.";
+            (DoubtKind::CannotCheck, fact.to_owned(), None)
+        }
+        doubt::Doubt::CannotCheck(Gap::TooManyKeys) => {
+            let fact = format!(
+                "Latchkey cannot check whether another key has paid this order, because more than \
+                 {KEYS_MAX} keys have its name. If labels repeat on purpose, set `label_repeats` in the rule."
+            );
+            (DoubtKind::CannotCheck, fact, None)
+        }
+    };
+    let other_key = other.and_then(|other| other.identity).map(|identity| identity.to_hex());
+    Doubt { kind, fact, other_key }
+}
+
+/// How to show that a line is about the key with this `record`, and not about `other`.
+fn remedy_for_line(other: &OtherKey, record: &Record) -> &'static str {
+    if !other.is_same_client {
+        "Match by the upstream's key, or name the column with the client: --client '{column}'. \
+         Choose one client only if the file has no lines of others."
+    } else if !other.is_same_rule {
+        "Choose the rule, or match by the upstream's key."
+    } else if record.terms.label_repeats && other.standing == Standing::Succeeded {
+        "Use a file that also has the earlier payments, with their ids and times, or match by the \
+         upstream's key."
+    } else {
+        "Match by the upstream's key."
+    }
+}
+
+const fn whose(other: &OtherKey) -> &'static str {
+    if !other.is_same_namespace {
+        "a key in another namespace"
+    } else if !other.is_same_client {
+        "another client's key"
+    } else if !other.is_same_rule {
+        "a key under another rule"
+    } else {
+        "another key"
+    }
+}
+
+fn standing(other: &OtherKey) -> String {
+    let at = time(other.at);
+    match other.standing {
+        Standing::Running => format!("was sent at {at} and has no result yet"),
+        Standing::Unknown => format!("has had an unknown outcome since {at}"),
+        Standing::WaitsForRetry => format!("has been waiting for a retry since {at}"),
+        Standing::Succeeded => format!("succeeded at {at}"),
+        Standing::Declined => format!("failed at {at}"),
+    }
+}
+
+/// For example `2026-05-04 14:02:11 UTC`.
+fn time(at: StoreTime) -> String {
+    time_text::rfc3339(at.0).replace('T', " ").replace('Z', " UTC")
+}
+
+/// The first whole second that is not before `at`.
+fn next_second(at: StoreTime) -> String {
+    time(at.plus(999_999))
+}

@@ -1,0 +1,302 @@
+//! Finds the keys that have a name in common with a stuck key.
+//!
+//! The label's history is exact, and names every key that lived at the same time as the stuck one. The
+//! index adds what no history has: keys of older servers, keys in other namespaces, and older successes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use latchkey_core::doubt::{Gap, NamedBy, OtherKey, OtherKeys};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
+use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
+use latchkey_state::StoreError;
+use latchkey_state::driver::{Indexed, PastSuccess};
+use tokio::time::timeout;
+
+use crate::Admin;
+use crate::auth::scope::Scope;
+use crate::keys::operations::READ_AT_ONCE;
+
+/// The time limit for a search, and what it grows by with each key.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const TIMEOUT_PER_KEY: Duration = Duration::from_millis(10);
+
+/// Where to look for other keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Search {
+    /// Everywhere, for a decision that names its keys in this way.
+    Whole(NamedBy),
+    /// Only in the labels' histories. That finds each key that has run since a whole search.
+    Histories,
+}
+
+/// What the index has for one key.
+struct FromIndex {
+    same_label: Indexed,
+    same_key: Indexed,
+    successes: Vec<PastSuccess>,
+}
+
+/// The records of other keys. A key is missing if the store did not answer, and `None` if it is gone.
+type Records = BTreeMap<Identity, Option<OtherRecord>>;
+
+/// A record without its response, which may be large.
+struct OtherRecord {
+    subject: Subject,
+    standing: Standing,
+    changed_at: StoreTime,
+}
+
+/// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a gap.
+pub(crate) async fn other_keys(
+    admin: &Admin,
+    scope: &Scope,
+    keys: &[(Identity, &Record)],
+    search: Search,
+) -> Vec<OtherKeys> {
+    let needs_search = |record: &Record| {
+        let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
+        record.unresolved() && has_name
+    };
+    let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
+    let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
+    let found = timeout(limit, find(admin, scope, &wanted, search, limit / 2)).await;
+    let mut found = found.unwrap_or_default().into_iter();
+    let unreadable = OtherKeys { keys: Vec::new(), gap: Some(Gap::Unreadable) };
+    let mut all = Vec::with_capacity(keys.len());
+    for (_, record) in keys {
+        all.push(if needs_search(record) {
+            found.next().unwrap_or_else(|| unreadable.clone())
+        } else {
+            OtherKeys::default()
+        });
+    }
+    all
+}
+
+async fn find(
+    admin: &Admin,
+    scope: &Scope,
+    keys: &[(Identity, &Record)],
+    search: Search,
+    index_limit: Duration,
+) -> Vec<OtherKeys> {
+    if keys.is_empty() {
+        return Vec::new();
+    }
+    let subjects: Vec<_> = keys.iter().map(|(_, record)| &record.subject).collect();
+    let histories = admin.driver.label_histories(&subjects).await;
+    let from_index = match search {
+        Search::Whole(by) => {
+            let searched = timeout(index_limit, search_index(admin, &subjects, by)).await;
+            searched.ok().and_then(Result::ok).unwrap_or_default()
+        }
+        Search::Histories => Vec::new(),
+    };
+
+    let mut identities = BTreeSet::new();
+    for ((own, _), history) in keys.iter().zip(&histories) {
+        let named = history.iter().flat_map(|history| &history.keys).filter_map(identity_of);
+        identities.extend(named.filter(|identity| identity != own));
+    }
+    for found in &from_index {
+        identities.extend(found.same_label.identities.iter().chain(&found.same_key.identities));
+    }
+    let records = read_records(admin, identities).await;
+
+    let mut all = Vec::with_capacity(keys.len());
+    for (at, ((identity, record), history)) in keys.iter().zip(&histories).enumerate() {
+        let mut gatherer = Gatherer {
+            identity: *identity,
+            record,
+            scope,
+            records: &records,
+            others: OtherKeys::default(),
+        };
+        let is_in_history = gatherer.add_history(history);
+        if let Search::Whole(by) = search {
+            // The index is the only source for keys of older servers, and for names other than labels.
+            let needs_index = !is_in_history || by == NamedBy::Key;
+            gatherer.add_index(from_index.get(at), needs_index);
+        }
+        all.push(gatherer.others);
+    }
+    all
+}
+
+async fn search_index(
+    admin: &Admin,
+    subjects: &[&Subject],
+    by: NamedBy,
+) -> Result<Vec<FromIndex>, StoreError> {
+    let labels: Vec<_> = subjects.iter().map(|subject| subject.label.as_str()).collect();
+    let keys: Vec<_> = subjects
+        .iter()
+        .map(|subject| if by == NamedBy::Key { subject.key.as_str() } else { "" })
+        .collect();
+    let (same_labels, same_keys, successes) = tokio::try_join!(
+        admin.driver.indexed_by_name(&labels, KEYS_MAX),
+        admin.driver.indexed_by_name(&keys, KEYS_MAX),
+        admin.driver.past_successes(subjects, KEYS_MAX),
+    )?;
+    let mut found = Vec::with_capacity(subjects.len());
+    for ((same_label, same_key), successes) in same_labels.into_iter().zip(same_keys).zip(successes)
+    {
+        found.push(FromIndex { same_label, same_key, successes });
+    }
+    Ok(found)
+}
+
+async fn read_records(admin: &Admin, identities: BTreeSet<Identity>) -> Records {
+    let read = |identity| async move { (identity, admin.driver.get(identity).await) };
+    let mut reading =
+        futures_util::stream::iter(identities).map(read).buffer_unordered(READ_AT_ONCE);
+    let mut records = Records::new();
+    while let Some((identity, result)) = reading.next().await {
+        let Ok(record) = result else { continue };
+        let other = record.map(|record| OtherRecord {
+            standing: Standing::of(&record),
+            changed_at: record.changed_at,
+            subject: record.subject,
+        });
+        records.insert(identity, other);
+    }
+    records
+}
+
+fn identity_of(key: &LabelledKey) -> Option<Identity> {
+    Identity::from_hex(&key.identity)
+}
+
+/// Collects the other keys of one key.
+struct Gatherer<'a> {
+    identity: Identity,
+    record: &'a Record,
+    scope: &'a Scope,
+    records: &'a Records,
+    others: OtherKeys,
+}
+
+impl Gatherer<'_> {
+    /// Returns whether the history covers the key in question.
+    fn add_history(&mut self, history: &Result<LabelHistory, StoreError>) -> bool {
+        let Ok(history) = history else {
+            self.others.gap = Some(Gap::Unreadable);
+            return false;
+        };
+        if history.overflows_until_us.is_some() {
+            self.others.gap = Some(Gap::TooManyKeys);
+        }
+        let mut is_in_history = false;
+        for key in &history.keys {
+            let Some(identity) = identity_of(key) else { continue };
+            if identity == self.identity {
+                is_in_history = true;
+                continue;
+            }
+            // The record is more recent than the note, unless the key has since been used for another order.
+            match self.records.get(&identity) {
+                Some(Some(other)) if self.has_same_label(other) => {
+                    self.add_record(NamedBy::Label, identity, other);
+                }
+                Some(_) => self.add_expired(key),
+                None => self.others.gap = Some(Gap::Unreadable),
+            }
+        }
+        is_in_history
+    }
+
+    fn add_index(&mut self, found: Option<&FromIndex>, is_needed: bool) {
+        let mut gap = None;
+        match found {
+            None => gap = Some(Gap::Unreadable),
+            Some(found) => {
+                let by_name =
+                    [(NamedBy::Label, &found.same_label), (NamedBy::Key, &found.same_key)];
+                for (shares, indexed) in by_name {
+                    gap = gap.or(indexed.more.then_some(Gap::TooManyKeys));
+                    for identity in &indexed.identities {
+                        match self.records.get(identity) {
+                            Some(Some(other)) => self.add_indexed(shares, *identity, other),
+                            Some(None) => {}
+                            None => gap = Some(Gap::Unreadable),
+                        }
+                    }
+                }
+                found.successes.iter().for_each(|success| self.add_success(success));
+            }
+        }
+        if is_needed {
+            self.others.gap = self.others.gap.or(gap);
+        }
+    }
+
+    /// The index has all kinds of names, so `other` may have this text as another kind.
+    fn add_indexed(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
+        let has_the_name = if shares == NamedBy::Label {
+            self.has_same_label(other)
+        } else {
+            // A completed record no longer has its key, but its identity is made of the key.
+            let key = self.record.subject.key.clone();
+            Identity::of(&Subject { key, ..other.subject.clone() }) == identity
+        };
+        let is_known = |key: &OtherKey| key.identity == Some(identity) && key.shares == shares;
+        let is_new = identity != self.identity && !self.others.keys.iter().any(is_known);
+        if has_the_name && is_new && self.scope.has(&other.subject.namespace) {
+            self.add_record(shares, identity, other);
+        }
+    }
+
+    fn add_record(&mut self, shares: NamedBy, identity: Identity, other: &OtherRecord) {
+        let own = &self.record.subject;
+        self.others.keys.push(OtherKey {
+            shares,
+            is_same_namespace: other.subject.namespace == own.namespace,
+            is_same_client: other.subject.client == own.client,
+            is_same_rule: other.subject.rule == own.rule,
+            standing: other.standing,
+            at: other.changed_at,
+            identity: Some(identity),
+        });
+    }
+
+    fn add_expired(&mut self, key: &LabelledKey) {
+        let own = &self.record.subject;
+        self.others.keys.push(OtherKey {
+            shares: NamedBy::Label,
+            is_same_namespace: true,
+            is_same_client: key.client == own.client,
+            is_same_rule: key.rule == own.rule,
+            standing: key.standing.without_record(),
+            at: StoreTime(key.at_us),
+            identity: None,
+        });
+    }
+
+    fn add_success(&mut self, success: &PastSuccess) {
+        let own = &self.record.subject;
+        let other = OtherKey {
+            shares: NamedBy::Label,
+            is_same_namespace: true,
+            is_same_client: success.has_client(&own.client),
+            is_same_rule: success.has_rule(&own.rule),
+            standing: Standing::Succeeded,
+            at: success.at,
+            identity: None,
+        };
+        let is_known = |key: &OtherKey| {
+            let has_identity = key.identity.is_some_and(|identity| success.has_identity(&identity));
+            *key == other || (has_identity && key.standing == Standing::Succeeded)
+        };
+        if !self.others.keys.iter().any(is_known) {
+            self.others.keys.push(other);
+        }
+    }
+
+    fn has_same_label(&self, other: &OtherRecord) -> bool {
+        other.subject.label.to_lowercase() == self.record.subject.label.to_lowercase()
+    }
+}

@@ -1,0 +1,55 @@
+//! Writes the audit entries of keys that have expired undecided. Every server does that, also one without an admin API.
+
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::keys::retention::ExpiredKey;
+use latchkey_state::driver::Expiry;
+use latchkey_state::{Driver, StoreError};
+
+use crate::{Actor, AuditLog, COMMAND_ADDRESS, audit};
+
+/// How many entries are written at once: as many as of a bulk change.
+const CHUNK: usize = latchkey_api::keys::operations::BULK_MAX;
+
+/// A server for gateways only may lack the secret, and `audit verify` reports unsigned entries. So such a
+/// server gives the servers with the secret this time to write the entries, in µs.
+const UNSIGNED_DELAY_US: u64 = 60 * 60 * 1_000_000;
+
+const REASON: &str =
+    "Nobody decided the key before it expired. Its request may have had an effect.";
+
+/// Writes the entries of some expired keys, and returns how many. Call it again until it returns 0.
+///
+/// # Errors
+/// If the store cannot be reached. The keys' notes stay, so a later call writes their entries.
+pub async fn audit_expiries(driver: &Driver, log: &AuditLog) -> Result<usize, StoreError> {
+    let age_us = if log.lacks_secret().await? { UNSIGNED_DELAY_US } else { 0 };
+    let expiries = driver.take_expiries_of_age(age_us, CHUNK).await?;
+    let entries: Vec<_> = expiries.iter().map(|expiry| entry(driver, expiry.clone())).collect();
+    log.append(&entries).await?;
+    driver.finish_expiries(&expiries).await?;
+    Ok(expiries.len())
+}
+
+fn entry(driver: &Driver, expiry: Expiry) -> AuditEntry {
+    let Expiry {
+        identity,
+        namespace,
+        rule,
+        client,
+        label,
+        upstream_key,
+        request_id,
+        created_at_us,
+        ..
+    } = expiry;
+    let server = Actor::without_token("server", COMMAND_ADDRESS);
+    AuditEntry {
+        phase: Phase::Outcome,
+        namespaces: vec![namespace],
+        reason: REASON.to_owned(),
+        subject: Some(identity),
+        label: Some(label).filter(|label| !label.is_empty()),
+        expired_key: Some(ExpiredKey { client, rule, upstream_key, request_id, created_at_us }),
+        ..audit::entry(driver, &server, Action::Expire)
+    }
+}

@@ -1,0 +1,157 @@
+//! Finding a key by any of its names.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use latchkey_api::keys::KeySummary;
+use latchkey_api::keys::list::{FindKeys, FoundKeys};
+use latchkey_api::problem::Code;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::{Record, Subject};
+
+use super::open::WaitingKeys;
+use crate::Admin;
+use crate::auth::extract::{TEXT_MAX, Viewer, read_key};
+use crate::auth::scope::Scope;
+use crate::deprecated::find::{FindRequest, FindResponse, one};
+use crate::deprecated::unindexed;
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+
+/// How many keys are returned.
+const FOUND_MAX: usize = 50;
+
+/// The fewest digits by which an identity is found. An order number must not match one by chance.
+pub(crate) const DIGITS_MIN: usize = 8;
+
+/// How many completed keys with one name are read, and how many at once. Many clients can use a name.
+const READ_MAX: usize = 2_000;
+const READ_AT_ONCE: usize = 32;
+
+/// Find keys by any of their names
+///
+/// Keys are found by their label, the client's key, an event's ID, the key that the upstream gets, the
+/// latest execution's request id, and the identity. For keys without a final result, a part of the label
+/// or key is enough, and so are the first digits of the identity.
+#[utoipa::path(
+    post, path = "/keys/find", tag = "keys", request_body = FindRequest,
+    responses((status = 200, body = FindResponse), Refusal),
+)]
+pub(crate) async fn find(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    Body(request, _room): Body<FindRequest>,
+) -> ApiResult<Json<FindResponse>> {
+    Ok(Json(match request {
+        FindRequest::Text(query) => FindResponse::List(search(&admin, actor.sees(), &query).await?),
+        FindRequest::Key(query) => FindResponse::One(one(&admin, &actor, &query).await?),
+    }))
+}
+
+/// What you typed.
+struct Wanted<'a> {
+    query: &'a FindKeys,
+    scope: Scope,
+    text: &'a str,
+    lower: String,
+    /// The text, and the same without the quotes of a header. The id of an event keeps them.
+    keys: BTreeSet<String>,
+}
+
+async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<FoundKeys> {
+    let text = query.text.trim();
+    if !(1..=TEXT_MAX).contains(&text.chars().count()) || text.contains(char::is_control) {
+        let why = format!("text: use 1 to {TEXT_MAX} characters on one line.");
+        return Err(Refusal::new(Code::Unprocessable, why));
+    }
+    let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
+    let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
+    let found = search_among(admin, &wanted, WaitingKeys::Some).await?;
+    if found.keys.is_empty() && found.more {
+        return search_among(admin, &wanted, WaitingKeys::All).await;
+    }
+    Ok(found)
+}
+
+async fn search_among(
+    admin: &Admin,
+    wanted: &Wanted<'_>,
+    waiting: WaitingKeys,
+) -> ApiResult<FoundKeys> {
+    let Wanted { query, text, .. } = *wanted;
+    let open = admin.open_keys(waiting).await?;
+    let within: Vec<_> = open.within(&wanted.scope).collect();
+    let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
+    let indexed = admin.driver.indexed(&names, admin.driver.moment().now, READ_MAX).await?;
+    let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
+    let mut more = open.more || indexed.more;
+    let mut read = summaries(admin, wanted, identities).await?;
+    let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
+    if !read.iter().any(is_whole) {
+        let identities = unindexed::identities(admin, query, &wanted.keys, &within).await?;
+        read = summaries(admin, wanted, identities).await?;
+    }
+    let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
+    let all = within.into_iter().filter(|key| !known.contains(&key.identity)).chain(&read);
+    let mut found: Vec<_> = all.filter_map(|key| Some((wanted.rank(key)?, key))).collect();
+    found.sort_by_key(|(rank, key)| (*rank, &key.key, &key.client, key.created_at_us));
+    // Parts of other keys are no help if the whole name is known.
+    let exact = found.first().is_some_and(|(rank, _)| *rank == Rank::Whole);
+    found.retain(|(rank, _)| !exact || *rank == Rank::Whole);
+    more |= found.len() > FOUND_MAX;
+    let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key.clone()).collect();
+    Ok(FoundKeys { keys, exact, more, now_us: open.now_us })
+}
+
+/// How well a key fits, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Whole,
+    Part,
+}
+
+impl Wanted<'_> {
+    fn rank(&self, found: &KeySummary) -> Option<Rank> {
+        let Self { query, scope, text, lower, keys } = self;
+        if !scope.has(&found.namespace)
+            || query.client.as_ref().is_some_and(|client| found.client != *client)
+            || query.namespace.as_ref().is_some_and(|namespace| found.namespace != *namespace)
+        {
+            return None;
+        }
+        let label = found.label.to_lowercase();
+        let is_id =
+            [&found.upstream_key, &found.request_id].iter().any(|it| it.eq_ignore_ascii_case(text));
+        let is_identity = text.len() >= DIGITS_MIN && found.identity.starts_with(lower);
+        if is_id || is_identity || label == *lower || keys.contains(&found.key) {
+            return Some(Rank::Whole);
+        }
+        let is_part = label.contains(lower) || found.key.to_ascii_lowercase().contains(lower);
+        is_part.then_some(Rank::Part)
+    }
+}
+
+/// The keys with these identities that exist.
+async fn summaries(
+    admin: &Admin,
+    wanted: &Wanted<'_>,
+    identities: BTreeSet<Identity>,
+) -> ApiResult<Vec<KeySummary>> {
+    let read = identities.into_iter().map(async |identity| {
+        let summary = |record: Record| {
+            let mut summary = admin.view().summary(&identity, &record);
+            // A completed record does not have its key any more.
+            let is_it = |key: &&String| {
+                Identity::of(&Subject { key: (*key).clone(), ..record.subject.clone() }) == identity
+            };
+            summary.key = wanted.keys.iter().find(is_it).cloned().unwrap_or(summary.key);
+            summary
+        };
+        ApiResult::Ok(admin.driver.get(identity).await?.map(summary))
+    });
+    let read = futures_util::stream::iter(read).buffer_unordered(READ_AT_ONCE);
+    Ok(read.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+}

@@ -1,0 +1,135 @@
+//! The list of keys without a final result: filtered, sorted and grouped.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::Named as _;
+use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
+use latchkey_api::keys::{Cause, KeyState, KeySummary};
+use latchkey_api::problem::Code;
+
+use super::open::WaitingKeys;
+use crate::Admin;
+use crate::auth::extract::{QueryParams, Viewer};
+use crate::deprecated::cursor;
+use crate::http::problem::{ApiResult, Refusal};
+
+const LIMIT: usize = 50;
+
+/// The last page that can be asked for.
+const PAGES_MAX: usize = 10_000;
+
+/// The largest groups of each kind that are listed.
+const GROUPS_MAX: usize = 50;
+
+/// List the keys without a final result
+///
+/// Completed keys are not listed, because there are too many. Find them by name.
+#[utoipa::path(
+    get, path = "/keys", operation_id = "list_keys", tag = "keys", params(KeyQuery),
+    responses((status = 200, body = KeyPage), Refusal),
+)]
+pub(crate) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    QueryParams(query): QueryParams<KeyQuery>,
+) -> ApiResult<Json<KeyPage>> {
+    let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
+    let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
+    let open = admin.open_keys(waiting_keys(&query)).await?;
+    let all: Vec<_> = open.within(&actor.sees()).collect();
+    let mut keys: Vec<_> =
+        all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
+    keys.sort_unstable_by(|a, b| {
+        let order = order(a, b, query.sort).then_with(|| urgency(a).cmp(&urgency(b)));
+        if query.reverse == Some(true) { order.reverse() } else { order }
+    });
+    let start = cursor::passed(&keys, &query)?.unwrap_or((page - 1) * limit);
+    Ok(Json(KeyPage {
+        total: keys.len(),
+        groups: groups(&all, &query, open.now_us),
+        keys: keys.iter().skip(start).take(limit).copied().cloned().collect(),
+        more: open.more,
+        now_us: open.now_us,
+        next: cursor::next(&keys, start + limit, &query),
+        scanned: all.len(),
+    }))
+}
+
+/// Only a list that asks for waiting keys takes the time to read all of them.
+const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
+    match (query.stuck, query.state) {
+        (Some(true), _) => WaitingKeys::Skipped,
+        _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
+        (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
+        (_, Some(_)) => WaitingKeys::Skipped,
+        (None, None) => WaitingKeys::Some,
+    }
+}
+
+pub(crate) fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {
+    if (1..=most).contains(&value) {
+        return Ok(value);
+    }
+    Err(Refusal::new(
+        Code::BadRequest,
+        format!("{name}: {value} is out of range. Use 1 to {most}."),
+    ))
+}
+
+fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
+    let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
+    query.state.is_none_or(|state| key.state == state)
+        && query.stuck.is_none_or(|stuck| key.stuck == stuck)
+        && query.needs_approval.is_none_or(|wanted| key.proposed_by.is_some() == wanted)
+        && query.cause.is_none_or(|cause| key.cause == Some(cause))
+        && query.rule.as_ref().is_none_or(|rule| key.rule == *rule)
+        && query.client.as_ref().is_none_or(|client| key.client == *client)
+        && query.gateway.as_ref().is_none_or(|gateway| key.gateway == *gateway)
+        && query.age_min_s.is_none_or(|least| age_s >= least)
+        && query.attempt_min.is_none_or(|least| key.attempt >= least)
+}
+
+/// Stuck keys first, the oldest at the top. No two keys are equal, so pages never overlap.
+pub(crate) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
+    (Reverse(key.stuck), key.created_at_us, &key.identity)
+}
+
+fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
+    let state = |key: &KeySummary| (key.state.label(), key.cause.map(Cause::label));
+    match sort {
+        None => Ordering::Equal,
+        Some(SortBy::Key) => a.name().cmp(b.name()),
+        Some(SortBy::State) => state(a).cmp(&state(b)),
+        Some(SortBy::Age) => a.created_at_us.cmp(&b.created_at_us),
+        Some(SortBy::Attempts) => b.attempt.cmp(&a.attempt),
+        Some(SortBy::Rule) => a.rule.cmp(&b.rule),
+        Some(SortBy::Client) => a.client.cmp(&b.client),
+        Some(SortBy::Gateway) => a.gateway.cmp(&b.gateway),
+    }
+}
+
+/// Each group leaves its own filter out, so that you can choose another one.
+fn groups(all: &[&KeySummary], query: &KeyQuery, now_us: u64) -> Groups {
+    let by = |others: KeyQuery, name: fn(&KeySummary) -> Option<&str>| {
+        let mut counts = HashMap::<_, usize>::new();
+        let keys = all.iter().copied().filter(|key| matches(key, &others, now_us));
+        for name in keys.filter_map(name) {
+            *counts.entry(name).or_default() += 1;
+        }
+        let mut groups: Vec<_> = counts.into_iter().collect();
+        groups.sort_by_key(|(name, keys)| (Reverse(*keys), *name));
+        let group = |(name, keys): (&str, usize)| Group { name: name.to_owned(), keys };
+        groups.into_iter().take(GROUPS_MAX).map(group).collect()
+    };
+    let query = || query.clone();
+    Groups {
+        causes: by(KeyQuery { cause: None, ..query() }, |key| key.cause.map(|cause| cause.name())),
+        rules: by(KeyQuery { rule: None, ..query() }, |key| Some(&key.rule)),
+        clients: by(KeyQuery { client: None, ..query() }, |key| Some(&key.client)),
+        gateways: by(KeyQuery { gateway: None, ..query() }, |key| Some(&key.gateway)),
+    }
+}

@@ -1,0 +1,224 @@
+//! The keys without a final result. Concurrent requests share one read.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::statistics::Open;
+use latchkey_state::StoreError;
+use latchkey_state::driver::ReadLimits;
+use tokio::time::timeout;
+
+use super::list::urgency;
+use super::operations::proposal;
+use crate::Admin;
+use crate::auth::scope::Scope;
+use crate::http::problem::ApiResult;
+
+/// How old the keys may be that are counted. Reading them takes at most a tenth of the time.
+const FRESH: Duration = Duration::from_secs(1);
+
+/// How old they may be if reading takes longer than [`PATIENCE`], because very many keys are open.
+const STALE: Duration = Duration::from_secs(30);
+const PATIENCE: Duration = Duration::from_millis(10);
+
+/// The most keys that lists and searches look at: about 40 MB.
+const KEYS_MAX: usize = 50_000;
+
+/// The most keys of each kind that are read for that. Reading more would slow down the store.
+pub const OPEN_READ_MAX: usize = ReadLimits::STUCK.stuck_or_running;
+
+/// How many waiting keys of each kind are read if stuck keys matter more: the largest page of a list.
+pub(crate) const SOME_WAITING: usize = latchkey_api::keys::list::PAGE_MAX;
+
+/// How many keys beyond [`KEYS_MAX`] are gathered before the least urgent ones make room.
+const SURPLUS: usize = 10_000;
+
+/// How many of the keys that wait for a retry are read. Stuck and running keys always are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WaitingKeys {
+    Skipped,
+    /// Few enough that nobody waits for stuck keys because of them.
+    Some,
+    /// As many as the store can bear, which can take seconds.
+    All,
+}
+
+/// The keys without a final result at one moment.
+pub(crate) struct OpenKeys {
+    keys: Vec<KeySummary>,
+    /// Whether the store has more.
+    pub(crate) more: bool,
+    /// The store's time.
+    pub(crate) now_us: u64,
+    /// The numbers of all keys that were read, by namespace, and whether the store has even more.
+    counted: (BTreeMap<String, Open>, bool),
+    /// When reading began, and how long it took.
+    began: Instant,
+    took: Duration,
+}
+
+/// The last read for each of [`WaitingKeys`], so that a quick read never waits behind a slow one.
+#[derive(Default)]
+pub(crate) struct LastOpen {
+    skipped: LastRead,
+    some: LastRead,
+    all: LastRead,
+}
+
+/// The keys that were read last, and whose turn it is to read.
+#[derive(Default)]
+struct LastRead {
+    last: Mutex<Option<Arc<OpenKeys>>>,
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl OpenKeys {
+    pub(crate) fn within(&self, scope: &Scope) -> impl Iterator<Item = &KeySummary> + use<'_> {
+        let scope = scope.clone();
+        self.keys.iter().filter(move |key| scope.has(&key.namespace))
+    }
+
+    fn counted(&self, scope: &Scope) -> Open {
+        let (counted, more) = &self.counted;
+        let counted = counted.iter().filter(|(namespace, _)| scope.has(namespace));
+        counted.fold(Open { more: *more, ..Open::default() }, |all, (_, it)| Open {
+            in_progress: all.in_progress + it.in_progress,
+            lost: all.lost + it.lost,
+            retryable: all.retryable + it.retryable,
+            exhausted: all.exhausted + it.exhausted,
+            held: all.held + it.held,
+            stuck: all.stuck + it.stuck,
+            needs_approval: all.needs_approval + it.needs_approval,
+            oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
+            more: all.more,
+        })
+    }
+}
+
+impl LastOpen {
+    const fn with(&self, waiting: WaitingKeys) -> &LastRead {
+        match waiting {
+            WaitingKeys::Skipped => &self.skipped,
+            WaitingKeys::Some => &self.some,
+            WaitingKeys::All => &self.all,
+        }
+    }
+}
+
+impl LastRead {
+    fn get(&self, is_fit: impl Fn(&OpenKeys) -> bool) -> Option<Arc<OpenKeys>> {
+        // The value is replaced as a whole, so a poisoned lock is safe to use.
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        last.filter(|last| is_fit(last))
+    }
+}
+
+impl Admin {
+    /// The keys without a final result, as they are now.
+    pub(crate) async fn open_keys(&self, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
+        let now = Instant::now();
+        self.open_unless(waiting, |last| last.began >= now).await
+    }
+
+    /// The same as they were a moment ago.
+    pub(crate) async fn recent_keys(self: &Arc<Self>) -> ApiResult<Arc<OpenKeys>> {
+        let admin = Arc::clone(self);
+        let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
+        let mut reading =
+            tokio::spawn(async move { admin.open_unless(WaitingKeys::All, is_fresh).await });
+        let read = timeout(PATIENCE, &mut reading).await;
+        let read = match (read, self.open.all.get(|last| last.began.elapsed() < STALE)) {
+            (Ok(read), _) => read,
+            (Err(_), Some(open)) => return Ok(open),
+            (Err(_), None) => reading.await,
+        };
+        read.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string()).into()))
+    }
+
+    /// How many keys are open now, or were a moment ago.
+    pub(crate) async fn open(self: &Arc<Self>, scope: &Scope) -> ApiResult<Open> {
+        Ok(self.recent_keys().await?.counted(scope))
+    }
+
+    /// Reads the keys, unless the last ones are fit.
+    async fn open_unless(
+        &self,
+        waiting: WaitingKeys,
+        is_fit: impl Fn(&OpenKeys) -> bool,
+    ) -> ApiResult<Arc<OpenKeys>> {
+        let reads = self.open.with(waiting);
+        let _turn = reads.turn.lock().await;
+        if let Some(open) = reads.get(is_fit) {
+            return Ok(open);
+        }
+        let open = Arc::new(self.read_open(waiting).await?);
+        let mut last = reads.last.lock().unwrap_or_else(PoisonError::into_inner);
+        *last = Some(Arc::clone(&open));
+        Ok(open)
+    }
+
+    async fn read_open(&self, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
+        let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
+        let mut records = self.driver.open_records(match waiting {
+            WaitingKeys::Skipped => ReadLimits::STUCK,
+            WaitingKeys::Some => ReadLimits::with_waiting(SOME_WAITING),
+            WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
+        });
+        let mut has_dropped_keys = false;
+        while let Some(page) = records.next().await? {
+            let view = self.view();
+            let stuck: Vec<_> = page.iter().filter(|(_, record)| view.is_stuck(record)).collect();
+            let mut authors = proposal::authors(self, &stuck).await?;
+            for (identity, record) in &page {
+                let mut key = view.summary(identity, record);
+                key.proposed_by = authors.remove(identity);
+                count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
+                keys.push(key);
+            }
+            if keys.len() > KEYS_MAX + SURPLUS {
+                has_dropped_keys |= keep_most_urgent(&mut keys);
+            }
+        }
+        has_dropped_keys |= keep_most_urgent(&mut keys);
+        let has_unread_keys = records.lacks_stuck_keys()
+            || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
+        Ok(OpenKeys {
+            keys,
+            more: has_dropped_keys || has_unread_keys,
+            now_us: self.driver.moment().now.0,
+            counted: (counted, has_unread_keys),
+            began,
+            took: began.elapsed(),
+        })
+    }
+}
+
+/// The oldest stuck keys need you most, so the others make room. Returns whether any key had to.
+fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
+    if keys.len() <= KEYS_MAX {
+        return false;
+    }
+    keys.select_nth_unstable_by(KEYS_MAX, |a, b| urgency(a).cmp(&urgency(b)));
+    keys.truncate(KEYS_MAX);
+    true
+}
+
+fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
+    open.stuck += u64::from(key.stuck);
+    open.needs_approval += u64::from(key.proposed_by.is_some());
+    *match key.state {
+        KeyState::InProgress => {
+            let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
+            open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
+            &mut open.in_progress
+        }
+        KeyState::Lost => &mut open.lost,
+        KeyState::Retryable => &mut open.retryable,
+        KeyState::Exhausted => &mut open.exhausted,
+        KeyState::Held => &mut open.held,
+        // Completed between listing and reading: it is not open.
+        KeyState::Completed => return,
+    } += 1;
+}

@@ -1,0 +1,234 @@
+//! The handlers that release, resolve and delete keys.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse as _, Response};
+use latchkey_api::audit::Action;
+use latchkey_api::keys::operations::{
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, SeenKey,
+    Selected,
+};
+use latchkey_api::problem::Code;
+use latchkey_core::doubt::Decision;
+use latchkey_core::record::Outcome;
+use latchkey_state::StoreError;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::extract::{Operator, identity};
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+
+pub(crate) mod end_proposal;
+mod grounds;
+pub(crate) mod keep;
+mod outcome;
+mod prepare;
+pub(crate) mod proposal;
+mod run;
+pub(crate) mod supplied;
+
+pub(crate) use grounds::Grounds;
+pub(crate) use prepare::{Change, READ_AT_ONCE, check_secret, prepare};
+pub(crate) use run::commit;
+use run::run;
+
+/// The longest request to resolve a key, in bytes: the longest response, escaped.
+const RESOLVE_BYTES_MAX: u32 = 4 << 20;
+
+/// What an operator does to one or several keys.
+struct Command {
+    reason: String,
+    what: What,
+}
+
+/// A change to a key.
+pub(crate) enum What {
+    Release { force: bool, grounds: Grounds },
+    Resolve { outcome: Outcome, force: bool, grounds: Grounds },
+    Forget { grounds: Grounds },
+    Keep { days: u32 },
+}
+
+impl What {
+    /// Its name in the audit log, and whether it also changes keys with a running request.
+    const fn action(&self) -> (Action, bool) {
+        match self {
+            Self::Release { force, .. } => (Action::Release, *force),
+            Self::Resolve { force, .. } => (Action::Resolve, *force),
+            Self::Forget { .. } => (Action::Forget, false),
+            Self::Keep { .. } => (Action::Keep, false),
+        }
+    }
+
+    /// What it records.
+    const fn outcome(&self) -> Option<&Outcome> {
+        match self {
+            Self::Resolve { outcome, .. } => Some(outcome),
+            Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,
+        }
+    }
+
+    /// `None` if the change decides nothing.
+    const fn grounds(&self) -> Option<&Grounds> {
+        match self {
+            Self::Release { grounds, .. }
+            | Self::Resolve { grounds, .. }
+            | Self::Forget { grounds } => Some(grounds),
+            Self::Keep { .. } => None,
+        }
+    }
+
+    /// Deleting a key without a result lets its request run again, as a release does.
+    fn decision(&self) -> Decision {
+        self.outcome().map_or(Decision::Release, |it| Decision::Resolve { status: it.status() })
+    }
+}
+
+fn late() -> StoreError {
+    StoreError::Unavailable(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
+}
+
+/// Release a key: let the next retry run
+///
+/// If a request is still running, you need `force`. The upstream may then process both requests.
+/// If the key has `doubts` against a release, you need `despite`.
+#[utoipa::path(
+    post, path = "/keys/{identity}/release", tag = "operations", request_body = Release,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses(
+        (status = 200, body = Operated), (status = 404, body = Operated),
+        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+    ),
+)]
+pub(crate) async fn release(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(text): Path<String>,
+    Body(Release { seen, reason, force, despite }, _room): Body<Release>,
+) -> ApiResult<Response> {
+    let what = What::Release { force, grounds: Grounds::OneKey { despite } };
+    one(admin, &actor, &text, seen, Command { reason, what }).await
+}
+
+/// Resolve a key: record its result
+///
+/// All retries get the response that you supply. Without a response, they get 409 and the status.
+/// No further request with this key runs. If the key has `doubts` against this status, you need `despite`.
+#[utoipa::path(
+    post, path = "/keys/{identity}/resolve", tag = "operations", request_body = Resolve,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses(
+        (status = 200, body = Operated), (status = 404, body = Operated),
+        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+    ),
+)]
+pub(crate) async fn resolve(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(text): Path<String>,
+    Body(resolve, _room): Body<Resolve, RESOLVE_BYTES_MAX>,
+) -> ApiResult<Response> {
+    let Resolve { seen, reason, force, status, response, despite } = resolve;
+    let grounds = Grounds::OneKey { despite };
+    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
+    one(admin, &actor, &text, seen, Command { reason, what }).await
+}
+
+/// Delete a finished key
+///
+/// The next request with this key runs as a new one.
+#[utoipa::path(
+    post, path = "/keys/{identity}/forget", tag = "operations", request_body = Forget,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses(
+        (status = 200, body = Operated), (status = 404, body = Operated),
+        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+    ),
+)]
+pub(crate) async fn forget(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(text): Path<String>,
+    Body(Forget { seen, reason, despite }, _room): Body<Forget>,
+) -> ApiResult<Response> {
+    let what = What::Forget { grounds: Grounds::OneKey { despite } };
+    one(admin, &actor, &text, seen, Command { reason, what }).await
+}
+
+/// Release several keys
+///
+/// The server changes each key on its own, and only if it has not changed since you saw it. The
+/// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
+#[utoipa::path(
+    post, path = "/keys/release", tag = "operations", request_body = BulkRelease,
+    responses((status = 200, body = BulkOperated), Refusal),
+)]
+pub(crate) async fn bulk_release(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(BulkRelease { keys, reason, force }, _room): Body<BulkRelease>,
+) -> ApiResult<Json<BulkOperated>> {
+    let what = What::Release { force, grounds: grounds_of(&keys) };
+    several(admin, &actor, keys, Command { reason, what }).await
+}
+
+/// Resolve several keys with the same result
+///
+/// The server changes each key on its own, and only if it has not changed since you saw it. The
+/// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
+#[utoipa::path(
+    post, path = "/keys/resolve", tag = "operations", request_body = BulkResolve,
+    responses((status = 200, body = BulkOperated), Refusal),
+)]
+pub(crate) async fn bulk_resolve(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(resolve, _room): Body<BulkResolve, RESOLVE_BYTES_MAX>,
+) -> ApiResult<Json<BulkOperated>> {
+    let BulkResolve { keys, reason, force, status, response } = resolve;
+    let grounds = grounds_of(&keys);
+    let what = What::Resolve { outcome: supplied::outcome(status, response)?, force, grounds };
+    several(admin, &actor, keys, Command { reason, what }).await
+}
+
+/// Older command lines send a single key as a selection, and their `--force` still counts.
+const fn grounds_of(keys: &[Selected]) -> Grounds {
+    if keys.len() == 1 { Grounds::OneKey { despite: Vec::new() } } else { Grounds::Selection }
+}
+
+/// Does `command` to each of `keys`.
+async fn several(
+    admin: Arc<Admin>,
+    actor: &Actor,
+    keys: Vec<Selected>,
+    command: Command,
+) -> ApiResult<Json<BulkOperated>> {
+    if keys.is_empty() || keys.len() > BULK_MAX {
+        let why = format!("keys: {} is out of range. Select 1 to {BULK_MAX} keys.", keys.len());
+        return Err(Refusal::new(Code::Unprocessable, why));
+    }
+    let select = |it: Selected| Ok((identity(&it.identity)?, it.seen));
+    let selected = keys.into_iter().map(select).collect::<ApiResult<_>>()?;
+    let results = run(admin, actor, selected, command).await?;
+    Ok(Json(BulkOperated { results }))
+}
+
+/// Does `command` to the key of the identity `text`.
+async fn one(
+    admin: Arc<Admin>,
+    actor: &Actor,
+    text: &str,
+    seen: SeenKey,
+    command: Command,
+) -> ApiResult<Response> {
+    let keys = vec![(identity(text)?, seen)];
+    let mut results = run(admin, actor, keys, command).await?;
+    let operated = results.pop().ok_or_else(|| Refusal::not_found("key"))?;
+    let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::OK);
+    Ok((status, Json(operated)).into_response())
+}

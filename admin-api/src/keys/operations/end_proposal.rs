@@ -1,0 +1,113 @@
+//! Ends a proposal without changing its key: its author withdraws it, or another operator declines it.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use latchkey_api::audit::{Action, AuditEntry};
+use latchkey_api::keys::operations::{EndProposal, Proposal};
+use latchkey_api::problem::Code;
+
+use super::proposal::{self, Removal};
+use crate::audit::audited::audited_as;
+use crate::auth::extract::{Operator, identity};
+use crate::auth::{Actor, names};
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::{Admin, audit};
+
+/// Withdraw your proposal
+///
+/// The key stays as it is.
+#[utoipa::path(
+    post, path = "/keys/{identity}/proposal/withdraw", operation_id = "withdraw_proposal",
+    tag = "operations", request_body = EndProposal,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = Proposal), Refusal),
+)]
+pub(crate) async fn withdraw(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(key): Path<String>,
+    Body(request, _room): Body<EndProposal>,
+) -> ApiResult<Json<Proposal>> {
+    end(&admin, &actor, &key, Action::WithdrawProposal, &request).await.map(Json)
+}
+
+/// Decline another operator's proposal
+///
+/// The key stays as it is.
+#[utoipa::path(
+    post, path = "/keys/{identity}/proposal/decline", operation_id = "decline_proposal",
+    tag = "operations", request_body = EndProposal,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = Proposal), Refusal),
+)]
+pub(crate) async fn decline(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(key): Path<String>,
+    Body(request, _room): Body<EndProposal>,
+) -> ApiResult<Json<Proposal>> {
+    end(&admin, &actor, &key, Action::DeclineProposal, &request).await.map(Json)
+}
+
+async fn end(
+    admin: &Admin,
+    actor: &Actor,
+    key: &str,
+    action: Action,
+    request: &EndProposal,
+) -> ApiResult<Proposal> {
+    let identity = identity(key)?;
+    let reason = audit::reason(&request.reason)?;
+    let record = admin.driver.get(identity).await?;
+    let record = record.filter(|record| actor.sees().has(&record.subject.namespace));
+    let record = record.ok_or_else(|| Refusal::not_found("key"))?;
+    let namespace = &record.subject.namespace;
+    if !actor.changes().has(namespace) {
+        let why = format!("You can read the namespace {namespace:?}, but not end its proposals.");
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    let waiting = proposal::read(admin, identity, &record).await?;
+    let waiting = waiting.filter(|waiting| waiting.id == request.proposal).ok_or_else(gone)?;
+
+    let is_own = names::is_same_person(&waiting.actor, &actor.name);
+    if is_own != (action == Action::WithdrawProposal) {
+        let why = if is_own {
+            "This is your own proposal. Withdraw it instead."
+        } else {
+            "Only its author can withdraw a proposal. Decline it instead."
+        };
+        return Err(Refusal::new(Code::Unprocessable, why));
+    }
+
+    let entry = AuditEntry {
+        reason: reason.to_owned(),
+        subject: Some(identity.to_hex()),
+        label: Some(record.subject.label.clone()).filter(|label| !label.is_empty()),
+        seen: Some(waiting.seen),
+        proposed_by: (!is_own).then(|| waiting.actor.clone()),
+        namespaces: vec![namespace.clone()],
+        ..audit::entry(&admin.driver, actor, action)
+    };
+    let removing = async {
+        match proposal::remove(admin, identity, &waiting).await? {
+            Removal::Removed => Ok(()),
+            Removal::Gone => Err(gone()),
+            Removal::BeingApproved => {
+                let why = "Too late: another operator has just approved this proposal. Check the \
+                           key. If the proposal still waits in a minute, try again.";
+                Err(Refusal::new(Code::NotFound, why))
+            }
+        }
+    };
+    audited_as(admin, entry, removing).await?;
+    // Not every operator may read responses, and nobody needs this one any more.
+    Ok(Proposal { response: None, ..waiting })
+}
+
+fn gone() -> Refusal {
+    let why = "This proposal no longer waits: it was approved, has ended, or was replaced. Check the key.";
+    Refusal::new(Code::NotFound, why)
+}

@@ -1,0 +1,62 @@
+//! Why an operator makes a decision, and which of its doubts that may override.
+
+use latchkey_api::Named as _;
+use latchkey_api::keys::doubts;
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_core::doubt::Evidence;
+
+/// What a decision rests on.
+#[derive(Clone, Debug)]
+pub(crate) enum Grounds {
+    /// A person has looked at this one key, and overrides doubts of these kinds.
+    OneKey { despite: Vec<DoubtKind> },
+    /// A person has selected several keys.
+    Selection,
+    /// A line of a file asks for the decision.
+    File(Evidence),
+}
+
+/// The doubts of a decision.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Weighed {
+    /// The doubts that the operator has overridden.
+    pub(super) overridden: Vec<Doubt>,
+    /// The doubts that forbid the decision.
+    pub(super) standing: Vec<Doubt>,
+}
+
+impl Grounds {
+    pub(super) const fn evidence(&self) -> Option<Evidence> {
+        match self {
+            Self::File(evidence) => Some(*evidence),
+            Self::OneKey { .. } | Self::Selection => None,
+        }
+    }
+
+    /// With `force`, a person accepts that the upstream may still be working on this key, and nothing else.
+    pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
+        let overrides = |doubt: &Doubt| match self {
+            Self::OneKey { despite } => {
+                despite.contains(&doubt.kind) || (force && doubt.kind == DoubtKind::StillWorking)
+            }
+            Self::Selection | Self::File(_) => false,
+        };
+        let (overridden, standing) = doubts.into_iter().partition(overrides);
+        Weighed { overridden, standing }
+    }
+
+    /// Why nothing was changed, and what to do.
+    pub(super) fn refusal(&self, standing: &[Doubt]) -> String {
+        let facts: Vec<_> = standing.iter().map(|doubt| doubt.fact.as_str()).collect();
+        let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
+        let how = match self {
+            Self::OneKey { .. } => "If you are sure, repeat the change",
+            Self::Selection | Self::File(_) => "If you are sure, change this key on its own",
+        };
+        format!(
+            "{} Nothing was changed. {how} with --despite {}, or `despite` in the API.",
+            facts.join(" "),
+            kinds.join(",")
+        )
+    }
+}

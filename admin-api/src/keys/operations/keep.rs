@@ -1,0 +1,63 @@
+//! The handlers that keep stuck keys from expiring.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use latchkey_api::keys::operations::{BulkOperated, Operated};
+use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_MAX, Keep};
+use latchkey_api::problem::Code;
+
+use super::{Command, What, one, several};
+use crate::Admin;
+use crate::auth::extract::Operator;
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+
+/// Keep a stuck key longer
+///
+/// The key does not expire within `days` from now, even if you decide it meanwhile. Its `revision` stays the
+/// same, and you need no second person.
+#[utoipa::path(
+    post, path = "/keys/{identity}/keep", tag = "operations", request_body = Keep,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses(
+        (status = 200, body = Operated), (status = 404, body = Operated),
+        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+    ),
+)]
+pub(crate) async fn keep(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(text): Path<String>,
+    Body(Keep { seen, reason, days }, _room): Body<Keep>,
+) -> ApiResult<Response> {
+    one(admin, &actor, &text, seen, command(reason, days)?).await
+}
+
+/// Keep several stuck keys longer
+///
+/// The server changes each key on its own, and only if it has not changed since you saw it. The
+/// response has an outcome for each key, even if some of them failed.
+#[utoipa::path(
+    post, path = "/keys/keep", tag = "operations", request_body = BulkKeep,
+    responses((status = 200, body = BulkOperated), Refusal),
+)]
+pub(crate) async fn bulk_keep(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(BulkKeep { keys, reason, days }, _room): Body<BulkKeep>,
+) -> ApiResult<Json<BulkOperated>> {
+    several(admin, &actor, keys, command(reason, days)?).await
+}
+
+fn command(reason: String, days: u32) -> ApiResult<Command> {
+    if !(1..=KEEP_DAYS_MAX).contains(&days) {
+        let why = format!(
+            "days: {days} is out of range. Use 1 to {KEEP_DAYS_MAX}. You can keep the key again later."
+        );
+        return Err(Refusal::new(Code::Unprocessable, why));
+    }
+    Ok(Command { reason, what: What::Keep { days } })
+}

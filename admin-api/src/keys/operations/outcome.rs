@@ -1,0 +1,125 @@
+//! The outcome of an operation on one key, and what it means for the operator.
+
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
+use latchkey_core::operation::{OperatorReply, Reply};
+use latchkey_state::StoreError;
+
+use crate::time_text;
+
+pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
+
+pub(super) const REPEATED: &str =
+    "You cannot approve your own proposal. It still waits for another operator.";
+
+pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this key, and \
+    yours has replaced it. Another operator must approve yours.";
+
+pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the upstream, which may still \
+    be working on the earlier request. If its late answer comes before that retry, the answer is kept. \
+    Otherwise the operation may run twice.";
+
+/// The outcome of a key with this result of the store, in a word and in a sentence.
+pub(super) fn of(
+    result: Option<&Result<Reply, StoreError>>,
+    force: bool,
+) -> (OperationOutcome, &'static str) {
+    match result {
+        Some(Ok(reply)) => {
+            let outcome = of_reply(reply);
+            (outcome, detail(outcome, force))
+        }
+        Some(Err(StoreError::Unreadable(_))) => {
+            let detail = "The stored record is damaged, or of a newer version. Nothing was \
+                          changed. The server's log has more.";
+            (OperationOutcome::Refused, detail)
+        }
+        Some(Err(StoreError::Unavailable(_) | StoreError::Unfit(_) | StoreError::Damaged(_)))
+        | None => (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force)),
+    }
+}
+
+/// Says until when a resolved or kept key blocks its request, if the key could be read after the change.
+pub(super) fn name_the_expiry(operated: &mut Operated) {
+    let Some(key) = &operated.key else { return };
+    let end = time_text::rfc3339(key.expires_at_us);
+    if operated.outcome == OperationOutcome::Resolved {
+        operated.detail = format!(
+            "All retries get this result until {end}. After that, a retry runs as a new request."
+        );
+    } else if operated.outcome == OperationOutcome::Kept {
+        operated.detail = format!("The key stays until {end}. It still needs a decision.");
+    }
+}
+
+const fn of_reply(reply: &Reply) -> OperationOutcome {
+    match reply {
+        Reply::Operator(reply) => match reply {
+            OperatorReply::Released => OperationOutcome::Released,
+            OperatorReply::AlreadyReleased => OperationOutcome::AlreadyReleased,
+            OperatorReply::Resolved => OperationOutcome::Resolved,
+            OperatorReply::AlreadyCompleted => OperationOutcome::AlreadyCompleted,
+            OperatorReply::Forgotten => OperationOutcome::Forgotten,
+            OperatorReply::Kept => OperationOutcome::Kept,
+            OperatorReply::Live => OperationOutcome::Live,
+            OperatorReply::Refused => OperationOutcome::Refused,
+            OperatorReply::TooSoon => OperationOutcome::TooSoon,
+            OperatorReply::Changed => OperationOutcome::Changed,
+            OperatorReply::NotFound => OperationOutcome::NotFound,
+        },
+        // Replies to filters. No store answers an operator with one.
+        Reply::Claimed(_)
+        | Reply::Refused(_)
+        | Reply::Unpaid(_)
+        | Reply::Suspended
+        | Reply::ClaimAgain(_)
+        | Reply::Renewed { .. }
+        | Reply::Settled
+        | Reply::Fenced(_)
+        | Reply::Gone
+        | Reply::Void => OperationOutcome::Refused,
+    }
+}
+
+const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
+    match outcome {
+        OperationOutcome::Released if force => {
+            "The next retry is sent to the upstream. If the earlier request is still running, the \
+             upstream may process both."
+        }
+        OperationOutcome::Released => {
+            "The next retry is sent to the upstream. If the upstream processes the earlier request \
+             too, the operation runs twice."
+        }
+        OperationOutcome::AlreadyReleased => "The key was already released. Nothing was changed.",
+        OperationOutcome::Resolved => "All retries get this result until the key expires.",
+        OperationOutcome::AlreadyCompleted => {
+            "The key already has a result, which all retries get. Nothing was changed."
+        }
+        OperationOutcome::Forgotten => {
+            "The key is new again. The next request with it is sent to the upstream."
+        }
+        OperationOutcome::Kept => "The key is kept longer. It still needs a decision.",
+        OperationOutcome::Live => {
+            "A request is still running. Nothing was changed. Wait until it ends, or use force: \
+             the upstream may then process both."
+        }
+        OperationOutcome::Refused => {
+            "The key has no result yet, so it cannot be deleted. Nothing was changed. Release or \
+             resolve it first."
+        }
+        OperationOutcome::TooSoon => {
+            "The key changed a moment ago. Nothing was changed. Try again in a few seconds."
+        }
+        OperationOutcome::Changed => {
+            "The key has changed since you looked. You changed nothing. Look again."
+        }
+        OperationOutcome::NotFound => "Key not found. It never existed, expired or was deleted.",
+        OperationOutcome::NeedsApproval => {
+            "The rule asks for a second person. Nothing was changed yet. Within three days, another \
+             operator can approve it on the key's page, with `latchkey keys approve`, or by making the same change."
+        }
+        OperationOutcome::Unknown => {
+            "We don't know whether the key was changed. Reload it before you try again."
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! What a change needs from the key's record: its names, the right to make it, and the encrypted response.
+
+use std::time::Duration;
+
+use latchkey_api::audit::{Action, RecordedResponse};
+use latchkey_api::keys::doubts;
+use latchkey_api::keys::doubts::Doubt;
+use latchkey_api::keys::operations::{Proposal, SeenKey};
+use latchkey_api::keys::retention::DAY_US;
+use latchkey_api::problem::Code;
+use latchkey_core::doubt::{Case, NamedBy, OtherKeys};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
+use latchkey_core::record::{Fence, Outcome, Record};
+use latchkey_core::transition::{self, Env};
+use latchkey_state::StoreError;
+use tokio::time::{Instant, timeout_at};
+
+use super::super::doubts::{Search, of_case, other_keys};
+use super::{What, outcome, proposal, supplied};
+use crate::Admin;
+use crate::auth::{Actor, Proof};
+use crate::http::problem::{ApiResult, Refusal};
+
+/// The time limit for reading keys after a change. Browsers give up after 15 s in total.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How many keys are read at once. Records may hold large responses.
+pub(crate) const READ_AT_ONCE: usize = 16;
+
+/// A change to one key, which was not made yet.
+pub(crate) struct Change {
+    pub(super) identity: Identity,
+    pub(super) seen: SeenKey,
+    pub(super) step: Step,
+    pub(super) action: Action,
+    pub(super) force: bool,
+    /// The doubts that the operator has overridden.
+    pub(super) despite: Vec<Doubt>,
+    pub(super) status: Option<u16>,
+    pub(super) response: Option<RecordedResponse>,
+    pub(super) keep_days: Option<u32>,
+    /// Unless the operator cannot see the key.
+    pub(super) namespace: Option<String>,
+    pub(super) proposed_by: Option<String>,
+    /// How the operator signed in. A proposal ends with that.
+    pub(super) proof: Option<Proof>,
+    pub(super) label: Option<String>,
+    /// The label, or else the key. A completed record no longer has the key.
+    pub(super) name: String,
+}
+
+/// What the store gets.
+pub(super) enum Step {
+    Apply(Box<Event>),
+    /// With the sentence for the operator.
+    Propose(Box<Proposal>, &'static str),
+    /// Nothing, because these doubts speak against the change.
+    Doubted {
+        doubts: Vec<Doubt>,
+        detail: String,
+    },
+    /// Nothing, because this is the result.
+    Skip(Result<Reply, StoreError>),
+}
+
+/// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
+pub(crate) async fn prepare(
+    admin: &Admin,
+    by: (&Actor, &str),
+    key: (Identity, SeenKey),
+    what: &What,
+    deadline: Instant,
+) -> ApiResult<Change> {
+    prepare_with(admin, by, key, what, None, deadline).await
+}
+
+/// The same with the key's `others`, if the caller has just searched for them.
+pub(super) async fn prepare_with(
+    admin: &Admin,
+    (actor, reason): (&Actor, &str),
+    (identity, seen): (Identity, SeenKey),
+    what: &What,
+    others: Option<OtherKeys>,
+    deadline: Instant,
+) -> ApiResult<Change> {
+    let (action, force) = what.action();
+    let mut change = Change {
+        identity,
+        seen,
+        step: Step::Skip(Ok(Reply::Operator(OperatorReply::NotFound))),
+        action,
+        force,
+        despite: Vec::new(),
+        status: what.outcome().map(Outcome::status),
+        response: what.outcome().and_then(supplied::recorded),
+        keep_days: if let What::Keep { days } = what { Some(*days) } else { None },
+        namespace: None,
+        proposed_by: None,
+        proof: actor.proof.clone(),
+        label: None,
+        name: String::new(),
+    };
+    let read = timeout_at(deadline, admin.driver.get(identity)).await;
+    let record = match read.unwrap_or_else(|_| Err(super::late())) {
+        // One part of a store that is away must not hold up the release of other keys.
+        Err(error) if what.outcome().is_none() => {
+            return Ok(Change { step: Step::Skip(Err(error)), ..change });
+        }
+        record => record?.filter(|it| actor.sees().has(&it.subject.namespace)),
+    };
+    let Some(record) = record else { return Ok(change) };
+    let subject = &record.subject;
+    if !actor.changes().has(&subject.namespace) {
+        let why = format!(
+            "You can read the namespace {:?}, but not change its keys. Nothing was changed.",
+            subject.namespace
+        );
+        return Err(Refusal::new(Code::Forbidden, why));
+    }
+    change.namespace = Some(subject.namespace.clone());
+    change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
+    change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
+    let event = match what {
+        What::Release { .. } => OperatorEvent::Release { force },
+        What::Forget { .. } => OperatorEvent::Forget,
+        What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
+        What::Resolve { outcome, .. } => {
+            let outcome =
+                admin.settings.secrets.seal(actor, &identity, &record, outcome.clone()).await?;
+            OperatorEvent::Resolve { outcome, force }
+        }
+    };
+    let event =
+        Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
+    let Some(grounds) = what.grounds() else {
+        // To keep a key raises no doubt, and must not replace the proposal that waits for the key.
+        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
+    };
+    // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
+    let refusal = refusal(admin, record.clone(), &event);
+    if refusal.is_none() {
+        let others = match others {
+            Some(others) => others,
+            None => {
+                // A settlement's plan has searched the index for the keys of its file.
+                let search = match grounds.evidence() {
+                    Some(_) => Search::Histories,
+                    None => Search::Whole(NamedBy::Label),
+                };
+                let keys = [(identity, &record)];
+                let found = other_keys(admin, &actor.sees(), &keys, search).await;
+                found.into_iter().next().unwrap_or_default()
+            }
+        };
+        let decision = what.decision();
+        let case =
+            Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
+        let weighed = grounds.weigh(of_case(admin, &case), force);
+        if !weighed.standing.is_empty() {
+            let detail = grounds.refusal(&weighed.standing);
+            let step = Step::Doubted { doubts: weighed.standing, detail };
+            return Ok(Change { step, ..change });
+        }
+        change.despite = weighed.overridden;
+    }
+    if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) = refusal {
+        // These two pass with time alone, so the store could make a change whose doubts nobody has checked.
+        return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
+    }
+    if !record.terms.second_person {
+        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
+    }
+    let (actor, reason) = (actor.name.clone(), reason.to_owned());
+    let response = what.outcome().and_then(supplied::as_supplied);
+    let (status, despite) = (change.status, doubts::kinds(&change.despite));
+    let id = String::new();
+    let own = Proposal { id, actor, reason, action, seen, force, status, response, despite };
+    let first = proposal::read(admin, identity, &record).await?;
+    change.step = match (first, refusal) {
+        (Some(first), None) if !proposal::is_same_change(&first, &own) => {
+            Step::Propose(Box::new(own), outcome::REPLACED)
+        }
+        (_, Some(reply)) => Step::Skip(Ok(reply)),
+        (Some(first), None) if proposal::is_same_author(&first, &own) => {
+            Step::Propose(Box::new(first), outcome::REPEATED)
+        }
+        (Some(first), None) if proposal::begin_approval(admin, identity, &first).await? => {
+            change.proposed_by = Some(first.actor);
+            Step::Apply(Box::new(event))
+        }
+        (_, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
+    };
+    Ok(change)
+}
+
+/// The reply if `event` would change nothing now.
+fn refusal(admin: &Admin, record: Record, event: &Event) -> Option<Reply> {
+    let env = Env::from(admin.driver.moment());
+    Some(transition::apply(Some(record), event, &env)).filter(|it| !it.changed).map(|it| it.reply)
+}
+
+/// Fails as resolving the key would, if the server or the token lacks the gateways' secret.
+pub(crate) async fn check_secret(
+    admin: &Admin,
+    actor: &Actor,
+    identity: Identity,
+) -> ApiResult<()> {
+    let Some(record) = admin.driver.get(identity).await? else { return Ok(()) };
+    let outcome = Outcome::Tombstone { status: 200, location: None };
+    admin.settings.secrets.seal(actor, &identity, &record, outcome).await.map(drop)
+}

@@ -1,0 +1,225 @@
+//! Changes that wait for a second operator.
+//!
+//! The first operator's change is only stored. It is made when another operator sends the same one. So this
+//! works for one key, for a selection and for a file alike.
+
+use std::collections::HashMap;
+
+use latchkey_api::keys::operations::Proposal;
+use latchkey_core::hex;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Record;
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::Admin;
+use crate::auth::author::Author;
+use crate::auth::{Proof, names};
+use crate::http::problem::{ApiResult, Refusal};
+use crate::secrets::cipher::Cipher;
+
+/// How long a proposal waits: over a weekend.
+const WAITS_US: u64 = 3 * 86_400_000_000;
+
+/// How long an approval can take from reading the proposal to changing the key, with a wide margin.
+const APPROVAL_US: u64 = 60_000_000;
+
+/// When a proposal expires, and the ids of the tokens with its author's name. It ends with any of them.
+/// Servers of 0.3.0 read the same three values.
+type Stored = (u64, Vec<String>, StoredProposal);
+
+#[derive(Serialize, Deserialize)]
+struct StoredProposal {
+    #[serde(flatten)]
+    proposal: Proposal,
+    /// How its author signed in.
+    #[serde(default)]
+    proof: Option<Proof>,
+    /// Until when an approval may be on its way to the key, in µs since the Unix epoch.
+    #[serde(default)]
+    approving_until_us: u64,
+}
+
+/// The result of an attempt to [`remove`] a proposal.
+pub(super) enum Removal {
+    Removed,
+    /// Another operator has approved it, and the key may change at any moment.
+    BeingApproved,
+    /// It has ended, or a different one has replaced it.
+    Gone,
+}
+
+/// Names all that a proposal says. It is long enough that its author cannot make two with one id.
+#[must_use]
+pub fn id(proposal: &Proposal) -> String {
+    let content = Proposal { id: String::new(), ..proposal.clone() };
+    // Texts and numbers serialise.
+    let digest = Sha256::digest(serde_json::to_vec(&content).unwrap_or_default());
+    hex::encode(&digest[..16])
+}
+
+/// The proposal for this version of the key, while its author can still change the key.
+pub(crate) async fn read(
+    admin: &Admin,
+    identity: Identity,
+    record: &Record,
+) -> ApiResult<Option<Proposal>> {
+    if !record.terms.second_person {
+        return Ok(None);
+    }
+    let name = Name(identity.0);
+    let Some(text) = admin.driver.side_data().text(Collection::Proposals, name).await? else {
+        return Ok(None);
+    };
+    let cipher = Cipher::new(admin, name).await?;
+    waiting(admin, &cipher, &text, record).await
+}
+
+/// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
+pub(crate) async fn authors(
+    admin: &Admin,
+    keys: &[&(Identity, Record)],
+) -> ApiResult<HashMap<Identity, String>> {
+    let mut authors = HashMap::new();
+    let mut keys = keys.to_vec();
+    keys.retain(|(_, record)| record.terms.second_person);
+    let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
+    let Some(first_name) = names.first() else { return Ok(authors) };
+    // Lists must work while the secret's file is missing. Nobody can approve during that time.
+    let Ok(mut cipher) = Cipher::new(admin, *first_name).await else { return Ok(authors) };
+    let only_read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
+    let texts = admin.driver.side_data().update_all(Collection::Proposals, &names, only_read).await;
+    for ((identity, record), text) in keys.into_iter().zip(texts) {
+        // One unreadable proposal must not hide all stuck keys. Its key's page shows the error.
+        let Ok(Some(text)) = text else { continue };
+        cipher = cipher.for_entry(Name(identity.0));
+        if let Some(proposal) = waiting(admin, &cipher, &text, record).await? {
+            authors.insert(*identity, proposal.actor);
+        }
+    }
+    Ok(authors)
+}
+
+/// The proposal in the stored `text`, unless it has ended.
+async fn waiting(
+    admin: &Admin,
+    cipher: &Cipher,
+    text: &str,
+    record: &Record,
+) -> ApiResult<Option<Proposal>> {
+    let Some((until_us, tokens, StoredProposal { proposal, proof, .. })) = decode(cipher, text)
+    else {
+        return Ok(None);
+    };
+    let is_current = until_us > admin.driver.moment().now.0
+        && (proposal.seen.fence, proposal.seen.revision) == (record.fence.0, record.revision);
+    if !is_current {
+        return Ok(None);
+    }
+    let since_us = until_us.saturating_sub(WAITS_US);
+    let author = Author { name: &proposal.actor, proof: proof.as_ref(), since_us };
+    let author = admin.access.author(&admin.driver, author).await?;
+    let valid = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
+    let has_right = author.is_some_and(|author| author.changes().has(&record.subject.namespace))
+        && tokens.iter().all(|token| valid.contains(token));
+    Ok(has_right.then(|| Proposal { id: id(&proposal), ..proposal }))
+}
+
+/// Stores `proposal` instead of an earlier one. Its author has signed in with `proof`.
+pub(super) async fn write(
+    admin: &Admin,
+    identity: Identity,
+    proposal: &Proposal,
+    proof: Option<&Proof>,
+) -> Result<(), StoreError> {
+    let name = Name(identity.0);
+    let unavailable = |it: Refusal| StoreError::Unavailable(it.detail);
+    let cipher = Cipher::new(admin, name).await.map_err(unavailable)?;
+    let tokens =
+        admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unavailable)?;
+    let put = |earlier: Option<&str>, moment: Moment| {
+        // To repeat a proposal does not call back an approval that is on its way.
+        let earlier = earlier.and_then(|text| decode(&cipher, text));
+        let repeated = earlier.filter(|(_, _, stored)| id(&stored.proposal) == id(proposal));
+        let stored = StoredProposal {
+            proposal: proposal.clone(),
+            proof: proof.cloned(),
+            approving_until_us: repeated.map_or(0, |(_, _, stored)| stored.approving_until_us),
+        };
+        (Some(encode(&cipher, &(moment.now.plus(WAITS_US).0, tokens.clone(), stored))), ())
+    };
+    admin.driver.side_data().update(Collection::Proposals, name, put).await
+}
+
+/// Notes that an operator approves `proposal`, and returns whether it still waits.
+///
+/// The proposal and the key are two entries of the store. Without this note, Anna could hear "withdrawn"
+/// after Ben's approval has read her proposal, and just before it releases the key.
+pub(super) async fn begin_approval(
+    admin: &Admin,
+    identity: Identity,
+    proposal: &Proposal,
+) -> ApiResult<bool> {
+    let name = Name(identity.0);
+    let cipher = Cipher::new(admin, name).await?;
+    let note = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it)) {
+        Some((until_us, tokens, mut stored)) if id(&stored.proposal) == proposal.id => {
+            stored.approving_until_us = moment.now.plus(APPROVAL_US).0;
+            (Some(encode(&cipher, &(until_us, tokens, stored))), true)
+        }
+        Some(_) | None => (None, false),
+    };
+    Ok(admin.driver.side_data().update(Collection::Proposals, name, note).await?)
+}
+
+/// Deletes `proposal`, if it is still the one that waits.
+pub(super) async fn remove(
+    admin: &Admin,
+    identity: Identity,
+    proposal: &Proposal,
+) -> ApiResult<Removal> {
+    let name = Name(identity.0);
+    let cipher = Cipher::new(admin, name).await?;
+    let delete = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it))
+    {
+        Some((_, _, stored)) if id(&stored.proposal) == proposal.id => {
+            if stored.approving_until_us > moment.now.0 {
+                (None, Removal::BeingApproved)
+            } else {
+                (Some(Text::Delete), Removal::Removed)
+            }
+        }
+        Some(_) | None => (None, Removal::Gone),
+    };
+    Ok(admin.driver.side_data().update(Collection::Proposals, name, delete).await?)
+}
+
+fn encode(cipher: &Cipher, stored: &Stored) -> Text {
+    // Texts and numbers serialise.
+    let text = serde_json::to_string(stored).unwrap_or_default();
+    let (until_us, _, _) = stored;
+    Text::Put(cipher.seal(&text, false).unwrap_or(text), Kept::Until(StoreTime(*until_us)))
+}
+
+fn decode(cipher: &Cipher, text: &str) -> Option<Stored> {
+    // With a secret, the store's administrators cannot propose in another's name.
+    let json = if cipher.has_secret() { cipher.open(text)?.0 } else { text.into() };
+    serde_json::from_slice(&json).ok()
+}
+
+/// Whether both ask for the same change.
+pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
+    let (id, actor, reason) = (second.id.clone(), second.actor.clone(), second.reason.clone());
+    // A doubt that has ended needs no override, but the first operator must have seen each that remains.
+    let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
+    let despite = second.despite.clone();
+    has_seen_doubts && Proposal { id, actor, reason, despite, ..first.clone() } == *second
+}
+
+/// Whether both have the same author. `Anna` is no second person for `anna`.
+pub(super) fn is_same_author(first: &Proposal, second: &Proposal) -> bool {
+    names::is_same_person(&first.actor, &second.actor)
+}

@@ -1,0 +1,71 @@
+//! The response that an operator supplies for a key.
+
+use latchkey_api::audit::RecordedResponse;
+use latchkey_api::keys::HeaderLine;
+use latchkey_api::keys::operations::SuppliedResponse;
+use latchkey_api::problem::Code;
+use latchkey_core::hex;
+use latchkey_core::record::{Outcome, Response};
+use sha2::{Digest as _, Sha256};
+
+use crate::http::problem::{ApiResult, Refusal};
+use headers::{check, media_type};
+
+mod headers;
+
+/// The longest body that an operator supplies, in bytes: as much as rules store by default.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
+
+/// Header lines of a supplied response.
+const RESPONSE_HEADERS_MAX: usize = 64;
+
+/// The header that the server adds to markup, with the value `sandbox`.
+const POLICY: &str = "content-security-policy";
+
+/// The outcome that an operator supplies.
+pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
+    let wrong = |why: String| Err(Refusal::new(Code::Unprocessable, why));
+    if !(200..=599).contains(&status) {
+        return wrong(format!("status: {status} is not from 200 to 599."));
+    }
+    let Some(SuppliedResponse { headers, body }) = response else {
+        return Ok(Outcome::Tombstone { status, location: None });
+    };
+    if body.len() > RESPONSE_BYTES_MAX {
+        return wrong(format!("response.body: is longer than {RESPONSE_BYTES_MAX} bytes."));
+    }
+    if headers.len() > RESPONSE_HEADERS_MAX {
+        return wrong(format!("response.headers: are more than {RESPONSE_HEADERS_MAX}."));
+    }
+    for line in &headers {
+        check(line).or_else(|why| wrong(format!("response.headers: {why}")).map(drop))?;
+    }
+    // Browsers run scripts in XML too, and guess the type if there is none.
+    let is_inert = |it: &HeaderLine| it.name != "content-type" || !media_type(it).ends_with("xml");
+    let is_markup = !headers.iter().all(is_inert) || body.trim_start().starts_with('<');
+    let sandbox = is_markup.then(|| (POLICY.to_owned(), b"sandbox".to_vec()));
+    let headers = headers.into_iter().map(|line| (line.name, line.value.into_bytes()));
+    let headers = headers.chain(sandbox).collect();
+    Ok(Outcome::Response(Response { status, headers, body: body.into_bytes() }))
+}
+
+/// What an operator has to send to get `outcome`.
+pub(super) fn as_supplied(outcome: &Outcome) -> Option<SuppliedResponse> {
+    let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let own = headers.iter().filter(|(name, _)| name != POLICY);
+    let headers = own.map(|(name, value)| HeaderLine { name: name.clone(), value: text(value) });
+    Some(SuppliedResponse { headers: headers.collect(), body: text(body) })
+}
+
+/// What the audit log keeps of `outcome`.
+pub(super) fn recorded(outcome: &Outcome) -> Option<RecordedResponse> {
+    let Outcome::Response(Response { headers, body, .. }) = outcome else { return None };
+    let line = |(name, value): &(String, Vec<u8>)| {
+        // A bulk change repeats them for each key.
+        let value = String::from_utf8_lossy(value).chars().take(256).collect();
+        HeaderLine { name: name.clone(), value }
+    };
+    let body_sha256 = hex::encode(&Sha256::digest(body));
+    Some(RecordedResponse { headers: headers.iter().map(line).collect(), body_sha256 })
+}

@@ -1,0 +1,162 @@
+//! Hides values in stored bodies by their names.
+
+use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
+use quick_xml::{Reader, Writer};
+use serde_json::Value;
+
+/// What is shown instead of a hidden value.
+pub(crate) const HIDDEN: &str = "(redacted)";
+
+/// `text` without the values that `names` names, in lower case. If its values have no names, none of it
+/// is shown.
+pub(crate) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
+    // A card number alone is JSON, too.
+    let json = serde_json::from_str(text).ok().filter(|it: &Value| it.is_object() || it.is_array());
+    if let Some(mut json) = json {
+        hide(&mut json, names);
+        return serde_json::to_string_pretty(&json).unwrap_or_default();
+    }
+    if names.is_empty() || text.is_empty() {
+        return text.to_owned();
+    }
+    if content_type.contains("x-www-form-urlencoded") {
+        return form(text, names);
+    }
+    // Pages are for people: their elements do not say what is in them.
+    let xml = if content_type.contains("html") { None } else { xml(text, names) };
+    xml.unwrap_or_else(|| HIDDEN.to_owned())
+}
+
+fn is_hidden(name: &str, names: &[String]) -> bool {
+    names.contains(&name.to_ascii_lowercase())
+}
+
+fn hide(json: &mut Value, names: &[String]) {
+    match json {
+        Value::Object(members) => {
+            for (name, value) in members {
+                if is_hidden(name, names) {
+                    *value = HIDDEN.into();
+                } else {
+                    hide(value, names);
+                }
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| hide(item, names)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Names can have parts, as in `card[number]`.
+fn form(text: &str, names: &[String]) -> String {
+    let pair = |pair: &str| {
+        let (name, _) = form_urlencoded::parse(pair.as_bytes()).next().unwrap_or_default();
+        let mut parts = name.split(['[', ']', '.']);
+        if parts.any(|part| is_hidden(part, names)) {
+            format!("{name}={HIDDEN}")
+        } else {
+            pair.to_owned()
+        }
+    };
+    text.split('&').map(pair).collect::<Vec<_>>().join("&")
+}
+
+/// Names count without their prefix. `None` if the text is not well-formed.
+fn xml(text: &str, names: &[String]) -> Option<String> {
+    let mut reader = Reader::from_str(text);
+    let mut writer = Writer::new(Vec::new());
+    let (mut depth, mut has_root) = (0_usize, false);
+    loop {
+        let event = match reader.read_event().ok()? {
+            Event::Start(start) => {
+                has_root = true;
+                let shown = Event::Start(attributes(&start, names)?);
+                if is_hidden(start.local_name().into_inner(), names) {
+                    reader.read_to_end(start.name()).ok()?;
+                    writer.write_event(shown).ok()?;
+                    writer.write_event(Event::Text(BytesText::new(HIDDEN))).ok()?;
+                    Event::End(BytesEnd::new(start.name().into_inner().to_owned()))
+                } else {
+                    depth += 1;
+                    shown
+                }
+            }
+            Event::Empty(start) => {
+                has_root = true;
+                Event::Empty(attributes(&start, names)?)
+            }
+            Event::End(end) => {
+                depth = depth.checked_sub(1)?;
+                Event::End(end)
+            }
+            Event::Text(text) if depth == 0 && !text.trim().is_empty() => return None,
+            Event::CData(_) | Event::GeneralRef(_) if depth == 0 => return None,
+            // These could hold anything.
+            Event::Comment(_) | Event::PI(_) | Event::DocType(_) => continue,
+            Event::Eof => break,
+            event @ (Event::Text(_) | Event::CData(_) | Event::Decl(_) | Event::GeneralRef(_)) => {
+                event
+            }
+        };
+        writer.write_event(event).ok()?;
+    }
+    let shown = String::from_utf8(writer.into_inner()).ok()?;
+    (has_root && depth == 0).then_some(shown)
+}
+
+fn attributes(start: &BytesStart<'_>, names: &[String]) -> Option<BytesStart<'static>> {
+    let mut shown = BytesStart::new(start.name().into_inner().to_owned());
+    for attribute in start.attributes() {
+        let mut attribute = attribute.ok()?;
+        if is_hidden(attribute.key.local_name().into_inner(), names) {
+            attribute.value = HIDDEN.into();
+        }
+        shown.push_attribute(attribute);
+    }
+    Some(shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(content_type: &str, text: &str) -> String {
+        redacted(text, content_type, &["iban", "card", "number"].map(str::to_owned))
+    }
+
+    #[test]
+    fn values_in_xml_are_hidden_by_the_names_of_elements_and_attributes() {
+        let text = r#"<?xml version="1.0"?><!-- DE89 --><p:Doc xmlns:p="urn:iso:20022"><p:Amt Ccy="EUR">5 &lt; 6</p:Amt>
+            <p:Id><p:IBAN>DE89</p:IBAN></p:Id><Card x="1"><Card>4242</Card>4242</Card><Pan Number='4242'/></p:Doc>"#;
+        let shown = of("application/xml", text);
+        assert!(!shown.contains("DE89") && !shown.contains("4242"), "{shown}");
+        assert!(shown.contains(r#"<p:Amt Ccy="EUR">5 &lt; 6</p:Amt>"#), "{shown}");
+        assert!(shown.contains("<p:IBAN>(redacted)</p:IBAN>"), "{shown}");
+        assert!(shown.contains(r#"<Card x="1">(redacted)</Card><Pan Number="(redacted)"/>"#));
+    }
+
+    #[test]
+    fn values_in_forms_are_hidden() {
+        let shown = of("application/x-www-form-urlencoded", "id=7&card%5Bcvc%5D=1&Number=4242&a=b");
+        assert_eq!(shown, "id=7&card[cvc]=(redacted)&Number=(redacted)&a=b");
+    }
+
+    #[test]
+    fn text_without_field_names_is_hidden() {
+        for text in [
+            "the card 4242",
+            "<a>4242",
+            "<a></b>4242",
+            "<a/>4242",
+            "<a/><![CDATA[4242]]>",
+            "<a/>&#52;242",
+            "<a b=4242 b=1/>",
+            "{\"card\": 4242",
+            "4242",
+        ] {
+            assert_eq!(of("text/plain", text), HIDDEN, "{text}");
+        }
+        assert_eq!(of("text/html", "<p>4242</p>"), HIDDEN);
+        assert_eq!(redacted("the card 4242", "text/plain", &[]), "the card 4242");
+    }
+}

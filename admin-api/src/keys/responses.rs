@@ -1,0 +1,87 @@
+//! What operators see of stored responses.
+
+use latchkey_api::keys::{HeaderLine, OpenedResponse, StoredBody};
+use latchkey_core::record::{Outcome, Response};
+use latchkey_core::request::headers::stored;
+
+use super::redact::{HIDDEN, redacted};
+
+/// How much of a body is shown, in bytes.
+const SHOWN_BYTES_MAX: usize = 64 << 10;
+
+/// What operators see of `outcome`.
+pub(crate) fn opened(outcome: Outcome, redact: &[String]) -> OpenedResponse {
+    match outcome {
+        Outcome::Response(response) => OpenedResponse {
+            headers: response.headers.iter().map(|(name, value)| line(name, value)).collect(),
+            body: Some(shown(&response, redact)),
+        },
+        Outcome::Tombstone { location, .. } => OpenedResponse {
+            headers: location.iter().map(|value| line("location", value)).collect(),
+            body: None,
+        },
+    }
+}
+
+/// Rules can have cookies stored, and operators can supply anything.
+fn line(name: &str, value: &[u8]) -> HeaderLine {
+    let value = if stored(name, false) { String::from_utf8_lossy(value) } else { HIDDEN.into() };
+    HeaderLine { name: name.to_owned(), value: value.into_owned() }
+}
+
+/// The body of `response`, without the members that `redact` names, in lower case.
+fn shown(response: &Response, redact: &[String]) -> StoredBody {
+    let header = |wanted: &str| {
+        let found = response.headers.iter().find(|(name, _)| name == wanted);
+        found.map(|(_, value)| String::from_utf8_lossy(value).into_owned())
+    };
+    let content_type = header("content-type");
+    let coded = header("content-encoding").is_some_and(|coding| coding != "identity");
+    let text = (!coded).then(|| std::str::from_utf8(&response.body).ok()).flatten();
+    let kind = content_type.as_deref().unwrap_or_default();
+    let text = text.map(|text| redacted(text, kind, redact));
+    let truncated = text.as_ref().is_some_and(|text| text.len() > SHOWN_BYTES_MAX);
+    let text = text.map(|text| {
+        let end = (0..=SHOWN_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
+        text.get(..end.unwrap_or(0)).unwrap_or_default().to_owned()
+    });
+    StoredBody { content_type, text, bytes: response.body.len() as u64, truncated }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(headers: &[(&str, &str)], body: &[u8]) -> StoredBody {
+        let headers = headers.iter().map(|(name, value)| ((*name).into(), (*value).into()));
+        let response = Response { status: 201, headers: headers.collect(), body: body.to_vec() };
+        shown(&response, &["card".to_owned()])
+    }
+
+    #[test]
+    fn named_fields_are_hidden_at_any_depth() {
+        let body = br#"{"id": 1, "Card": {"number": "4242"}, "list": [{"card": "4242"}]}"#;
+        let text = of(&[("content-type", "application/json")], body).text.unwrap();
+        assert!(!text.contains("4242") && text.contains("\"id\": 1"), "{text}");
+        assert_eq!(text.matches(HIDDEN).count(), 2, "{text}");
+    }
+
+    #[test]
+    fn binary_bodies_are_not_shown() {
+        assert_eq!(of(&[], b"\xff\xfe").text, None);
+        assert_eq!(of(&[("content-encoding", "gzip")], b"plain").text, None);
+        assert_eq!(
+            of(&[("content-type", "application/json")], b"{\"card\": 4").text.unwrap(),
+            HIDDEN
+        );
+        assert_eq!(of(&[], b"plain").text.unwrap(), HIDDEN);
+    }
+
+    #[test]
+    fn a_long_body_is_shown_in_part() {
+        let long = format!("[\"{}\"]", "é".repeat(SHOWN_BYTES_MAX));
+        let shown = of(&[], long.as_bytes());
+        assert!(shown.truncated && shown.text.unwrap().len() <= SHOWN_BYTES_MAX);
+        assert_eq!(shown.bytes, long.len() as u64);
+    }
+}

@@ -1,0 +1,208 @@
+//! What operators see of a record.
+
+use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse, What};
+use latchkey_core::hex;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
+use latchkey_core::time::StoreTime;
+use latchkey_state::Moment;
+use latchkey_state::statistics::Blocked;
+
+/// Digits of a fingerprint.
+const FINGERPRINT_DIGITS: usize = 16;
+
+/// The time at which a record is shown.
+#[derive(Clone, Copy)]
+pub(crate) struct View {
+    pub(crate) moment: Moment,
+    /// An execution in progress for longer is stuck, in µs.
+    pub(crate) stuck_after_us: u64,
+}
+
+impl View {
+    pub(crate) fn state(&self, record: &Record) -> KeyState {
+        match &record.state {
+            State::InProgress { .. } if self.lease_left_us(record) == Some(0) => KeyState::Lost,
+            State::InProgress { .. } => KeyState::InProgress,
+            State::Completed { .. } => KeyState::Completed,
+            State::Retryable { .. } if record.has_used_all_attempts() => KeyState::Exhausted,
+            State::Retryable { .. } => KeyState::Retryable,
+            State::Held { .. } => KeyState::Held,
+        }
+    }
+
+    fn lease_left_us(&self, record: &Record) -> Option<u64> {
+        let until = record.lease_until(self.moment.resumed_at)?;
+        Some(until.since(self.moment.now))
+    }
+
+    pub(crate) fn is_stuck(&self, record: &Record) -> bool {
+        match self.state(record) {
+            KeyState::Held | KeyState::Lost | KeyState::Exhausted => true,
+            KeyState::Completed | KeyState::Retryable => false,
+            KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after_us,
+        }
+    }
+
+    /// Why the last attempt ended without a result.
+    fn cause(&self, record: &Record) -> Option<Cause> {
+        let by_status = |status: Option<u16>, otherwise| {
+            Some(if status.is_some() { Cause::ErrorStatus } else { otherwise })
+        };
+        match record.state {
+            State::InProgress { .. } => {
+                (self.state(record) == KeyState::Lost).then_some(Cause::GatewayLost)
+            }
+            State::Completed { .. } | State::Retryable { released: true, .. } => None,
+            State::Held { lost_lease: true, .. } => Some(Cause::GatewayLost),
+            State::Held { last_status, .. }
+            | State::Retryable { last_status, unknown: true, .. } => {
+                by_status(last_status, Cause::NoResponse)
+            }
+            State::Retryable { last_status, .. } => by_status(last_status, Cause::NotSent),
+        }
+    }
+
+    pub(crate) fn summary(&self, identity: &Identity, record: &Record) -> KeySummary {
+        let subject = &record.subject;
+        let last_status = match &record.state {
+            State::InProgress { .. } => None,
+            State::Completed { outcome, .. } => Some(outcome.status),
+            State::Retryable { last_status, .. } | State::Held { last_status, .. } => *last_status,
+        };
+        KeySummary {
+            identity: identity.to_hex(),
+            namespace: subject.namespace.clone(),
+            rule: subject.rule.clone(),
+            client: subject.client.clone(),
+            key: subject.key.clone(),
+            label: subject.label.clone(),
+            upstream_key: record.candidate.derived_key.clone(),
+            request: subject.request.clone(),
+            request_id: subject.request_id.clone(),
+            state: self.state(record),
+            cause: self.cause(record),
+            stuck: self.is_stuck(record),
+            proposed_by: None,
+            suspected_duplicate: record.history.iter().any(|past| past.suspected),
+            attempt: record.attempt,
+            sent: record.sent,
+            attempts_max: record.terms.attempts_max,
+            gateway: record.gateway.clone(),
+            last_status,
+            created_at_us: record.created_at.0,
+            changed_at_us: record.changed_at.0,
+            expires_at_us: record.expires_at().0,
+            resolved_retention_us: record.resolved_retention_us(),
+            lease_left_us: self.lease_left_us(record),
+            listening_until_us: record.listening.until(self.moment.now).map(|until| until.0),
+            fence: record.fence.0,
+            revision: record.revision,
+            key_prefix: crate::deprecated::key_prefix(&subject.key),
+        }
+    }
+
+    /// All of it, with what operators did (`acts`).
+    pub(crate) fn detail(
+        &self,
+        identity: &Identity,
+        record: &Record,
+        acts: Vec<Happening>,
+        blocked: Blocked,
+    ) -> KeyDetail {
+        let mut timeline = happenings(record);
+        timeline.extend(acts);
+        timeline.sort_by_key(|it| it.at_us);
+        let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
+        KeyDetail {
+            summary: self.summary(identity, record),
+            fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
+            on_ambiguous: match record.terms.on_ambiguous {
+                OnAmbiguous::Hold => "hold".to_owned(),
+                OnAmbiguous::Reexecute => "reexecute".to_owned(),
+            },
+            timeline,
+            rejected_retries: blocked.retries,
+            last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
+            mismatches: blocked.mismatches,
+            response: response(record),
+            doubts: latchkey_api::keys::doubts::KeyDoubts::default(),
+            proposal: None,
+            now_us: self.moment.now.0,
+            derived_key: record.candidate.derived_key.clone(),
+        }
+    }
+}
+
+/// The timeline in the record itself. A fence is the time of its claim, or a little later.
+fn happenings(record: &Record) -> Vec<Happening> {
+    let mut all = Vec::new();
+    let mut add = |at: StoreTime, what, execution: Option<(&[u8; 16], u64)>, detail: String| {
+        all.push(Happening {
+            at_us: at.0,
+            what,
+            execution: execution.map(|(id, _)| hex::encode(id)),
+            fence: execution.map(|(_, fence)| fence),
+            actor: None,
+            detail,
+        });
+    };
+    for past in record.history.iter().filter(|past| past.execution != record.execution) {
+        let execution = Some((&past.execution.0, past.fence.0));
+        let claimed = StoreTime(past.fence.0);
+        add(claimed, What::Claimed, execution, "An earlier attempt.".to_owned());
+        if past.suspected {
+            let why = "It may have run at the same time as another attempt: a suspected duplicate."
+                .to_owned();
+            add(claimed, What::Suspected, execution, why);
+        }
+    }
+    let execution = Some((&record.execution.0, record.fence.0));
+    let attempt = format!("Attempt {}.", record.attempt);
+    match &record.state {
+        State::InProgress { claimed_at, lease_until } => {
+            let by = format!("{attempt} Run by {}.", record.gateway);
+            add(*claimed_at, What::Claimed, execution, by);
+            let renewed = StoreTime(lease_until.0.saturating_sub(record.terms.lease_us));
+            if renewed > *claimed_at {
+                add(renewed, What::Renewed, execution, "The lease was renewed.".to_owned());
+            }
+        }
+        State::Completed { outcome, by } => {
+            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
+            let by = match by {
+                CompletedBy::Execution(_) => "by the execution",
+                CompletedBy::Operator => "by an operator",
+            };
+            let detail = format!("Status {}, {by}.", outcome.status);
+            add(record.changed_at, What::Completed, execution, detail);
+        }
+        State::Retryable { last_status, released, .. } => {
+            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
+            let status = status_text(*last_status);
+            let detail =
+                if *released { format!("{status} Released by an operator.") } else { status };
+            add(record.changed_at, What::Retryable, execution, detail);
+        }
+        State::Held { last_status, lost_lease } => {
+            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
+            let why = if *lost_lease { "Its lease was lost." } else { "Its outcome is unknown." };
+            let detail = format!("{} {why}", status_text(*last_status));
+            add(record.changed_at, What::Held, execution, detail);
+        }
+    }
+    all
+}
+
+fn status_text(status: Option<u16>) -> String {
+    status.map_or_else(|| "No response.".to_owned(), |status| format!("Status {status}."))
+}
+
+fn response(record: &Record) -> Option<StoredResponse> {
+    let State::Completed { outcome, by } = &record.state else { return None };
+    let by_operator = match by {
+        CompletedBy::Execution(_) => false,
+        CompletedBy::Operator => true,
+    };
+    Some(StoredResponse { status: outcome.status, bytes: outcome.text.len() as u64, by_operator })
+}

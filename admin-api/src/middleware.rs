@@ -1,0 +1,4 @@
+//! What every request passes before and after its handler.
+
+pub(crate) mod access_log;
+pub(crate) mod guard;

@@ -1,0 +1,116 @@
+//! A report for each client's developer, and links to it that need no account.
+
+mod causes;
+mod document;
+pub(crate) mod links;
+mod report;
+
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::http::{StatusCode, Uri};
+use axum::response::Html;
+use axum::{Extension, Json};
+use latchkey_api::client_reports::{ClientReport, ReportQuery};
+use latchkey_api::problem::Code;
+use serde::Deserialize;
+
+use crate::Admin;
+use crate::auth::extract::{QueryParams, Viewer};
+use crate::auth::scope::Scope;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::http::visitor::Visitor;
+
+/// Where links lead. Their secret is in the query, which the server does not log.
+pub(crate) const PATH: &str = "/report";
+
+#[derive(Deserialize)]
+struct Secret {
+    link: String,
+}
+
+/// Get a client's report
+///
+/// What the client got in the last 90 days, why, and what its developer can change. Other servers add
+/// their numbers within a minute.
+#[utoipa::path(
+    get, path = "/report", operation_id = "show_report", tag = "statistics", params(ReportQuery),
+    responses((status = 200, body = ClientReport), Refusal),
+)]
+pub(crate) async fn show(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    QueryParams(query): QueryParams<ReportQuery>,
+) -> ApiResult<Json<ClientReport>> {
+    read(&admin, &actor.sees(), &query).await.map(Json)
+}
+
+/// The page behind a link.
+pub(crate) async fn page(
+    State(admin): State<Arc<Admin>>,
+    Extension(visitor): Extension<Visitor>,
+    address: Uri,
+) -> ApiResult<(StatusCode, Html<String>)> {
+    // Strangers can ask, and each request reads the store.
+    if !admin.rates.sessions.allow(visitor.address) {
+        return Err(Refusal::new(
+            Code::TooManyRequests,
+            "Wait a few seconds, then reload the page.",
+        ));
+    }
+    admin.rates.sessions.count(visitor.address);
+    // Mail programs add parameters of their own.
+    let secret = Query::<Secret>::try_from_uri(&address).map(|it| it.0.link).unwrap_or_default();
+    let Some(link) = links::open(&admin, &secret).await? else {
+        let text = "<p>This link has ended or is incomplete. Ask its sender for a new one.</p>";
+        return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
+    };
+    let ClientReport { html, namespaces, .. } = read(&admin, &link.scope, &link.query).await?;
+    // A link of 0.3.0 has all namespaces of its author, and we cannot tell which one they meant.
+    if namespaces.len() > 1 {
+        let text =
+            "<p>This link does not say which client it is for. Ask its sender for a new one.</p>";
+        return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
+    }
+    let ends = report::time(link.expires_at_us / 1_000_000);
+    Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
+}
+
+async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<ClientReport> {
+    let namespaces = namespaces_of(admin, scope, &query.client).await?;
+    let is_wanted = |namespace: &str| {
+        namespaces.iter().any(|listed| listed == namespace)
+            && query.namespace.as_ref().is_none_or(|asked| asked == namespace)
+    };
+    let rejections = admin.endpoint.statistics().rejections();
+    let history = rejections.of_client(&admin.driver, &query.client, is_wanted).await?;
+    Ok(report::report(query, &history, namespaces))
+}
+
+/// The namespaces of `scope` that have a client with this name.
+async fn namespaces_of(admin: &Admin, scope: &Scope, client: &str) -> ApiResult<Vec<String>> {
+    let rejections = admin.endpoint.statistics().rejections();
+    let mut namespaces = rejections.namespaces_of_client(&admin.driver, client).await?;
+    namespaces.retain(|namespace| scope.has(namespace));
+    Ok(namespaces)
+}
+
+/// A page with the dashboard's style and icon, and without its code.
+fn framed(Admin { settings, .. }: &Admin, content: &str) -> Html<String> {
+    let asset = |kind: &str| {
+        let mut names = settings.dashboard.assets.iter().map(|(name, _)| *name);
+        format!(
+            "{}/assets/{}",
+            settings.base_path,
+            names.find(|it| it.starts_with(kind)).unwrap_or(kind)
+        )
+    };
+    Html(format!(
+        r#"<!doctype html><html lang="en"><meta charset="utf-8"><title>Your requests</title>
+<meta name="viewport" content="width=device-width, initial-scale=1"><meta name="robots" content="noindex">
+<link rel="stylesheet" href="{}"><link rel="icon" href="{}">
+<main id="main"><h1 id="heading">Your requests</h1><div class="card report">{content}</div></main></html>"#,
+        asset("style"),
+        asset("icon"),
+    ))
+}

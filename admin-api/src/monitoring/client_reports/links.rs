@@ -1,0 +1,298 @@
+//! Links that show one client's report in one namespace, without an account.
+//!
+//! The store has each link under the digest of its secret, which is also the link's id. A link ends after
+//! a week, with its author's rights, or when an operator revokes it.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use latchkey_api::access::EndAccess;
+use latchkey_api::audit::{Action, AuditEntry};
+use latchkey_api::client_reports::{
+    ReportLink, ReportLinkInfo, ReportLinkList, ReportQuery, ShareReport,
+};
+use latchkey_api::problem::Code;
+use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Name};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::{PATH, namespaces_of};
+use crate::audit::audited::audited_as;
+use crate::auth::author::Author;
+use crate::auth::extract::{Operator, OperatorRole};
+use crate::auth::scope::Scope;
+use crate::auth::tokens::random_hex;
+use crate::auth::{Actor, Proof};
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::{Admin, audit, namespaces};
+
+const LIFE_US: u64 = 7 * 24 * 60 * 60 * 1_000_000;
+
+/// The longest name of a client that gateways accept, in bytes. Those of namespaces are shorter.
+const NAME_BYTES_MAX: usize = 512;
+
+/// The most links of one namespace, and of all together.
+const NAMESPACE_LINKS_MAX: usize = 2_000;
+const LINKS_MAX: usize = 10_000;
+
+/// How many are read from the store at once.
+const PAGE: usize = 500;
+
+/// What takes the place of a revoked link, so that `store restore` does not add the link again.
+const REVOKED: &str = "revoked";
+
+/// A link as the store has it.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Link {
+    /// Without a namespace, which servers of 0.3.0 would reject. They go by `scope` too.
+    pub(super) query: ReportQuery,
+    /// Its namespace. If none was known, and in 0.3.0, all in which its author could change keys.
+    pub(super) scope: Scope,
+    pub(super) expires_at_us: u64,
+    /// Links of 0.3.0 have none, and are not listed.
+    #[serde(default)]
+    origin: Option<Origin>,
+}
+
+/// Who created a link, when and why.
+#[derive(Default, Serialize, Deserialize)]
+struct Origin {
+    actor: String,
+    proof: Option<Proof>,
+    reason: String,
+    created_at_us: u64,
+}
+
+impl Link {
+    fn into_info(self, name: Name) -> ReportLinkInfo {
+        let Origin { actor, reason, .. } = self.origin.unwrap_or_default();
+        ReportLinkInfo {
+            id: hex::encode(&name.0),
+            client: self.query.client,
+            namespace: self.scope.single().map(str::to_owned),
+            actor,
+            reason,
+            expires_at_us: self.expires_at_us,
+        }
+    }
+
+    async fn works(&self, admin: &Admin) -> ApiResult<bool> {
+        if self.expires_at_us <= admin.driver.moment().now.0 {
+            return Ok(false);
+        }
+        let Some(Origin { actor, proof, created_at_us, .. }) = &self.origin else {
+            return Ok(true);
+        };
+        let author = Author { name: actor, proof: proof.as_ref(), since_us: *created_at_us };
+        let author = admin.access.author(&admin.driver, author).await?;
+        Ok(author.is_some_and(|author| author.changes().covers(&self.scope)))
+    }
+}
+
+/// The id of the link that has this secret.
+#[must_use]
+pub fn id(secret: &str) -> String {
+    hex::encode(&name(secret).0)
+}
+
+fn name(secret: &str) -> Name {
+    Name(Sha256::digest(secret).into())
+}
+
+/// The link that has this secret, unless it has ended.
+pub(super) async fn open(admin: &Admin, secret: &str) -> ApiResult<Option<Link>> {
+    let Some(link) = read(admin, name(secret)).await? else { return Ok(None) };
+    Ok(link.works(admin).await?.then_some(link))
+}
+
+async fn read(admin: &Admin, name: Name) -> ApiResult<Option<Link>> {
+    let text = admin.driver.side_data().text(Collection::Links, name).await?;
+    Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
+}
+
+/// The listed links, also those that have ended.
+async fn all(admin: &Admin) -> ApiResult<Vec<(Name, Link)>> {
+    let (mut links, mut after) = (Vec::new(), None);
+    loop {
+        let page = admin.driver.side_data().texts(Collection::Links, after, PAGE).await?;
+        after = page.get(PAGE - 1).map(|(name, _)| *name);
+        for (name, text) in page {
+            if let Ok(link) = serde_json::from_str(&text) {
+                links.push((name, link));
+            }
+        }
+        if after.is_none() {
+            return Ok(links);
+        }
+    }
+}
+
+/// Create a link to a client's report
+///
+/// For a week, the link shows the current report of one namespace without an account. It ends earlier
+/// if your token does.
+#[utoipa::path(
+    post, path = "/report/links", operation_id = "share_report", tag = "operations", request_body = ShareReport,
+    responses((status = 200, body = ReportLink), Refusal),
+)]
+pub(crate) async fn share(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(ShareReport { client, namespace, language, reason }, _room): Body<ShareReport>,
+) -> ApiResult<Json<ReportLink>> {
+    for (field, name) in [("client", Some(&client)), ("namespace", namespace.as_ref())] {
+        if name.is_some_and(|name| name.chars().count() > NAME_BYTES_MAX) {
+            let why = format!("{field}: a name has at most {NAME_BYTES_MAX} bytes.");
+            return Err(Refusal::new(Code::Unprocessable, why));
+        }
+    }
+    let reason = audit::reason(&reason)?.to_owned();
+    let scope = choose_namespace(&admin, &actor, &client, namespace.as_deref()).await?;
+    make_room(&admin, &scope).await?;
+
+    let created_at_us = admin.driver.moment().now.0;
+    let expires_at_us = (created_at_us + LIFE_US).min(actor.expires_at_us.unwrap_or(u64::MAX));
+    let origin = Origin {
+        actor: actor.name.clone(),
+        proof: actor.proof.clone(),
+        reason: reason.clone(),
+        created_at_us,
+    };
+    let query = ReportQuery { client, namespace: None, language };
+    let link = Link { query, scope, expires_at_us, origin: Some(origin) };
+    let secret = random_hex::<16>();
+    // Texts and numbers serialise.
+    let text = serde_json::to_string(&link).unwrap_or_default();
+    let adding = admin.driver.side_data().add(Collection::Links, name(&secret), text, Kept::Listed);
+    audited_as(&admin, entry(&admin, &actor, Action::ShareReport, &link, reason), adding).await?;
+    Ok(Json(ReportLink { id: id(&secret), path: format!("{PATH}?link={secret}"), expires_at_us }))
+}
+
+/// The namespace that `actor` has `asked` for, or else the only one that they can mean.
+async fn choose_namespace(
+    admin: &Admin,
+    actor: &Actor,
+    client: &str,
+    asked: Option<&str>,
+) -> ApiResult<Scope> {
+    let own = actor.changes();
+    if let Some(namespace) = asked.or(own.single()) {
+        if !own.has(namespace) {
+            let why = format!("You are no operator of the namespace {namespace:?}.");
+            return Err(Refusal::new(Code::Forbidden, why));
+        }
+        return Ok(Scope::one(namespace));
+    }
+    let mut candidates = namespaces_of(admin, &own, client).await?;
+    let mut problem = "several namespaces have a client with this name";
+    if candidates.is_empty() {
+        candidates.extend(namespaces::all(&admin.driver).await?);
+        candidates.retain(|namespace| own.has(namespace));
+        problem = "this client has sent no request lately, so its namespace is unknown";
+    }
+    match candidates.as_slice() {
+        // No gateway has connected yet. The page shows nothing if the name turns up in two namespaces.
+        [] => Ok(own),
+        [namespace] => Ok(Scope::one(namespace)),
+        several => {
+            let why = format!(
+                "namespace: {problem}, and a link shows only one. Add `namespace`, or --namespace on the \
+                 command line, with one of: {}.",
+                several.join(", ")
+            );
+            Err(Refusal::new(Code::Unprocessable, why))
+        }
+    }
+}
+
+/// Checks that one more link fits into `scope`. Only a new link adds an entry, so this is where the
+/// expired ones go.
+async fn make_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
+    let (mut in_scope, mut in_all) = (0, 0);
+    for (name, link) in all(admin).await? {
+        if link.expires_at_us <= admin.driver.moment().now.0 {
+            admin.driver.side_data().delete(Collection::Links, name).await?;
+        } else {
+            in_scope += usize::from(link.scope == *scope);
+            in_all += 1;
+        }
+    }
+    if in_scope >= NAMESPACE_LINKS_MAX || in_all >= LINKS_MAX {
+        let why = format!(
+            "Too many links: a namespace can have {NAMESPACE_LINKS_MAX}, and all together {LINKS_MAX}. \
+             Revoke some, or wait until they expire."
+        );
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    }
+    Ok(())
+}
+
+/// List the links to reports, without their secrets
+///
+/// You need the role `operator` in a link's namespace.
+#[utoipa::path(
+    get, path = "/report/links", operation_id = "list_report_links", tag = "operations",
+    responses((status = 200, body = ReportLinkList), Refusal),
+)]
+pub(crate) async fn list(
+    State(admin): State<Arc<Admin>>,
+    OperatorRole(actor): OperatorRole,
+) -> ApiResult<Json<ReportLinkList>> {
+    let (mut stored, own) = (all(&admin).await?, actor.changes());
+    stored.sort_by_key(|(_, link)| Reverse(link.origin.as_ref().map(|it| it.created_at_us)));
+    let mut links = Vec::new();
+    for (name, link) in stored {
+        if own.covers(&link.scope) && link.works(&admin).await? {
+            links.push(link.into_info(name));
+        }
+    }
+    Ok(Json(ReportLinkList { links }))
+}
+
+/// Revoke a link to a report
+///
+/// The link stops working at once. Its id is the SHA-256 of the text after `link=`.
+#[utoipa::path(
+    post, path = "/report/links/{id}/revoke", operation_id = "revoke_report_link", tag = "operations",
+    request_body = EndAccess, params(("id" = String, Path)),
+    responses((status = 200, body = ReportLinkInfo), Refusal),
+)]
+pub(crate) async fn revoke(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+    Body(EndAccess { reason }, _room): Body<EndAccess>,
+) -> ApiResult<Json<ReportLinkInfo>> {
+    let not_found = || {
+        let why = "No such link in your namespaces. It may have ended. `latchkey report-link list` shows all.";
+        Refusal::new(Code::NotFound, why)
+    };
+    let reason = audit::reason(&reason)?.to_owned();
+    let digest = hex::decode(&id).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
+    let name = Name(digest.ok_or_else(not_found)?);
+    let link = read(&admin, name).await?.filter(|link| actor.changes().covers(&link.scope));
+    let link = link.ok_or_else(not_found)?;
+    let replace = |_: Option<&str>, _| {
+        (Some(Text::Put(REVOKED.to_owned(), Kept::Until(StoreTime(link.expires_at_us)))), ())
+    };
+    let revoking = admin.driver.side_data().update(Collection::Links, name, replace);
+    audited_as(&admin, entry(&admin, &actor, Action::RevokeReportLink, &link, reason), revoking)
+        .await?;
+    Ok(Json(link.into_info(name)))
+}
+
+fn entry(admin: &Admin, actor: &Actor, action: Action, link: &Link, reason: String) -> AuditEntry {
+    AuditEntry {
+        reason,
+        subject: Some(link.query.client.clone()),
+        label: Some(link.query.client.clone()),
+        namespaces: link.scope.list(),
+        ..audit::entry(&admin.driver, actor, action)
+    }
+}

@@ -1,0 +1,120 @@
+//! Writes a client's report.
+
+use std::cmp::Reverse;
+use std::time::{Duration, UNIX_EPOCH};
+
+use latchkey_api::Named as _;
+use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
+use latchkey_api::statistics::Sums;
+use latchkey_api::text::{count, many};
+use latchkey_state::statistics::{Example, HISTORY_DAYS, History, IDLE_DAYS, Statistic};
+
+use super::causes::{CAUSES, Cause};
+use super::document::Document;
+
+pub(super) fn report(
+    ReportQuery { client, language, .. }: &ReportQuery,
+    history: &History,
+    namespaces: Vec<String>,
+) -> ClientReport {
+    let mut sums = Sums::default();
+    for (position, n) in history.days.values().flatten() {
+        Statistic::at(*position)
+            .and_then(|it| sums.get_mut(it))
+            .into_iter()
+            .for_each(|sum| *sum += n);
+    }
+    let number =
+        |cause: &'static Cause| Some((cause, *sums.get_mut(cause.statistic).filter(|n| **n > 0)?));
+    let mut causes: Vec<_> = CAUSES.iter().filter_map(number).collect();
+    causes.sort_by_key(|(_, n)| Reverse(*n));
+    let mut text = Document::default();
+    let name = if client.is_empty() { "anonymous clients" } else { client };
+    text.heading(2, &format!("Requests of {name}"));
+    text.paragraph(&overall(&sums));
+    for (cause, n) in &causes {
+        let examples = history.examples.get(&cause.statistic.position());
+        explain(&mut text, cause, *n, examples.map_or(&[], Vec::as_slice));
+    }
+    if !causes.is_empty() {
+        by_day(&mut text, history, &causes);
+        text.heading(3, "A client that does it right");
+        text.code(language.name(), program(*language));
+    }
+    let rejected = |&(cause, requests): &(&Cause, u64)| Rejected {
+        reason: cause.kind.slug().into(),
+        requests,
+    };
+    let (rejected, Document { markdown, html }) = (causes.iter().map(rejected).collect(), text);
+    ClientReport { requests: sums.requests(), rejected, markdown, html, namespaces }
+}
+
+fn overall(sums: &Sums) -> String {
+    if sums.requests() == 0 {
+        return format!(
+            "This client is unknown. Check its spelling and case. Clients without rejections are only kept \
+             for {IDLE_DAYS} days after their last request."
+        );
+    }
+    let mut text = format!(
+        "In the last {HISTORY_DAYS} days, you sent {} with a valid key. {} ran, {} got the response to \
+         an earlier attempt, and we rejected {}.",
+        many(sums.requests(), "request"),
+        count(sums.first_executions + sums.re_executions),
+        count(sums.replays),
+        count(sums.rejected()),
+    );
+    if sums.failed() > 0 {
+        text +=
+            &format!(" Our service failed {}, which is not your mistake.", count(sums.failed()));
+    }
+    text
+}
+
+fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Example]) {
+    text.heading(3, &format!("{}: {}", cause.name, many(requests, "request")));
+    let worst = examples.iter().max_by_key(|it| it.count).filter(|it| it.count > 1).map(|it| {
+        let start = format!(" that begins with `{}`", it.key_start);
+        let start = if it.key_start.is_empty() { "" } else { &start };
+        format!(" One key{start} was rejected {} times.", count(it.count))
+    });
+    let (worst, slug) = (worst.unwrap_or_default(), cause.kind.slug());
+    text.paragraph(&format!("{}{worst} The error is `{slug}`.", cause.cause));
+    text.paragraph(&format!("Fix: {}", cause.fix));
+    let row = |it: &Example| {
+        let Example { request, label, request_id, .. } = it.clone();
+        vec![time(it.last_at_us / 1_000_000), request, label, request_id, count(it.count)]
+    };
+    let heads = ["Last (UTC)", "Request", "Your number", "Request ID", "Rejected"];
+    let rows: Vec<_> = examples.iter().map(row).collect();
+    text.table(&format!("Examples of {}", cause.name), &heads, &rows);
+}
+
+fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
+    let heads: Vec<_> =
+        ["Day (UTC)"].into_iter().chain(causes.iter().map(|(it, _)| it.name)).collect();
+    let rows = history.days.iter().rev().filter_map(|(day, numbers)| {
+        let numbers = causes.iter().map(|(it, _)| numbers.get(&it.statistic.position()).copied());
+        let date = time(day * 24 * 60 * 60).split(' ').next()?.to_owned();
+        let cells = [date].into_iter().chain(numbers.clone().map(|n| count(n.unwrap_or(0))));
+        numbers.flatten().next().map(|_| cells.collect())
+    });
+    text.heading(3, "Rejected requests by day");
+    text.table("Rejected requests by day", &heads, &rows.collect::<Vec<_>>());
+}
+
+pub(super) fn time(at_s: u64) -> String {
+    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(at_s));
+    time.to_string().replace('T', " ").replace('Z', "")
+}
+
+/// The programs of the manual, which tests run against a gateway.
+const fn program(language: Language) -> &'static str {
+    match language {
+        Language::Python => include_str!("../../../../docs/examples/pay.py"),
+        Language::Javascript => include_str!("../../../../docs/examples/pay.js"),
+        Language::Java => include_str!("../../../../docs/examples/Pay.java"),
+        Language::Go => include_str!("../../../../docs/examples/pay.go"),
+        Language::Rust => include_str!("../../../../docs/examples/pay.rs"),
+    }
+}

@@ -1,0 +1,189 @@
+//! Server-sent events: the current state, sent again whenever it changes.
+//!
+//! While there are listeners, a task looks once a second. Each event is a whole state, so slow readers
+//! and those that reconnect with `Last-Event-ID` get only the latest. Ids are the server's time, and
+//! increase over restarts too.
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use axum::extract::{Extension, State};
+use axum::http::HeaderMap;
+use axum::http::header::CACHE_CONTROL;
+use axum::response::IntoResponse;
+use axum::response::sse::{Event as Sent, KeepAlive, Sse};
+use futures_util::StreamExt as _;
+use futures_util::stream::unfold;
+use latchkey_api::live_updates::Event;
+use latchkey_api::problem::Code;
+use latchkey_state::endpoint::GATEWAY_LIVE;
+use tokio::sync::watch::Sender;
+
+use crate::auth::extract::Viewer;
+use crate::auth::scope::Scope;
+use crate::auth::sessions::Use;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::http::rate::{Limit, Limited};
+use crate::http::slots::Slots;
+use crate::http::visitor::Visitor;
+use crate::middleware::guard::who;
+use crate::{Actor, Admin};
+
+/// How often the task checks for changes.
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Under steady traffic, the numbers of running keys change all the time, and each event makes pages load.
+const BUSY: Limit = Limit { every: Duration::from_secs(60), at_once: 20 };
+
+/// Proxies close idle connections after a minute.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+
+/// The most listeners: more than there are operators.
+const LISTENERS_MAX: usize = 256;
+
+/// The most listeners with one token. A page has one.
+const LISTENERS_OF_ACTOR_MAX: usize = 32;
+
+/// How often a stream checks that its token or session is still valid.
+const CHECK: Duration = Duration::from_secs(2);
+
+/// The last event with its id, and its listeners.
+#[derive(Default)]
+pub(crate) struct Events {
+    last: Sender<Option<(u64, Event)>>,
+    looking: OnceLock<()>,
+    slots: Slots,
+    busy: Limited,
+}
+
+/// Get changes as server-sent events
+///
+/// The server sends at most one event a second. It is named `state`, and its data is an `Event`. If
+/// you reconnect with `Last-Event-ID`, you get the current state only if it has changed. If only keys
+/// that are not stuck keep changing, events slow down to one a minute.
+#[utoipa::path(
+    get, path = "/events", tag = "statistics",
+    responses(
+        (status = 200, content_type = "text/event-stream", body = latchkey_api::live_updates::Event),
+        Refusal,
+    ),
+)]
+pub(crate) async fn listen(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    Extension(visitor): Extension<Visitor>,
+    headers: HeaderMap,
+) -> ApiResult<impl IntoResponse> {
+    let events = &admin.events;
+    let is_full = events.last.receiver_count() >= LISTENERS_MAX;
+    let slot = events.slots.take(&actor.name, LISTENERS_OF_ACTOR_MAX).filter(|_| !is_full);
+    let Some(slot) = slot else {
+        let why = "Too many event streams are open. Poll every few seconds instead.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    };
+    let had = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
+    let receiver = events.last.subscribe();
+    look(&admin, true).await;
+    events.looking.get_or_init(|| {
+        tokio::spawn(look_on(Arc::clone(&admin)));
+    });
+    let stream = unfold((receiver, had, slot), |(mut receiver, had, slot)| async move {
+        let is_new =
+            |last: &Option<(u64, Event)>| last.as_ref().is_some_and(|it| Some(it.0) != had);
+        let (id, event) = receiver.wait_for(is_new).await.ok()?.clone()?;
+        Some(((id, event), (receiver, Some(id), slot)))
+    });
+    let (plane, scope) = (Arc::clone(&admin), actor.sees());
+    let stream =
+        stream.then(move |(id, event)| within(Arc::clone(&plane), scope.clone(), id, event));
+    let stream = stream.take_until(signed_out(Arc::clone(&admin), headers, visitor));
+    let sse = Sse::new(stream).keep_alive(KeepAlive::new().interval(HEARTBEAT));
+    Ok(([(CACHE_CONTROL, "no-store")], sse))
+}
+
+/// The event for a listener with `scope`.
+async fn within(
+    admin: Arc<Admin>,
+    scope: Scope,
+    id: u64,
+    mut event: Event,
+) -> Result<Sent, Infallible> {
+    if scope != Scope::ALL {
+        event.open = admin.open(&scope).await.unwrap_or_default();
+        let gateways = admin.endpoint.gateways().list().into_iter();
+        let own = gateways
+            .filter(|it| scope.has(&it.namespace) && it.last_seen.elapsed() <= GATEWAY_LIVE);
+        event.workers = own.count() as u64;
+    }
+    // Numbers and booleans always serialise.
+    let data = serde_json::to_string(&event).unwrap_or_default();
+    Ok(Sent::default().event("state").id(id.to_string()).data(data))
+}
+
+/// Returns when the token or session in `headers` is not valid any more.
+async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
+    let is_valid = |it: ApiResult<Option<Actor>>| {
+        it.map_or_else(|it| it.code != Code::Unauthenticated, |it| it.is_some())
+    };
+    while is_valid(who(&admin, &headers, &visitor, Use::Check).await) {
+        tokio::time::sleep(CHECK).await;
+    }
+}
+
+/// Checks for changes while there are listeners.
+async fn look_on(admin: Arc<Admin>) {
+    loop {
+        tokio::time::sleep(LOOK).await;
+        if admin.events.last.receiver_count() > 0 {
+            look(&admin, false).await;
+        }
+    }
+}
+
+/// Sends the current state, if it has changed.
+async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
+    let last = admin.events.last.borrow().clone().map(|(_, event)| event);
+    let event = present(admin, last.as_ref()).await;
+    let is_only_busy = last.is_some_and(|last| {
+        let (open, now_us) = (last.open.clone(), last.now_us);
+        open != event.open
+            && open.stuck == event.open.stuck
+            && open.needs_approval == event.open.needs_approval
+            && Event { open, now_us, ..event.clone() } == last
+    });
+    if is_only_busy && !has_new_listener && !admin.events.busy.count(&BUSY) {
+        return;
+    }
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let id = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    admin.events.last.send_if_modified(|last| {
+        let (last_id, same) = match last {
+            Some((id, last)) => (*id, Event { now_us: event.now_us, ..last.clone() } == event),
+            None => (0, false),
+        };
+        if !same {
+            *last = Some((id.max(last_id + 1), event));
+        }
+        !same
+    });
+}
+
+async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
+    let workers = admin.endpoint.gateways().live(Instant::now()).workers;
+    let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
+    let seen = async {
+        let audit = admin.driver.log(None, 1).await?.first().map_or(0, |(number, _)| *number);
+        ApiResult::Ok((admin.open(&Scope::ALL).await?, audit, admin.driver.moment().now.0))
+    };
+    match seen.await {
+        Ok((open, audit, now_us)) => {
+            Event { open, audit, workers, store: true, loss_until_us, now_us }
+        }
+        Err(_) => {
+            let (open, audit, now_us) =
+                last.map(|it| (it.open.clone(), it.audit, it.now_us)).unwrap_or_default();
+            Event { open, audit, workers, store: false, loss_until_us, now_us }
+        }
+    }
+}

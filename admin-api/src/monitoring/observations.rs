@@ -1,0 +1,71 @@
+//! What rules that only observe would have done.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::observations::{
+    ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest,
+};
+use latchkey_api::statistics::{By, Whole};
+use latchkey_state::reports::observations::{Listed, What};
+
+use super::statistics::MINUTES_MAX;
+use crate::Admin;
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiResult, Refusal};
+
+const CLIENTS_MAX: usize = 20;
+
+/// List requests that rules only observed
+///
+/// What rules in observe mode would have done: duplicates, reused keys and rejected requests.
+#[utoipa::path(
+    get, path = "/observations", operation_id = "list_observations", tag = "statistics",
+    responses((status = 200, body = ObservationList), Refusal),
+)]
+pub(crate) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> ApiResult<Json<ObservationList>> {
+    let (mut listed, scope) =
+        (admin.endpoint.observations().list(&admin.driver).await?, actor.sees());
+    listed.retain(|it| scope.has(&it.namespace));
+    let day = admin.wholes(&scope, By::Total, MINUTES_MAX).await?.pop().map(|it| it.sums.observed);
+    let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
+    let mut list = ObservationList { day, requests, ..ObservationList::default() };
+    let found = |it: &Observed| it.ran_twice() + it.would_reject() + it.blocked;
+    if found(&day) > 0 {
+        let mut clients = admin.wholes(&scope, By::Client, MINUTES_MAX).await?;
+        clients.retain(|it| found(&it.sums.observed) > 0);
+        clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
+        let client =
+            |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
+        list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
+        list.hours = admin.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
+    }
+    Ok(Json(list))
+}
+
+fn request(listed: Listed) -> ObservedRequest {
+    let observed_as = match listed.what {
+        What::Prevented => ObservedAs::Prevented,
+        What::Allowed => ObservedAs::Allowed,
+        What::Blocked => ObservedAs::Blocked,
+        What::Alike => ObservedAs::Alike,
+        What::KeyReused => ObservedAs::KeyReused,
+        What::Rejected => ObservedAs::Rejected,
+    };
+    ObservedRequest {
+        observed_as,
+        rule: listed.rule,
+        client: listed.client,
+        request: listed.request,
+        request_id: listed.request_id,
+        other_request_id: listed.other_request_id,
+        rejected: listed.rejected,
+        count: listed.count,
+        last_at_us: listed.last_at_us,
+    }
+}

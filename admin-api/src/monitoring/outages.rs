@@ -1,0 +1,174 @@
+//! Outages: what was down, what the budgets did, and who still waits.
+//!
+//! They are found in the statistics, so all servers agree, and a restart changes nothing.
+
+mod detect;
+mod summary;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
+use latchkey_api::statistics::{By, Whole};
+use latchkey_core::key::identity::Identity;
+use latchkey_state::statistics::{Counted, each};
+
+use detect::Point;
+
+use super::statistics::{Blocks, MINUTES_MAX, minutes};
+use crate::Admin;
+use crate::auth::extract::{QueryParams, Viewer};
+use crate::auth::scope::Scope;
+use crate::http::problem::{ApiResult, Refusal};
+
+const OUTAGES_MAX: usize = 20;
+const CLIENTS_MAX: usize = 10;
+
+/// A client has given up if it has not retried for so long. That is checked for so many of its keys.
+const RECENT_MINUTES: u64 = 2;
+const SAMPLE: usize = 16;
+
+const BLOCK_S: u64 = 10 * 60;
+
+/// The points of each rule.
+pub(crate) type Points = Blocks<Scope, (String, Vec<Point>)>;
+
+/// List outages
+///
+/// Times in which a rule's upstream was down, what the retry budgets did, and which clients still wait.
+#[utoipa::path(
+    get, path = "/outages", operation_id = "list_outages", tag = "statistics", params(OutageQuery),
+    responses((status = 200, body = OutageList), Refusal),
+)]
+pub(crate) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    QueryParams(query): QueryParams<OutageQuery>,
+) -> ApiResult<Json<OutageList>> {
+    let (_, window) = admin.window(minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
+    let scope = actor.sees();
+    let mut outages = of_the_day(&admin, &scope).await?;
+    if outages.is_empty() {
+        return Ok(Json(OutageList::default()));
+    }
+    outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
+    let (open, recent) =
+        (admin.recent_keys().await?, admin.wholes(&scope, By::Client, RECENT_MINUTES).await?);
+    let mut keys = vec![Vec::new(); outages.len()];
+    for key in open.within(&scope).filter(|key| has_failed(key)) {
+        // A key belongs to the last outage that it has met.
+        let has_met = |it: &Outage| {
+            it.rule == key.rule
+                && key.created_at_us / 1_000_000 < it.to_s
+                && key.changed_at_us / 1_000_000 >= it.from_s
+        };
+        outages.iter().position(has_met).into_iter().for_each(|at| keys[at].push(key));
+    }
+    let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
+    let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
+    let (total, minute) = (listed.len(), admin.wholes(&scope, By::Rule, 1).await?);
+    let mut outages = Vec::new();
+    for (mut outage, keys) in listed.into_iter().take(OUTAGES_MAX) {
+        let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
+        outage.is_limited = now.is_some_and(|it| it.over_budget > 0);
+        outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
+        outage.waiting = keys.len() as u64 - outage.stuck;
+        outage.clients = clients(&admin, &keys, &recent).await?;
+        outage.summary = summary::sentences(&outage, now.map_or(0, |it| it.re_executions));
+        outages.push(outage);
+    }
+    Ok(Json(OutageList { outages, total }))
+}
+
+/// A declined payment also waits for a retry, but its client has an answer.
+fn has_failed(key: &KeySummary) -> bool {
+    key.state != KeyState::InProgress && matches!(key.last_status, None | Some(429 | 500..))
+}
+
+async fn clients(
+    admin: &Admin,
+    keys: &[&KeySummary],
+    recent: &[Whole],
+) -> ApiResult<Vec<WaitingClient>> {
+    let mut by_client = BTreeMap::<&str, Vec<&KeySummary>>::new();
+    keys.iter().for_each(|key| by_client.entry(&key.client).or_default().push(key));
+    let mut by_client: Vec<_> = by_client.into_iter().collect();
+    by_client.sort_by_key(|(_, keys)| Reverse(keys.len()));
+    let mut clients = Vec::new();
+    for (client, mut keys) in by_client.into_iter().take(CLIENTS_MAX) {
+        keys.sort_by_key(|key| Reverse(key.created_at_us));
+        let now = recent.iter().find(|it| it.rule == keys[0].rule && it.client == client);
+        let has_retries = now.is_some_and(|it| it.sums.re_executions + it.sums.refused() > 0);
+        clients.push(WaitingClient {
+            client: client.to_owned(),
+            keys: keys.len() as u64,
+            since_us: keys.last().map_or(0, |key| key.created_at_us),
+            is_retrying: has_retries && is_retried(admin, &keys).await?,
+        });
+    }
+    Ok(clients)
+}
+
+/// Whether one of `keys` was retried recently. Rejected retries change no key, so a sample is looked up.
+async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
+    let is_recent = |at_us: u64| at_us / 1_000_000 + 60 * RECENT_MINUTES >= admin.now_s();
+    if keys.iter().any(|key| key.attempt > 1 && is_recent(key.changed_at_us)) {
+        return Ok(true);
+    }
+    let sample = keys
+        .chunks(keys.len().div_ceil(SAMPLE))
+        .filter_map(|it| Identity::from_hex(&it[0].identity));
+    for identity in sample.collect::<Vec<_>>() {
+        let blocked =
+            admin.endpoint.statistics().rejections().of_key(&admin.driver, identity).await?;
+        if is_recent(blocked.last_at_us) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
+    let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.now_s());
+    let add = |block: &[(String, Vec<Point>)]| {
+        block
+            .iter()
+            .for_each(|(rule, points)| rules.entry(rule.clone()).or_default().extend(points));
+        Ok(())
+    };
+    let (_, day) = admin.window(MINUTES_MAX);
+    let day = day.start.next_multiple_of(BLOCK_S)..day.end;
+    admin
+        .points
+        .each((scope, BLOCK_S), (day, now_s), |range| points(admin, scope, range), add)
+        .await?;
+    Ok(rules.iter().flat_map(|(rule, points)| detect::outages(rule, points, now_s)).collect())
+}
+
+async fn points(
+    admin: &Admin,
+    scope: &Scope,
+    range: Range<u64>,
+) -> ApiResult<Vec<(String, Vec<Point>)>> {
+    let mut rules = BTreeMap::<String, BTreeMap<u64, Point>>::new();
+    let add = |it: Counted<'_>| {
+        if !scope.has(it.namespace) {
+            return;
+        }
+        let point = rules.entry(it.rule.to_owned()).or_default().entry(it.at_s).or_default();
+        point.at_s = it.at_s;
+        it.numbers().for_each(|(what, n)| point.add(what, n));
+    };
+    each(&admin.driver, range, add).await?;
+    let shortened = |(rule, points): (String, BTreeMap<u64, Point>)| {
+        let points: Vec<_> = points.into_values().collect();
+        let all = points.iter().copied().reduce(|all, it| all.join(&it));
+        (rule, all.filter(|it| it.failed() == 0).map_or(points, |all| vec![all]))
+    };
+    Ok(rules.into_iter().map(shortened).collect())
+}

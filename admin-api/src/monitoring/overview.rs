@@ -1,0 +1,44 @@
+//! The dashboard's first page in one request. It stays open all day, and headers cost more than most bodies.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::budgets::BudgetQuery;
+use latchkey_api::gateways::fleet;
+use latchkey_api::outages::OutageQuery;
+use latchkey_api::overview::Overview;
+use latchkey_api::statistics::StatisticsQuery;
+
+use super::{budgets, gateways, observations, outages, refused_events, statistics};
+use crate::Admin;
+use crate::auth::extract::{QueryParams, Viewer};
+use crate::http::problem::{ApiResult, Refusal};
+
+const OBSERVED_MAX: usize = 50;
+
+/// Get what the dashboard's overview shows
+#[utoipa::path(
+    get, path = "/overview", operation_id = "show_overview", tag = "statistics", params(StatisticsQuery),
+    responses((status = 200, body = Overview), Refusal),
+)]
+pub(crate) async fn show(
+    admin: State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    query: QueryParams<StatisticsQuery>,
+) -> ApiResult<Json<Overview>> {
+    let (admin, viewer) = (|| admin.clone(), || Viewer(actor.clone()));
+    let window = QueryParams(OutageQuery { minutes: query.0.minutes.max(Some(60)) });
+    let first = QueryParams(BudgetQuery { limit: Some(1), page: None });
+    let mut overview = Overview {
+        statistics: statistics::show(admin(), viewer(), query).await?.0,
+        gateways: fleet(&gateways::list(admin(), viewer()).await.0),
+        budgets: budgets::list(admin(), viewer(), first).await?.0,
+        observations: observations::list(admin(), viewer()).await?.0,
+        refused: refused_events::list(admin(), viewer()).await?.0,
+        outages: outages::list(admin(), viewer(), window).await?.0,
+        savings: statistics::savings(admin(), viewer()).await?.0,
+    };
+    overview.observations.requests.truncate(OBSERVED_MAX);
+    Ok(Json(overview))
+}

@@ -1,0 +1,304 @@
+//! Settling stuck keys from a provider's file.
+//!
+//! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
+//! with these digests. So any server can take either request.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use latchkey_api::audit::Action;
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::{
+    PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
+    SettlementState, StartSettlement,
+};
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use crate::auth::Actor;
+use crate::auth::extract::{Operator, OperatorRole, Viewer};
+use crate::http::json::Body;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::http::slots::Slots;
+use crate::keys::operations;
+use crate::{Admin, audit};
+
+mod file;
+mod plan;
+pub(crate) mod run;
+
+pub use file::reader::child::run_as_file_reader;
+use file::upload::{Lane, Uploader, Uploads};
+use plan::Plan;
+pub use run::columns::restore_columns;
+use run::progress::Progress;
+pub(crate) use run::worker::work;
+
+/// The longest request, in bytes: the largest file in Base64, and the digests of its changes.
+const REQUEST_BYTES_MAX: u32 = 12 << 20;
+
+/// The longest name of a file that is kept, in characters.
+const NAME_MAX: usize = 100;
+
+/// What the settlements of one server share.
+#[derive(Default)]
+pub(crate) struct Settlements {
+    uploads: Uploads,
+    downloads: Slots,
+    started: Notify,
+}
+
+pub(crate) fn routes() -> OpenApiRouter<Arc<Admin>> {
+    OpenApiRouter::new()
+        .routes(routes!(list, start))
+        .routes(routes!(show_preview))
+        .routes(routes!(stop))
+        .routes(routes!(resume))
+        .routes(routes!(result))
+        .routes(routes!(delete))
+}
+
+/// A file as requests carry it.
+#[must_use]
+pub fn encode_file(bytes: &[u8]) -> String {
+    data_encoding::BASE64.encode(bytes)
+}
+
+fn invalid(why: impl Into<String>) -> Refusal {
+    Refusal::new(Code::Unprocessable, why)
+}
+
+/// Matches the file with all open keys, and gives the plan to `finish`. Keep the operator's turn and
+/// the lane for as long as the result takes much memory.
+async fn planned<T: Send + 'static>(
+    admin: &Admin,
+    uploader: Uploader,
+    file: String,
+    choices: SettleChoices,
+    finish: impl FnOnce(Plan) -> T + Send + 'static,
+) -> ApiResult<(T, OwnedSemaphorePermit, Lane)> {
+    let Uploader { actor, turn } = uploader;
+    let (records, mut lane) = admin.settlements.uploads.read(file, &choices).await?;
+    let keys = plan::keys::open(admin, &actor.changes(), &choices.rule, &mut lane).await?;
+    let now = admin.driver.moment().now;
+    // This thread goes on if the operator hangs up, so it holds the turn and the lane.
+    let planning = tokio::task::spawn_blocking(move || {
+        let table = file::table(&records, &choices.sheet)?;
+        drop(records);
+        for name in &choices.keep_columns {
+            table.column(name)?;
+        }
+        Ok((Plan::new(table, keys, choices, now)?, turn, lane))
+    });
+    let (mut plan, turn, lane) = planning
+        .await
+        .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
+        .map_err(invalid)?;
+    plan::evidence::drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
+    let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));
+    let failed = |_| Refusal::new(Code::Internal, "The plan failed. Nothing was changed.");
+    finishing.await.map_err(failed)
+}
+
+/// Preview a settlement
+///
+/// Matches the lines of a file with all open keys, and changes nothing. Only keys that are held,
+/// lost or out of attempts are settled. The lines about one key are its history: a paid line wins
+/// over failed ones. A release needs the line's own time or `exported_at`. A key with a doubt does not
+/// change, and its row says why.
+#[utoipa::path(
+    post, path = "/settlements/preview", operation_id = "preview_settlement", tag = "operations",
+    request_body = PreviewSettlement, responses((status = 200, body = SettlementPreview), Refusal),
+)]
+async fn show_preview(
+    State(admin): State<Arc<Admin>>,
+    uploader: Uploader,
+    Body(request, _room): Body<PreviewSettlement, REQUEST_BYTES_MAX>,
+) -> ApiResult<impl IntoResponse> {
+    let PreviewSettlement { file, choices, with_csv } = request;
+    // Texts and numbers, which serialise.
+    let finish =
+        move |plan| serde_json::to_vec(&plan::preview::of(plan, with_csv)).unwrap_or_default();
+    let (json, turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
+    Ok(([(CONTENT_TYPE, "application/json")], file::upload::keep_turn_until_sent(json, turn)))
+}
+
+/// Start a settlement
+///
+/// The server makes the changes of your preview in the background, also after a restart. It skips
+/// keys that have changed since the preview. For 7 days, it keeps the columns that your choices name,
+/// encrypted if it has the gateways' secret.
+#[utoipa::path(
+    post, path = "/settlements", operation_id = "start_settlement", tag = "operations",
+    request_body = StartSettlement, responses((status = 200, body = Settlement), Refusal),
+)]
+async fn start(
+    State(admin): State<Arc<Admin>>,
+    uploader: Uploader,
+    Body(start, _room): Body<StartSettlement, REQUEST_BYTES_MAX>,
+) -> ApiResult<Json<Settlement>> {
+    let StartSettlement { name, file, choices, seen, reason } = start;
+    let actor = uploader.actor.clone();
+    let reason = audit::reason(&reason)?;
+    let name = name.chars().filter(|it| !it.is_control()).take(NAME_MAX).collect();
+    let finish = move |mut plan: Plan| {
+        plan::preview::keep_seen(&mut plan, &seen);
+        run::columns::empty_unneeded(&mut plan);
+        (plan.tally(), run::parts::split(plan))
+    };
+    let ((tally, parts), _turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
+    let steps = || parts.iter().flat_map(run::parts::Part::steps);
+    if steps().next().is_none() {
+        return Err(invalid(format!(
+            "No key would change. {} Preview the file again.",
+            tally.text()
+        )));
+    }
+    // Without the right to record responses, the settlement should not begin.
+    if let Some(step) = steps().find(|step| step.paid.is_some()) {
+        operations::check_secret(&admin, &actor, step.identity()?).await?;
+    }
+    let mut progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    if let Some(first) = steps().next() {
+        let record = admin.driver.get(first.identity()?).await?;
+        progress.namespace = record.map(|record| record.subject.namespace);
+    }
+    let saving = async {
+        run::room::make(&admin, &progress).await?;
+        for (number, part) in parts.iter().enumerate() {
+            run::parts::add(&admin, &progress, number, part, actor.is_signed).await?;
+        }
+        run::progress::add(&admin, &progress).await
+    };
+    audited(&admin, &actor, &progress, reason, saving).await?;
+    Ok(Json(progress.shown()))
+}
+
+/// Makes `change` between its intent and its outcome in the audit log.
+async fn audited<T>(
+    admin: &Admin,
+    actor: &Actor,
+    progress: &Progress,
+    reason: &str,
+    change: impl Future<Output = ApiResult<T>>,
+) -> ApiResult<T> {
+    let about = (Action::Settle, progress.id.clone(), Some(progress.name.clone()));
+    let changed = super::audit::audited::audited(admin, (actor, reason), about, change).await?;
+    admin.settlements.started.notify_one();
+    Ok(changed)
+}
+
+/// List the settlements, with their progress
+#[utoipa::path(
+    get, path = "/settlements", operation_id = "list_settlements", tag = "operations",
+    responses((status = 200, body = SettlementList), Refusal),
+)]
+async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> ApiResult<Json<SettlementList>> {
+    let (all, scope) = (run::progress::all(&admin).await?, actor.sees());
+    let settlements =
+        all.iter().rev().filter(|it| scope.covers(&it.scope)).map(Progress::shown).collect();
+    Ok(Json(SettlementList { settlements }))
+}
+
+/// Stop a settlement
+///
+/// Up to 200 keys that the server has begun to change are still changed.
+#[utoipa::path(
+    post, path = "/settlements/{id}/stop", operation_id = "stop_settlement", tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn stop(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    switch(&admin, &actor, &id, SettlementState::Stopped, "Stopped").await
+}
+
+/// Continue a stopped settlement
+///
+/// From now on, it changes keys in your name and with your rights. It stops if your token ends.
+#[utoipa::path(
+    post, path = "/settlements/{id}/continue", operation_id = "continue_settlement",
+    tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn resume(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    switch(&admin, &actor, &id, SettlementState::Running, "Continued").await
+}
+
+async fn switch(
+    admin: &Admin,
+    actor: &Actor,
+    id: &str,
+    state: SettlementState,
+    reason: &str,
+) -> ApiResult<Json<Settlement>> {
+    let applies = |it: &Progress| ![state, SettlementState::Done].contains(&it.state);
+    let before = run::progress::get(admin, actor, id).await?;
+    if !applies(&before) {
+        return Ok(Json(before.shown()));
+    }
+    let change = run::progress::update(admin, id, |it, _| {
+        applies(it).then(|| {
+            (it.state, it.problem) = (state, None);
+            if state == SettlementState::Running {
+                it.hand_over(actor);
+            }
+        })
+    });
+    Ok(Json(audited(admin, actor, &before, reason, change).await?.0.shown()))
+}
+
+/// Delete a settlement and its file
+///
+/// Stop a running settlement first. The keys stay as the settlement left them, and the audit log keeps
+/// its entries. The response is the settlement as it was.
+#[utoipa::path(
+    post, path = "/settlements/{id}/delete", operation_id = "delete_settlement", tag = "operations",
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+)]
+async fn delete(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Path(id): Path<String>,
+) -> ApiResult<Json<Settlement>> {
+    let progress = run::progress::get(&admin, &actor, &id).await?;
+    if progress.state == SettlementState::Running {
+        return Err(invalid("The settlement is running. Stop it, and then delete it."));
+    }
+    audited(&admin, &actor, &progress, "Deleted", run::progress::delete(&admin, &progress)).await?;
+    Ok(Json(progress.shown()))
+}
+
+/// Get the file with a result in each line
+///
+/// It is a CSV file with the columns `latchkey_result` and `latchkey_detail` at the end. Columns that
+/// the choices did not name are empty: see `keep_columns`. Stuck keys without a line follow as
+/// `not_in_file`. Cells that a spreadsheet would run as formulas begin with `'`.
+/// You need the role `operator`.
+#[utoipa::path(
+    get, path = "/settlements/{id}/result", operation_id = "settlement_result", tag = "operations",
+    params(("id" = String, Path)),
+    responses((status = 200, content_type = "text/csv", body = String), Refusal),
+)]
+async fn result(
+    State(admin): State<Arc<Admin>>,
+    OperatorRole(actor): OperatorRole,
+    Path(id): Path<String>,
+) -> ApiResult<impl IntoResponse> {
+    let progress = run::progress::get(&admin, &actor, &id).await?;
+    let text = run::download::start(admin, &actor, progress).await?;
+    Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], text))
+}

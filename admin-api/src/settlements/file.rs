@@ -1,0 +1,237 @@
+//! A file as providers and people save it, as a table with named columns.
+
+use std::fmt::Display;
+use std::io::{ErrorKind, Write};
+
+use data_encoding::BASE64;
+use latchkey_api::settlements::FILE_BYTES_MAX;
+
+mod cells;
+mod excel;
+pub(crate) mod number;
+mod ods;
+pub(crate) mod reader;
+pub(crate) mod template;
+mod text;
+pub(crate) mod time;
+pub(crate) mod upload;
+mod value;
+pub(crate) mod words;
+mod zip;
+
+use cells::{CELL_BYTES, CellWriter, Content, Format, TABLE_BYTES_MAX};
+pub(crate) use cells::{RECORDS_BYTES_MAX, cost};
+
+/// Longer names of columns are cut off, in characters. The detail of each line can repeat a name.
+const COLUMN_NAME_MAX: usize = 200;
+
+/// The header is among the first lines with content.
+const TITLE_LINES_MAX: usize = 30;
+
+/// A line with content.
+pub(crate) struct Line {
+    /// Its number in an editor or a spreadsheet, from 1.
+    pub(crate) number: usize,
+    pub(crate) cells: Vec<String>,
+}
+
+/// A visible sheet of a workbook.
+#[derive(Default)]
+pub(crate) struct Sheet {
+    pub(crate) name: String,
+    /// All lines with content, also titles and headers. They can differ in their widths.
+    pub(crate) lines: Vec<Line>,
+}
+
+/// The lines below the header. Of a workbook, these are from one visible sheet.
+///
+/// Dates and times of a workbook are `2026-12-01T14:02:05`, `2026-12-01` or `14:02:05`. In Excel's
+/// formats, midnight is only a date. A file that stores a date as ISO text can add fractions or a zone.
+pub(crate) struct Table {
+    pub(crate) columns: Vec<String>,
+    pub(crate) lines: Vec<Line>,
+    pub(crate) separator: char,
+    /// The name of their sheet, if the file is a workbook.
+    pub(crate) sheet: Option<String>,
+    /// The other visible sheets that have content. Hidden sheets are never read.
+    pub(crate) other_sheets: Vec<Sheet>,
+    /// What was left out.
+    pub(crate) note: Option<String>,
+}
+
+/// Writes the cells of a file in Base64 as records, or why the file cannot be read. It fails only if
+/// `output` does, or if memory runs out. A server calls it only in [a reader](reader).
+pub(crate) fn write_cells(base64: Vec<u8>, output: &mut dyn Write) -> Result<(), String> {
+    let mut writer = CellWriter::new(output)?;
+    let bytes = decode(&base64);
+    drop(base64);
+    match bytes.and_then(|bytes| read_any_format(&bytes, &mut writer)) {
+        Err(why) if is_out_of_memory(&why) => Err(why),
+        result => writer.finish(result),
+    }
+}
+
+/// Libraries pass a failed allocation in `read_to_end` on as an error like any other.
+pub(crate) fn is_out_of_memory(error: &str) -> bool {
+    error.contains(&ErrorKind::OutOfMemory.to_string())
+}
+
+fn decode(base64: &[u8]) -> Result<Vec<u8>, String> {
+    let bytes = BASE64.decode(base64).map_err(|_| "file: it is not Base64.")?;
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(too_large("is larger than 8 MiB"));
+    }
+    Ok(bytes)
+}
+
+fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, String> {
+    if bytes.starts_with(excel::XLS_START) {
+        excel::read_xls(bytes, writer)?;
+    } else if bytes.starts_with(zip::ENTRY) {
+        let archive = zip::Archive::open(bytes)?;
+        if let Some(content) = archive.unpack("content.xml")? {
+            ods::read(&content, &archive.unpack("styles.xml")?.unwrap_or_default(), writer)?;
+        } else {
+            excel::read_xlsx(bytes, writer)?;
+        }
+    } else {
+        return Ok(Format::Text { separator: text::read(bytes, writer)? });
+    }
+    Ok(Format::Workbook)
+}
+
+/// The table in the records of [`write_cells`]. Without a name in `sheet`, it is the longest sheet.
+/// The error is for the operator.
+pub(crate) fn table(records: &[u8], sheet: &str) -> Result<Table, String> {
+    let Content { format, mut sheets } = cells::read(records)?;
+    sheets.retain(|sheet| !sheet.lines.is_empty());
+    // Of equally long sheets, the first one.
+    let longest = (0..sheets.len()).rev().max_by_key(|at| sheets[*at].lines.len());
+    let chosen = if sheet.is_empty() { longest } else { Some(find_sheet(&sheets, sheet)?) };
+    let Sheet { name, mut lines } = chosen.map(|at| sheets.remove(at)).unwrap_or_default();
+    let sheet = matches!(format, Format::Workbook).then(|| name.clone());
+    let separator = match format {
+        Format::Text { separator } => separator.into(),
+        Format::Workbook => {
+            fill_rows(&mut lines)?;
+            ','
+        }
+    };
+    let columns = match header(&lines) {
+        Some(at) => {
+            let header = lines.drain(..=at).next_back().map(|it| it.cells).unwrap_or_default();
+            // Exports of several pages repeat it.
+            lines.retain(|line| line.cells != header);
+            names(header)
+        }
+        None => names(vec![String::new(); width(&lines)]),
+    };
+    if lines.is_empty() {
+        return Err("The file has no lines to settle. Check that the export is complete.".into());
+    }
+    let mut table = Table { columns, lines, separator, sheet, other_sheets: sheets, note: None };
+    if !table.other_sheets.is_empty() {
+        table.note = Some(format!(
+            "Only the sheet {name:?} was read. A key that another sheet names does not change."
+        ));
+    }
+    Ok(table)
+}
+
+fn find_sheet(sheets: &[Sheet], name: &str) -> Result<usize, String> {
+    sheets.iter().position(|sheet| plain(&sheet.name) == plain(name)).ok_or_else(|| {
+        format!("The file has no visible sheet {name:?} with content. Check its name.")
+    })
+}
+
+/// How many cells the widest line has.
+fn width(lines: &[Line]) -> usize {
+    lines.iter().map(|line| line.cells.len()).max().unwrap_or(0)
+}
+
+/// Gives all rows the same width. Unlike a line of a CSV file, a row cannot be cut off.
+fn fill_rows(rows: &mut [Line]) -> Result<(), String> {
+    let width = width(rows);
+    if width * rows.len() * CELL_BYTES > TABLE_BYTES_MAX {
+        return Err(too_large("has too many cells"));
+    }
+    for row in rows {
+        row.cells.reserve_exact(width - row.cells.len());
+        row.cells.resize(width, String::new());
+    }
+    Ok(())
+}
+
+pub(crate) fn damaged(why: &dyn Display) -> String {
+    // A library's error can quote much of the file.
+    let why: String = why.to_string().chars().take(200).collect();
+    format!("The file cannot be read: {why}. Save it as CSV, without a password.")
+}
+
+fn too_large(why: &str) -> String {
+    format!("The file {why}. Remove what you do not need, or split it.")
+}
+
+/// The line with the most words and the fewest numbers, unless it looks like the lines below it.
+fn header(lines: &[Line]) -> Option<usize> {
+    let score = |line: &Line| -> isize {
+        let cells = line.cells.iter().map(|it| it.trim()).filter(|it| !it.is_empty());
+        let is_name = |it: &str| !it.contains(|c: char| c.is_ascii_digit()) && !it.ends_with(':');
+        cells.map(|it| if is_name(it) { 1 } else { -1 }).sum()
+    };
+    let rank = |(at, line): &(usize, &Line)| {
+        // Titles end with an empty line.
+        let follows_gap = *at > 0 && lines[at - 1].number + 1 < line.number;
+        (score(line), follows_gap, std::cmp::Reverse(*at))
+    };
+    let (at, best) = lines.iter().enumerate().take(TITLE_LINES_MAX).max_by_key(rank)?;
+    let shares_a_cell = |line: &Line| {
+        let mut pairs = line.cells.iter().zip(&best.cells);
+        line.cells != best.cells && pairs.any(|(a, b)| a == b && !a.trim().is_empty())
+    };
+    let is_data = score(best) < best.cells.len().cast_signed()
+        && lines[at + 1..].iter().take(TITLE_LINES_MAX).any(shares_a_cell);
+    (score(best) > 0 && !is_data).then_some(at)
+}
+
+/// Names that differ from each other, and fit into templates.
+fn names(header: Vec<String>) -> Vec<String> {
+    let tidy = |name: String| {
+        let name: String = name.trim().chars().take(COLUMN_NAME_MAX).collect();
+        name.replace(['{', '}', '"'], " ").split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let names: Vec<_> = header.into_iter().map(tidy).collect();
+    let plain: Vec<_> = names.iter().map(|it| plain(it)).collect();
+    let name =
+        |(at, name): (usize, String)| match plain.iter().filter(|it| **it == plain[at]).count() {
+            _ if name.is_empty() => format!("column {}", at + 1),
+            1 => name,
+            _ => format!("{name} {}", at + 1),
+        };
+    names.into_iter().enumerate().map(name).collect()
+}
+
+/// `text` without what people spell differently: `Not_found ` is `not found`.
+pub(crate) fn plain(text: &str) -> String {
+    text.to_lowercase().replace('_', " ").split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+impl Table {
+    /// The place of the column with this name.
+    pub(crate) fn column(&self, name: &str) -> Result<usize, String> {
+        self.columns.iter().position(|it| plain(it) == plain(name)).ok_or_else(|| {
+            format!("The file has no column {name:?}. Use one of: {}.", self.columns.join(", "))
+        })
+    }
+}
+
+impl Line {
+    /// A cell, without the spaces around it and the ways to keep a number's leading zeros.
+    pub(crate) fn cell(&self, column: usize) -> &str {
+        let is_blank = |it: char| it.is_whitespace() || ['\u{200b}', '\u{feff}'].contains(&it);
+        let text = self.cells.get(column).map_or("", |it| it.trim_matches(is_blank));
+        let inner = |start| text.strip_prefix(start)?.strip_suffix('"');
+        let marked = text.strip_prefix('\'').filter(|it| it.bytes().all(|it| it.is_ascii_digit()));
+        inner("=\"").or_else(|| inner("\"")).or(marked).unwrap_or(text)
+    }
+}

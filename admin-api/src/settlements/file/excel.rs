@@ -1,0 +1,75 @@
+//! The cells of the visible sheets of xlsx and xls files.
+
+use std::borrow::Cow;
+use std::io::Cursor;
+
+use calamine::{Data, DataRef, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsx};
+
+use super::cells::CellWriter;
+use super::{damaged, value};
+
+/// How an xls file begins.
+pub(crate) const XLS_START: &[u8] = b"\xd0\xcf\x11\xe0";
+
+/// An xls file is read as a whole, with its empty cells.
+const XLS_CELLS_MAX: usize = 2_000_000;
+
+pub(crate) fn read_xlsx(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
+    let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|why| damaged(&why))?;
+    for name in visible_sheets(&book)? {
+        writer.begin_sheet(&name)?;
+        // Cell by cell, so that one far away costs no more than another.
+        let mut cells = book.worksheet_cells_reader(&name).map_err(|why| damaged(&why))?;
+        while let Some(cell) = cells.next_cell().map_err(|why| damaged(&why))? {
+            let (line, column) = cell.get_position();
+            let content = if let DataRef::SharedString(shared) = cell.get_value() {
+                Cow::Borrowed(*shared)
+            } else {
+                Cow::Owned(text(&cell.get_value().clone().into()))
+            };
+            writer.add(line as usize, column as usize, &content)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn read_xls(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
+    let mut options = XlsOptions::default();
+    options.max_cells = XLS_CELLS_MAX;
+    let mut book =
+        Xls::new_with_options(Cursor::new(bytes), options).map_err(|why| damaged(&why))?;
+    for name in visible_sheets(&book)? {
+        let range = book.worksheet_range(&name).map_err(|why| damaged(&why))?;
+        let (top, left) = range.start().unwrap_or_default();
+        writer.begin_sheet(&name)?;
+        for (line, column, cell) in range.used_cells() {
+            writer.add(top as usize + line, left as usize + column, &text(cell))?;
+        }
+    }
+    Ok(())
+}
+
+fn visible_sheets<'a>(book: &impl Reader<Cursor<&'a [u8]>>) -> Result<Vec<String>, String> {
+    let mut all_names = std::collections::HashSet::new();
+    let mut visible = Vec::new();
+    for sheet in book.sheets_metadata() {
+        // Calamine finds a sheet by its name, so it could return a hidden twin of a visible sheet.
+        if !all_names.insert(sheet.name.to_lowercase()) {
+            return Err(damaged(&"two of its sheets have the same name"));
+        }
+        if sheet.visible == SheetVisible::Visible && sheet.typ == SheetType::WorkSheet {
+            visible.push(sheet.name.clone());
+        }
+    }
+    Ok(visible)
+}
+
+fn text(cell: &Data) -> String {
+    if let Data::Float(number) = cell {
+        value::number(*number)
+    } else if let Data::DateTime(time) = cell {
+        value::excel_time(time)
+    } else {
+        cell.to_string()
+    }
+}

@@ -1,0 +1,122 @@
+//! Numbers as people and spreadsheets write them.
+
+use std::ops::RangeInclusive;
+
+/// What may stand between thousands, besides a point or a comma.
+const SPACES: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '\u{2019}'];
+
+const CURRENCY_SIGNS: [char; 16] =
+    ['$', '€', '£', '¥', '₹', '₩', '₽', '₺', '₪', '₫', '₱', '₦', '₴', '฿', '￥', '¤'];
+
+const MINUS_SIGNS: [char; 2] = ['-', '\u{2212}'];
+
+/// Whether `cell` is an amount below zero: `-12.50`, `$-12.50`, `12,50-` or `(12.50)`.
+pub(crate) fn is_negative(cell: &str) -> bool {
+    let Some(first_digit) = cell.find(|it: char| it.is_ascii_digit()) else { return false };
+    let has_sign = cell[..first_digit].contains(MINUS_SIGNS)
+        || cell[..first_digit].contains('(')
+        || cell.ends_with('-') && !cell.ends_with(",-") && !cell.ends_with(".-");
+    has_sign && cell.contains(|it| ('1'..='9').contains(&it))
+}
+
+/// Whether `cell` is an amount of nothing, such as `0.00` or `0,00 €`.
+pub(crate) fn is_zero(cell: &str) -> bool {
+    cell.contains('0') && !cell.contains(|it| ('1'..='9').contains(&it))
+}
+
+/// The numbers that a spreadsheet can have rounded or cut to `text`, if that is like `1.23457E+15`.
+pub(crate) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
+    if !is_rounded(text) {
+        return None;
+    }
+    let text = text.replace(',', ".");
+    let (digits, exponent) = text.split_once(['E', 'e'])?;
+    let decimals = digits.split_once('.').map_or(0, |(_, decimals)| decimals.len());
+    let exponent = exponent.parse::<i32>().ok()?.saturating_sub(i32::try_from(decimals).ok()?);
+    let (number, last_digit) = (text.parse::<f64>().ok()?, 10_f64.powi(exponent));
+    // Cutting takes away less than the last digit, and rounding adds half of it at most.
+    Some(number - last_digit / 2.0..=number + (last_digit - 1.0).max(0.0))
+}
+
+/// Whether `text` is like `1.23457E+15`, which has lost digits.
+pub(crate) fn is_rounded(text: &str) -> bool {
+    let is_number = |it: &str| {
+        it.starts_with(|c: char| c.is_ascii_digit())
+            && it.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    };
+    let parts = text.split_once("E+").or_else(|| text.split_once("e+"));
+    parts.is_some_and(|(digits, exponent)| is_number(digits) && is_number(exponent))
+}
+
+/// The decimal mark of a column, if its cells show one and agree.
+pub(crate) fn decimal_mark<'a>(cells: impl Iterator<Item = &'a str>) -> Option<char> {
+    let mut marks = cells.filter_map(|cell| match (read(cell, '.'), read(cell, ',')) {
+        (Some(_), None) => Some('.'),
+        (None, Some(_)) => Some(','),
+        _ => None,
+    });
+    let first = marks.next()?;
+    marks.all(|it| it == first).then_some(first)
+}
+
+/// `cell` as JSON has it outside of quotes. The digits stay as they are.
+pub(crate) fn json(cell: &str, mark: Option<char>) -> Result<String, String> {
+    match (read(cell, '.'), read(cell, ','), mark) {
+        (Some(point), Some(comma), None) if point != comma => Err(format!(
+            "{cell} can mean {point} or {comma}. Remove the separators of thousands, or write \
+             another number of decimals."
+        )),
+        (_, Some(number), Some(',')) | (Some(number), _, _) | (None, Some(number), _) => Ok(number),
+        (None, None, _) if ["true", "false"].contains(&&*cell.to_lowercase()) => {
+            Ok(cell.to_lowercase())
+        }
+        (None, None, _) => Err(format!(
+            "{cell:?} is not a number. Correct it, or put its column in quotes in the response."
+        )),
+    }
+}
+
+/// The digits of a whole number in any format, such as `7,012` or `7012.0`, unless it is ambiguous.
+pub(crate) fn whole(cell: &str) -> Option<String> {
+    let digits = |mark| {
+        let number = read(cell, mark)?;
+        let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
+        decimals.bytes().all(|it| it == b'0').then(|| whole.to_owned())
+    };
+    if !cell.starts_with(|it: char| it.is_ascii_digit()) || cell.ends_with(CURRENCY_SIGNS) {
+        return None;
+    }
+    match (digits('.'), digits(',')) {
+        (Some(point), Some(comma)) => (point == comma).then_some(point),
+        (point, comma) => point.or(comma),
+    }
+}
+
+/// The number, if `text` is valid with this decimal mark.
+fn read(text: &str, mark: char) -> Option<String> {
+    let is_digits = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
+    // The minus can stand on either side of a currency sign.
+    let text = without_currency_sign(text);
+    let (sign, text) = match text.strip_prefix(MINUS_SIGNS) {
+        Some(text) => ("-", without_currency_sign(text)),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    };
+    let (whole, decimals) = text.split_once(mark).map_or((text, None), |(a, b)| (a, Some(b)));
+    let groups: Vec<_> = whole.split(|it| ".,".contains(it) || SPACES.contains(&it)).collect();
+    let (first, others) = groups.split_first()?;
+    let is_grouped =
+        first.len() <= 3 && !first.starts_with('0') && others.iter().all(|it| it.len() == 3);
+    if !groups.iter().copied().chain(decimals).all(is_digits) || !(others.is_empty() || is_grouped)
+    {
+        return None;
+    }
+    let whole = groups.concat();
+    let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
+    Some(format!("{sign}{whole}{}", decimals.map(|it| format!(".{it}")).unwrap_or_default()))
+}
+
+/// `12.50` for `$12.50` and for `12.50 €`.
+fn without_currency_sign(text: &str) -> &str {
+    let number = text.strip_prefix(CURRENCY_SIGNS).or_else(|| text.strip_suffix(CURRENCY_SIGNS));
+    number.map_or(text, str::trim)
+}

@@ -1,0 +1,207 @@
+//! The cells of the visible sheets of an ods file. Calamine would fill in all repeated cells first:
+//! gigabytes for a file of a few hundred bytes.
+
+use std::collections::HashMap;
+
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::{BytesStart, Event};
+
+use super::cells::CellWriter;
+use super::{damaged, value};
+
+/// How many parents of a style are asked. Styles can inherit in a circle.
+const STYLE_PARENTS_MAX: usize = 16;
+
+/// A cell, which fills several columns if it is repeated.
+#[derive(Default)]
+struct Cell {
+    /// The number, date or time. The text is only how it is shown.
+    value: Option<String>,
+    text: String,
+    columns: usize,
+}
+
+/// The styles of sheets, by name. A sheet is hidden through its style.
+#[derive(Default)]
+struct SheetStyles(HashMap<String, SheetStyle>);
+
+struct SheetStyle {
+    parent: Option<String>,
+    is_displayed: Option<bool>,
+}
+
+/// Reads `content.xml`. A sheet's style can also be in `styles.xml`.
+pub(crate) fn read(
+    content: &[u8],
+    shared_styles: &[u8],
+    writer: &mut CellWriter<'_>,
+) -> Result<(), String> {
+    let mut styles = SheetStyles::default();
+    let mut reader = xml_reader(shared_styles)?;
+    while let Some(tag) = next_tag(&mut reader)? {
+        styles.add(&tag, &mut reader)?;
+    }
+    let mut reader = xml_reader(content)?;
+    while let Some(tag) = next_tag(&mut reader)? {
+        match tag.name().into_inner() {
+            "table:table" if styles.is_visible(&tag) => {
+                writer.begin_sheet(&attribute(&tag, "table:name").unwrap_or_default())?;
+                read_sheet(&mut reader, writer)?;
+            }
+            // The table in a link is a copy of another program's data, which nobody sees.
+            "table:table" | "table:dde-links" => skip(&tag, &mut reader)?,
+            "table:table-row" | "table:table-cell" | "table:covered-table-cell" => {
+                return Err(damaged(&"it has cells outside of a sheet"));
+            }
+            _ => styles.add(&tag, &mut reader)?,
+        }
+    }
+    Ok(())
+}
+
+/// Reads up to the end of the sheet that has just begun.
+fn read_sheet(reader: &mut Reader<&[u8]>, writer: &mut CellWriter<'_>) -> Result<(), String> {
+    let mut cell = Cell::default();
+    // The cells of this row that have content, with their columns.
+    let mut row: Vec<(usize, String)> = Vec::new();
+    let (mut line, mut lines, mut column) = (0_usize, 1, 0_usize);
+    loop {
+        match reader.read_event().map_err(|why| damaged(&why))? {
+            Event::Start(tag) => match tag.name().into_inner() {
+                "table:table-row" => {
+                    lines = repeats(&tag, "table:number-rows-repeated");
+                    column = 0;
+                }
+                "table:table-cell" | "table:covered-table-cell" => {
+                    let columns = repeats(&tag, "table:number-columns-repeated");
+                    cell = Cell { value: cell_value(&tag), text: String::new(), columns };
+                }
+                // A comment, or a table in a drawing.
+                "office:annotation" | "table:table" => skip(&tag, reader)?,
+                "text:p" | "text:s" if !cell.text.is_empty() => cell.text.push(' '),
+                _ => {}
+            },
+            Event::Text(text) => cell.text.push_str(&text),
+            Event::GeneralRef(name) => {
+                cell.text.push_str(&unescape(&format!("&{};", &*name)).unwrap_or_default());
+            }
+            Event::End(tag) => match tag.name().into_inner() {
+                "table:table-cell" | "table:covered-table-cell" => {
+                    let Cell { value, text, columns } = std::mem::take(&mut cell);
+                    let text = value.unwrap_or(text);
+                    let end = column.saturating_add(columns);
+                    if !text.trim().is_empty() {
+                        // Adding checks the limits, before anything is repeated.
+                        for at in column..end {
+                            writer.add(line, at, &text)?;
+                            row.push((at, text.clone()));
+                        }
+                    }
+                    column = end;
+                }
+                "table:table-row" => {
+                    let end = line.saturating_add(lines);
+                    for at in (line..end).skip(1).take_while(|_| !row.is_empty()) {
+                        for (column, text) in &row {
+                            writer.add(at, *column, text)?;
+                        }
+                    }
+                    row.clear();
+                    line = end;
+                }
+                "table:table" => return Ok(()),
+                _ => {}
+            },
+            Event::Eof => return Err(damaged(&"it ends in the middle of a sheet")),
+            Event::Empty(_)
+            | Event::CData(_)
+            | Event::Comment(_)
+            | Event::Decl(_)
+            | Event::PI(_)
+            | Event::DocType(_) => {}
+        }
+    }
+}
+
+fn cell_value(tag: &BytesStart<'_>) -> Option<String> {
+    if let Some(number) = attribute(tag, "office:value").and_then(|it| it.parse().ok()) {
+        return Some(value::number(number));
+    }
+    attribute(tag, "office:date-value")
+        .or_else(|| value::ods_time(&attribute(tag, "office:time-value")?))
+}
+
+impl SheetStyles {
+    /// If `tag` begins the style of a sheet, reads up to the end of that style.
+    fn add(&mut self, tag: &BytesStart<'_>, reader: &mut Reader<&[u8]>) -> Result<(), String> {
+        let is_for_sheets = tag.name().into_inner() == "style:style"
+            && attribute(tag, "style:family").is_none_or(|family| family == "table");
+        if !is_for_sheets {
+            return Ok(());
+        }
+        let mut is_displayed = None;
+        loop {
+            let event = reader.read_event().map_err(|why| damaged(&why))?;
+            if let Event::Start(properties) = &event {
+                is_displayed = display(properties).or(is_displayed);
+                skip(properties, reader)?;
+            } else if matches!(event, Event::End(_) | Event::Eof) {
+                break;
+            }
+        }
+        let style = SheetStyle { parent: attribute(tag, "style:parent-style-name"), is_displayed };
+        self.0.insert(attribute(tag, "style:name").unwrap_or_default(), style);
+        Ok(())
+    }
+
+    fn is_visible(&self, sheet: &BytesStart<'_>) -> bool {
+        if display(sheet) == Some(false) {
+            return false;
+        }
+        let mut name = attribute(sheet, "table:style-name");
+        for _ in 0..STYLE_PARENTS_MAX {
+            let Some(style) = name.and_then(|name| self.0.get(&name)) else { break };
+            if let Some(is_displayed) = style.is_displayed {
+                return is_displayed;
+            }
+            name = style.parent.clone();
+        }
+        true
+    }
+}
+
+fn display(tag: &BytesStart<'_>) -> Option<bool> {
+    attribute(tag, "table:display").map(|text| !matches!(text.trim(), "false" | "0"))
+}
+
+fn xml_reader(bytes: &[u8]) -> Result<Reader<&[u8]>, String> {
+    let mut reader = Reader::from_str(str::from_utf8(bytes).map_err(|why| damaged(&why))?);
+    reader.config_mut().expand_empty_elements = true;
+    Ok(reader)
+}
+
+/// The next element that begins, at any depth.
+fn next_tag<'a>(reader: &mut Reader<&'a [u8]>) -> Result<Option<BytesStart<'a>>, String> {
+    loop {
+        let event = reader.read_event().map_err(|why| damaged(&why))?;
+        if let Event::Start(tag) = event {
+            return Ok(Some(tag));
+        } else if matches!(event, Event::Eof) {
+            return Ok(None);
+        }
+    }
+}
+
+/// Reads up to the end of the element that `tag` begins.
+fn skip(tag: &BytesStart<'_>, reader: &mut Reader<&[u8]>) -> Result<(), String> {
+    reader.read_to_end(tag.name()).map(drop).map_err(|why| damaged(&why))
+}
+
+fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
+    Some(unescape(&tag.try_get_attribute(name).ok()??.value).ok()?.into_owned())
+}
+
+fn repeats(tag: &BytesStart<'_>, name: &str) -> usize {
+    attribute(tag, name).and_then(|it| it.parse().ok()).unwrap_or(1)
+}

@@ -1,0 +1,129 @@
+//! Reads a file in a process of its own, so that no trick of a format or a library harms the server.
+//!
+//! The server starts its own program as `latchkey read-upload MEMORY_MIB PROCESSOR_S`. That reader
+//! limits itself, takes the file in Base64 from standard input, and writes the file's cells as records
+//! to standard output. If it exceeds a limit, the kernel ends it, and the server refuses the file.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use rustix::process::{Signal, getegid};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+
+use crate::settlements::file;
+
+pub(crate) mod child;
+
+/// The first argument of a reader. It is no command for people, so the help does not list it.
+const COMMAND: &str = "read-upload";
+
+/// The exit code of a Rust program that panics.
+const EXIT_PANIC: i32 = 101;
+
+/// Ends a reader that gets no processor. The limit for a file is its processor time, so that a
+/// busy machine does not refuse an ordinary file.
+const WALL_TIME_MAX: Duration = Duration::from_secs(40);
+
+/// What a reader may use.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) memory_mib: u64,
+    pub(crate) processor_s: u64,
+    /// The length of its output, which the server keeps in memory.
+    pub(crate) records_bytes: usize,
+}
+
+/// Why a reader gave no complete records. The records themselves can say that the file is invalid.
+pub(crate) enum ReadError {
+    Memory,
+    Time,
+    Panic,
+    /// The file is not the cause.
+    Process(String),
+}
+
+/// The records of a file in Base64. If the caller stops waiting, the reader is killed.
+pub(crate) async fn read(base64: Bytes, limits: Limits) -> Result<Vec<u8>, ReadError> {
+    if cfg!(test) {
+        // The program of this crate's tests is not `latchkey`. The tests of the command line start readers.
+        let mut records = Vec::new();
+        file::write_cells(base64.into(), &mut records).map_err(ReadError::Process)?;
+        return Ok(records);
+    }
+    tokio::time::timeout(WALL_TIME_MAX, run(&base64, limits)).await.unwrap_or_else(|_| {
+        Err(ReadError::Process(format!("it did not end within {} s", WALL_TIME_MAX.as_secs())))
+    })
+}
+
+async fn run(base64: &[u8], limits: Limits) -> Result<Vec<u8>, ReadError> {
+    let failed = |why: io::Error| ReadError::Process(why.to_string());
+    let mut reader = start(limits).map_err(failed)?;
+    let (Some(mut input), Some(output)) = (reader.stdin.take(), reader.stdout.take()) else {
+        return Err(ReadError::Process("it has no pipes".to_owned()));
+    };
+    let sending = async move {
+        // A reader that ends early closes its input, and its exit status says why.
+        let _closed = input.write_all(base64).await;
+    };
+    let mut records = Vec::new();
+    let mut output = output.take(limits.records_bytes as u64 + 1);
+    let ((), received) = tokio::join!(sending, output.read_to_end(&mut records));
+    if received.map_err(failed)? > limits.records_bytes {
+        // This also waits, so that the reader's memory is free before the lane is.
+        reader.kill().await.map_err(failed)?;
+        return Err(ReadError::Memory);
+    }
+    let status = reader.wait().await.map_err(failed)?;
+    if status.success() { Ok(records) } else { Err(cause(status)) }
+}
+
+fn start(limits: Limits) -> io::Result<Child> {
+    let mut command = command(limits)?;
+    match command.spawn() {
+        // After `prlimit --data` on a running server, the allocator's reserve alone exceeds the limit,
+        // and `posix_spawn` cannot map its stack. With a group, Rust forks instead, which maps
+        // nothing. It is the second choice, because a fork pauses the server's threads.
+        Err(why) if why.kind() == io::ErrorKind::OutOfMemory => {
+            command.gid(getegid().as_raw()).spawn()
+        }
+        started => started,
+    }
+}
+
+fn command(limits: Limits) -> io::Result<Command> {
+    let mut command = Command::new(own_program()?);
+    command.arg0("latchkey").arg(COMMAND);
+    command.args([limits.memory_mib.to_string(), limits.processor_s.to_string()]);
+    // The server's variables have its secrets.
+    command.env_clear();
+    // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies to
+    // it. Also, memory that is freed in an arena would still count, and refuse an xls file of 8 MiB.
+    command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1").env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
+    Ok(command)
+}
+
+fn own_program() -> io::Result<PathBuf> {
+    // On Linux, this is the running program, even after an upgrade has replaced its file.
+    let running = Path::new("/proc/self/exe");
+    if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }
+}
+
+fn cause(status: ExitStatus) -> ReadError {
+    let ended_by = |signal: Signal| status.signal() == Some(signal.as_raw());
+    if ended_by(Signal::XCPU) {
+        ReadError::Time
+    } else if ended_by(Signal::ABORT) || ended_by(Signal::SEGV) {
+        // Rust aborts if an allocation fails, or if the stack overflows.
+        ReadError::Memory
+    } else if status.code() == Some(EXIT_PANIC) {
+        ReadError::Panic
+    } else {
+        ReadError::Process(format!("it ended with {status}"))
+    }
+}

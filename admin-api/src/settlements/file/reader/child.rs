@@ -1,0 +1,60 @@
+//! What the program does when a server starts it to read a file.
+
+use std::io::{self, BufWriter, Read as _};
+use std::process::ExitCode;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::COMMAND;
+use crate::settlements::file;
+
+/// Reads a file, if a server has started this process for that. Returns `None` in any other process.
+#[must_use]
+pub fn run_as_file_reader() -> Option<ExitCode> {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    let [_, command, memory_mib, processor_s] = &arguments[..] else { return None };
+    if command != COMMAND {
+        return None;
+    }
+    let memory_mib = memory_mib.to_str()?.parse().ok()?;
+    let processor_s = processor_s.to_str()?.parse().ok()?;
+    // Without its limits, the reader does not touch the file.
+    let result = limit_self(memory_mib, processor_s).and_then(|()| read());
+    Some(if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn limit_self(memory_mib: u64, processor_s: u64) -> io::Result<()> {
+    // If the machine runs out of memory anyway, Linux should end this process and not the server.
+    let _not_linux = std::fs::write("/proc/self/oom_score_adj", "1000");
+    // A core dump would put the file's content on the disk.
+    lower(Resource::Core, 0, 0)?;
+    // The first limit sends SIGXCPU, which tells the server the cause. The second one kills.
+    lower(Resource::Cpu, processor_s, processor_s.saturating_add(1))?;
+    // Only Linux counts mapped memory as data, and the allocator uses no other.
+    if cfg!(target_os = "linux") {
+        lower(Resource::Data, memory_mib << 20, memory_mib << 20)?;
+    }
+    Ok(())
+}
+
+/// Sets a limit, unless the server already had a lower one.
+fn lower(resource: Resource, current: u64, maximum: u64) -> io::Result<()> {
+    let inherited = getrlimit(resource).maximum.unwrap_or(u64::MAX);
+    let limit =
+        Rlimit { current: Some(current.min(inherited)), maximum: Some(maximum.min(inherited)) };
+    Ok(setrlimit(resource, limit)?)
+}
+
+fn read() -> io::Result<()> {
+    let mut base64 = Vec::new();
+    let mut output = BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    let result = match io::stdin().read_to_end(&mut base64) {
+        Ok(_) => file::write_cells(base64, &mut output),
+        Err(why) => Err(why.to_string()),
+    };
+    if result.as_ref().is_err_and(|why| file::is_out_of_memory(why)) {
+        // As after any other failed allocation, so that the server can try again with more memory.
+        std::process::abort();
+    }
+    result.map_err(io::Error::other)
+}

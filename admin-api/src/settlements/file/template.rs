@@ -1,0 +1,93 @@
+//! Texts with a file's columns in braces, such as `order-{order}`.
+
+use super::{Line, Table, number};
+
+/// The longest text for one line, in bytes.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+const BRACES_MAX: usize = 500;
+
+pub(crate) struct Template {
+    /// Each column, with the text before it.
+    pub(crate) slots: Vec<(String, Slot)>,
+    pub(crate) end: String,
+}
+
+pub(crate) struct Slot {
+    pub(crate) column: usize,
+    /// If it is not 0, a whole number loses its format, and gets leading zeros up to this length.
+    digits: usize,
+}
+
+impl Template {
+    /// Braces with quotes or other braces in them are text, so JSON needs no escapes.
+    pub(crate) fn parse(text: &str, table: &Table) -> Result<Self, String> {
+        if text.len() > TEXT_BYTES_MAX || text.matches('{').count() > BRACES_MAX {
+            return Err("A template has more than 64 KiB, or 500 braces. Shorten it.".into());
+        }
+        let (mut slots, mut before, mut rest) = (Vec::new(), String::new(), text);
+        while let Some((start, after)) = rest.split_once('{') {
+            before.push_str(start);
+            let is_name = |it: &str| !it.contains(['{', '"']) && !it.trim().is_empty();
+            let Some((name, after)) = after.split_once('}').filter(|(name, _)| is_name(name))
+            else {
+                before.push('{');
+                rest = after;
+                continue;
+            };
+            let padded =
+                name.rsplit_once(":0").and_then(|(name, it)| Some((name, it.parse().ok()?)));
+            let (name, digits): (_, u8) = padded.unwrap_or((name, 0));
+            let slot = Slot { column: table.column(name)?, digits: digits.into() };
+            slots.push((std::mem::take(&mut before), slot));
+            rest = after;
+        }
+        Ok(Self { slots, end: before + rest })
+    }
+
+    /// The text for `line`. `write` gets the place of each slot, and its cell.
+    pub(crate) fn fill_with(
+        &self,
+        line: &Line,
+        write: impl Fn(usize, &str) -> Result<String, String>,
+    ) -> Result<String, String> {
+        let mut text = String::new();
+        for (at, (before, Slot { column, digits })) in self.slots.iter().enumerate() {
+            let cell = line.cell(*column);
+            if number::is_rounded(cell) {
+                return Err(format!(
+                    "A spreadsheet has rounded a long number to {cell}. Use the provider's original \
+                     file, or import the column as text."
+                ));
+            }
+            let whole = (*digits > 0).then(|| number::whole(cell)).flatten();
+            let padded = whole.map(|it| format!("{it:0>digits$}"));
+            text.extend([before.as_str(), &write(at, padded.as_deref().unwrap_or(cell))?]);
+            if text.len() > TEXT_BYTES_MAX {
+                return Err("The template gives more than 64 KiB for this line. Shorten it.".into());
+            }
+        }
+        Ok(text + &self.end)
+    }
+
+    /// The text if the cells of `line` have moved so that the first slot's cell is in `column`. `None`
+    /// if a cell is empty, or if the text would have more than `bytes_max`.
+    pub(crate) fn fill_from(&self, line: &Line, column: usize, bytes_max: usize) -> Option<String> {
+        let first_column = self.slots.first()?.1.column;
+        let mut text = String::new();
+        for (before, slot) in &self.slots {
+            let cell = line.cell((slot.column + column).checked_sub(first_column)?);
+            if cell.is_empty()
+                || text.len() + before.len() + cell.len() + self.end.len() > bytes_max
+            {
+                return None;
+            }
+            text.extend([before.as_str(), cell]);
+        }
+        Some(text + &self.end)
+    }
+
+    pub(crate) fn fill(&self, line: &Line) -> Result<String, String> {
+        self.fill_with(line, |_, cell| Ok(cell.to_owned()))
+    }
+}

@@ -1,0 +1,78 @@
+//! CSV files, in any common encoding and with any common separator.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use csv::{Reader, ReaderBuilder, StringRecord};
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+
+use super::cells::{COLUMNS_MAX, CellWriter};
+use super::damaged;
+
+/// Of those that fit equally well, the last one wins: commas also occur in numbers.
+const SEPARATORS: [u8; 4] = *b",|;\t";
+
+/// How many lines decide about the separator.
+const SAMPLE: usize = 200;
+
+/// Writes the lines as one sheet, and returns their separator.
+pub(crate) fn read(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<u8, String> {
+    let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\u{1a}', '\0']);
+    if text.contains('\0') || text.trim_start().starts_with(['<', '{']) || text.starts_with("%PDF")
+    {
+        return Err(damaged(&"it is not CSV, xlsx, xls or ods"));
+    }
+    let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
+    let (text, separator, mut line) = match first.trim_matches('"').as_bytes() {
+        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', it, ..] if it.is_ascii() => (rest, *it, 1),
+        _ => (text, separator(text), 0),
+    };
+    let (mut record, mut reader) = (StringRecord::new(), reader(text, separator));
+    writer.begin_sheet("")?;
+    let mut start = 0;
+    while reader.read_record(&mut record).map_err(|why| damaged(&why))? {
+        let end = usize::try_from(reader.position().byte()).unwrap_or(text.len());
+        let raw = text.get(start..end).unwrap_or_default();
+        let content = raw.trim_start_matches('\n');
+        line += raw.len() - content.len();
+        if content.trim_end().contains('\n') && content.matches('"').count() % 2 == 1 {
+            return Err(format!("Line {} has a quote that does not end. Correct it.", line + 1));
+        }
+        for (column, cell) in record.iter().enumerate() {
+            writer.add(line, column, cell)?;
+        }
+        writer.widen(line, record.len().min(COLUMNS_MAX))?;
+        line += content.matches('\n').count();
+        start = end;
+    }
+    Ok(separator)
+}
+
+fn decode(bytes: &[u8]) -> Cow<'_, str> {
+    let encoding = match (Encoding::for_bom(bytes), bytes) {
+        (Some((encoding, _)), _) => encoding,
+        (None, [1..=255, 0, _, 0, ..]) => UTF_16LE,
+        (None, [0, 1..=255, 0, ..]) => UTF_16BE,
+        (None, _) if str::from_utf8(bytes).is_ok() => UTF_8,
+        (None, _) => WINDOWS_1252,
+    };
+    encoding.decode(bytes).0
+}
+
+fn reader(text: &str, separator: u8) -> Reader<&[u8]> {
+    let mut builder = ReaderBuilder::new();
+    builder.has_headers(false).flexible(true).delimiter(separator).from_reader(text.as_bytes())
+}
+
+/// The one that splits the most lines into the same number of cells.
+fn separator(text: &str) -> u8 {
+    let fit = |separator: &u8| {
+        let mut lines = BTreeMap::<usize, usize>::new();
+        for record in reader(text, *separator).into_records().take(SAMPLE).flatten() {
+            *lines.entry(record.len()).or_default() += 1;
+        }
+        lines.into_iter().filter(|(cells, _)| *cells > 1).map(|(cells, lines)| (lines, cells)).max()
+    };
+    SEPARATORS.into_iter().max_by_key(fit).filter(|it| fit(it).is_some()).unwrap_or(b',')
+}

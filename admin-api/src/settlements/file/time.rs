@@ -1,0 +1,387 @@
+//! When a line was written, and when the file was exported.
+//!
+//! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or the
+//! order of day and month, widens the range in which its time can lie.
+
+use jiff::Timestamp;
+use latchkey_api::settlements::{EXPORTED_NOW, SettleChoices, TimeColumn};
+use latchkey_core::doubt::TimeRange;
+use latchkey_core::time::StoreTime;
+
+use super::words::{clipped, words};
+use super::{Line, Table, plain};
+
+mod cell;
+#[cfg(test)]
+mod tests;
+mod zone;
+
+use cell::{DateOrder, WrittenTime};
+use zone::Zone;
+
+/// Words that say that a column has the time at which the provider began the payment.
+const CREATION_WORDS: [&str; 4] = ["created", "creation", "create", "erstellt"];
+
+/// The other words that such a column's name may have. A name with any further word is not guessed:
+/// an old failure would look new by its `Settlement Date` or `Expires at`.
+const NEUTRAL_WORDS: [&str; 17] = [
+    "date",
+    "time",
+    "datetime",
+    "timestamp",
+    "at",
+    "on",
+    "booking",
+    "transaction",
+    "payment",
+    "datum",
+    "zeit",
+    "zeitpunkt",
+    "am",
+    "fecha",
+    "data",
+    "utc",
+    "gmt",
+];
+
+/// Words that say that a column has the time at which the money moved.
+const PAYMENT_WORDS: [&str; 12] = [
+    "paid",
+    "captured",
+    "authorised",
+    "authorized",
+    "charged",
+    "completed",
+    "succeeded",
+    "processed",
+    "settled",
+    "bezahlt",
+    "zahlungsdatum",
+    "buchungsdatum",
+];
+
+/// With one of these words, a column is meant to have times, even if none can be read.
+const TIME_WORDS: [&str; 14] = [
+    "created",
+    "erstellt",
+    "date",
+    "time",
+    "datetime",
+    "timestamp",
+    "at",
+    "on",
+    "am",
+    "datum",
+    "zeitpunkt",
+    "fecha",
+    "zahlungsdatum",
+    "buchungsdatum",
+];
+
+/// What files write where they have no time.
+const NO_TIME: [&str; 4] = ["n/a", "null", "none", "nan"];
+
+/// The names of a column that has the time of day for the date in the column before it.
+const CLOCK_COLUMNS: [&str; 7] = ["time", "uhrzeit", "zeit", "tijd", "heure", "hora", "ora"];
+
+/// How the names of columns with a zone end.
+const ZONE_COLUMNS: [&str; 4] = ["timezone", "time zone", "zeitzone", "tijdzone"];
+
+/// A stated time that can mean more than this, in µs, is ambiguous. The longest day has 25 hours.
+const STATED_RANGE_US_MAX: u64 = 25 * 3_600_000_000;
+
+/// Reads the time of each line.
+pub(crate) struct LineTimes {
+    date_column: usize,
+    /// Whether the column is a guess such as `Paid at`. An old failure could look new by it.
+    pub(crate) dates_only_payments: bool,
+    clock_column: Option<usize>,
+    zone_column: Option<usize>,
+    /// As in `Created date (UTC)`.
+    header_zone: Option<Zone>,
+    chosen_zone: Option<Zone>,
+    /// The orders in which all dates of the column are valid.
+    orders: Vec<DateOrder>,
+    now: StoreTime,
+}
+
+impl LineTimes {
+    /// `None` if the lines have no time.
+    pub(crate) fn new(
+        table: &Table,
+        choices: &SettleChoices,
+        now: StoreTime,
+    ) -> Result<Option<Self>, String> {
+        let chosen_zone = chosen_zone(choices)?;
+        let date_column = match choices.time_column.as_deref() {
+            Some("") => None,
+            Some(name) => Some(table.column(name)?),
+            None => guess_column(table),
+        };
+        let Some(date_column) = date_column else { return Ok(None) };
+        let is_guess = choices.time_column.is_none();
+        if !is_guess && !has_times(table, date_column) {
+            return Err(format!(
+                "The column {:?} has no dates. Choose one with times such as 2026-03-01 14:30:00.",
+                table.columns[date_column]
+            ));
+        }
+
+        let next_name = table.columns.get(date_column + 1).map_or("", String::as_str);
+        let is_clock = CLOCK_COLUMNS.contains(&&*plain(without_brackets(next_name)));
+        let clock_column = is_clock.then_some(date_column + 1);
+        let mut header_zone = Zone::in_header(&table.columns[date_column]);
+        if is_clock && header_zone.is_none() {
+            header_zone = Zone::in_header(next_name);
+        }
+        // A file can have several times, each followed by its zone.
+        let mut later_then_earlier = (date_column..table.columns.len()).chain(0..date_column);
+        let zone_column = later_then_earlier.find(|column| {
+            let name = plain(&table.columns[*column]);
+            ZONE_COLUMNS.iter().any(|end| name.ends_with(end))
+        });
+        let orders = possible_orders(table, date_column);
+        Ok(Some(Self {
+            date_column,
+            dates_only_payments: is_guess && has_word(&table.columns[date_column], &PAYMENT_WORDS),
+            clock_column,
+            zone_column,
+            header_zone,
+            chosen_zone,
+            orders,
+            now,
+        }))
+    }
+
+    /// When `line` can have been written. `None` if it has no time, or one in the future.
+    pub(crate) fn range(&self, line: &Line) -> Option<TimeRange> {
+        let written = self.written(line)?;
+        let zone = self.zone(line, &written);
+        let mut range: Option<TimeRange> = None;
+        for reading in readings(&written, &self.orders, &zone) {
+            if reading.earliest <= self.now {
+                range = Some(range.map_or(reading, |so_far| union(so_far, reading)));
+            }
+        }
+        range
+    }
+
+    /// Whether `line` has something in the place of its time that is not understood.
+    pub(crate) fn is_unreadable(&self, line: &Line) -> bool {
+        let cell = line.cell(self.date_column);
+        let is_present =
+            cell.contains(char::is_alphanumeric) && !NO_TIME.contains(&&*cell.to_lowercase());
+        let is_valid = |written: WrittenTime| {
+            self.orders.iter().any(|order| written.first_and_last_moment(*order).is_some())
+        };
+        is_present && !self.written(line).is_some_and(is_valid)
+    }
+
+    /// Whether `line` has a time whose zone is not known.
+    pub(crate) fn lacks_zone(&self, line: &Line) -> bool {
+        self.written(line).is_some_and(|written| self.zone(line, &written).is_ambiguous())
+    }
+
+    /// The time of `line`, as the file has it.
+    pub(crate) fn text(&self, line: &Line) -> String {
+        let mut cells = Vec::new();
+        for column in self.columns() {
+            let is_clock = Some(column) == self.clock_column;
+            cells.push(if is_clock { clock(line.cell(column)) } else { line.cell(column) });
+        }
+        clipped(cells.join(" ").trim())
+    }
+
+    /// The columns that the times come from.
+    pub(crate) fn columns(&self) -> impl Iterator<Item = usize> {
+        [Some(self.date_column), self.clock_column, self.zone_column].into_iter().flatten()
+    }
+
+    pub(crate) fn shown(&self, table: &Table) -> TimeColumn {
+        let readable = table.lines.iter().find(|line| self.written(line).is_some());
+        let first = readable.or_else(|| table.lines.iter().find(|line| self.is_unreadable(line)));
+        TimeColumn {
+            name: table.columns[self.date_column].clone(),
+            example: first.map(|line| self.text(line)).unwrap_or_default(),
+            has_zone: first.is_some_and(|line| !self.lacks_zone(line)),
+        }
+    }
+
+    fn written(&self, line: &Line) -> Option<WrittenTime> {
+        let date = line.cell(self.date_column);
+        let clock = self.clock_column.map_or("", |column| clock(line.cell(column)));
+        if clock.is_empty() {
+            return WrittenTime::parse(date);
+        }
+        // A spreadsheet can give a date the time 00:00:00.
+        let day = date.strip_suffix("T00:00:00").unwrap_or(date);
+        WrittenTime::parse(&format!("{day} {clock}")).or_else(|| WrittenTime::parse(date))
+    }
+
+    /// What the file says comes first. Your choice only settles what the file leaves open.
+    fn zone(&self, line: &Line, written: &WrittenTime) -> Zone {
+        let in_column = self.zone_column.map_or("", |column| line.cell(column));
+        let named = if written.zone.is_empty() {
+            self.header_zone.clone().or_else(|| Zone::parse(in_column))
+        } else {
+            Zone::parse(&written.zone)
+        };
+        match (named, &self.chosen_zone) {
+            (Some(named), Some(chosen)) => named.narrowed_to(chosen),
+            (Some(named), None) => named,
+            (None, Some(chosen)) => chosen.clone(),
+            (None, None) => Zone::anywhere(),
+        }
+    }
+}
+
+pub(crate) fn is_exported_now(choices: &SettleChoices) -> bool {
+    choices.exported_at.trim().eq_ignore_ascii_case(EXPORTED_NOW)
+}
+
+/// The stated time of the export, which replaces the choice. `now` stays, because it counts for less
+/// than a time. It is later at the start, but a start makes only the changes of its preview.
+pub(crate) fn fix_export_time(
+    choices: &mut SettleChoices,
+    now: StoreTime,
+) -> Result<Option<StoreTime>, String> {
+    let stated = choices.exported_at.trim();
+    if stated.is_empty() {
+        return Ok(None);
+    }
+    if is_exported_now(choices) {
+        return Ok(Some(now));
+    }
+    let exported_at = stated_time(stated, chosen_zone(choices)?)?;
+    if exported_at > now {
+        return Err(format!(
+            "The time of the export, {}, is in the future. It is now {}. Check its zone.",
+            instant(exported_at),
+            to_the_second(now)
+        ));
+    }
+    choices.exported_at = instant(exported_at);
+    Ok(Some(exported_at))
+}
+
+/// `2026-03-01T13:30:00Z`.
+pub(crate) fn to_the_second(time: StoreTime) -> String {
+    instant(StoreTime(time.0 - time.0 % 1_000_000))
+}
+
+fn instant(time: StoreTime) -> String {
+    Timestamp::from_microsecond(time.0.cast_signed()).unwrap_or(Timestamp::MAX).to_string()
+}
+
+/// The earliest moment that `stated` can mean.
+fn stated_time(stated: &str, chosen_zone: Option<Zone>) -> Result<StoreTime, String> {
+    let wrong = |why: &str| {
+        format!(
+            "The time of the export, {:?}, {why}. Write now, or a time such as \
+             2026-03-01T14:30:00+01:00.",
+            clipped(stated)
+        )
+    };
+    let written = WrittenTime::parse(stated).ok_or_else(|| wrong("is not a time"))?;
+    let zone = if written.zone.is_empty() { chosen_zone } else { Zone::parse(&written.zone) };
+    let zone =
+        zone.filter(|zone| !zone.is_ambiguous()).ok_or_else(|| wrong("has no clear zone"))?;
+    let range = readings(&written, &DateOrder::ALL, &zone).into_iter().reduce(union);
+    let range = range.ok_or_else(|| wrong("is not a time"))?;
+    if range.latest.since(range.earliest) > STATED_RANGE_US_MAX {
+        return Err(wrong("can mean several days"));
+    }
+    Ok(range.earliest)
+}
+
+fn chosen_zone(choices: &SettleChoices) -> Result<Option<Zone>, String> {
+    if choices.time_zone.is_empty() {
+        return Ok(None);
+    }
+    match Zone::parse(&choices.time_zone) {
+        Some(zone) if !zone.is_ambiguous() => Ok(Some(zone)),
+        Some(_) | None => Err(format!(
+            "The time zone {:?} is unknown or ambiguous. Write it like UTC, +01:00 or Europe/Berlin.",
+            clipped(&choices.time_zone)
+        )),
+    }
+}
+
+/// One range for each day that `written` can mean.
+fn readings(written: &WrittenTime, orders: &[DateOrder], zone: &Zone) -> Vec<TimeRange> {
+    let mut ranges = Vec::new();
+    for order in orders {
+        if let Some((first, last)) = written.first_and_last_moment(*order)
+            && let (Some(earliest), Some(latest)) = (zone.earliest(first), zone.latest(last))
+        {
+            ranges.push(TimeRange { earliest, latest });
+        }
+    }
+    ranges
+}
+
+fn union(one: TimeRange, other: TimeRange) -> TimeRange {
+    TimeRange { earliest: one.earliest.min(other.earliest), latest: one.latest.max(other.latest) }
+}
+
+/// `27/12/2026` in one line proves that `05/12/2026` in another one is in December.
+fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
+    let mut orders = DateOrder::ALL.to_vec();
+    for line in &table.lines {
+        if let Some(written) = WrittenTime::parse(line.cell(column)) {
+            orders.retain(|order| written.first_and_last_moment(*order).is_some());
+        }
+    }
+    // The column mixes formats, so no line says anything about another.
+    if orders.is_empty() { DateOrder::ALL.to_vec() } else { orders }
+}
+
+fn guess_column(table: &Table) -> Option<usize> {
+    let (mut first_neutral, mut first_of_payment, mut first_unreadable) = (None, None, None);
+    for (column, name) in table.columns.iter().enumerate() {
+        let known = [&CREATION_WORDS[..], &NEUTRAL_WORDS[..], &PAYMENT_WORDS[..]];
+        let is_known = |word: &str| known.iter().any(|list| list.contains(&word));
+        if !words(&plain(without_brackets(name))).all(is_known) {
+            continue;
+        }
+        if !has_times(table, column) {
+            let has_digits = |line: &Line| line.cell(column).contains(char::is_numeric);
+            if has_word(name, &TIME_WORDS) && table.lines.iter().any(has_digits) {
+                first_unreadable = first_unreadable.or(Some(column));
+            }
+        } else if has_word(name, &PAYMENT_WORDS) {
+            first_of_payment = first_of_payment.or(Some(column));
+        } else if has_word(name, &CREATION_WORDS) {
+            return Some(column);
+        } else {
+            first_neutral = first_neutral.or(Some(column));
+        }
+    }
+    first_neutral.or(first_of_payment).or(first_unreadable)
+}
+
+fn has_word(column_name: &str, wanted: &[&str]) -> bool {
+    words(&plain(column_name)).any(|word| wanted.contains(&word))
+}
+
+fn has_times(table: &Table, column: usize) -> bool {
+    table.lines.iter().any(|line| WrittenTime::parse(line.cell(column)).is_some())
+}
+
+/// `Created date` for `Created date (UTC)`. Brackets without a zone stay, as in `Date (payout)`.
+fn without_brackets(name: &str) -> &str {
+    match name.split_once('(') {
+        Some((before, _)) if Zone::in_header(name).is_some() => before,
+        Some(_) | None => name,
+    }
+}
+
+/// A time of day without the day, around 1900, on which a spreadsheet stores it.
+fn clock(cell: &str) -> &str {
+    let is_first_day = cell.starts_with("1899-") || cell.starts_with("190");
+    match cell.split_once('T') {
+        Some((_, clock)) if is_first_day => clock,
+        None if is_first_day => "00:00:00",
+        Some(_) | None => cell,
+    }
+}

@@ -1,0 +1,85 @@
+//! Unpacks a zip file within a limit. The sizes that a file declares can be false, and
+//! calamine has no limit.
+
+use std::borrow::Cow;
+use std::io::{self, Read as _};
+
+use flate2::bufread::DeflateDecoder;
+
+use super::{damaged, too_large};
+
+/// How an entry begins.
+pub(crate) const ENTRY: &[u8] = b"PK\x03\x04";
+
+const UNPACKED_BYTES_MAX: u64 = 64 << 20;
+const ENTRIES_MAX: usize = 1_000;
+
+/// The length of an entry's header, up to its name.
+const HEADER_BYTES: usize = 30;
+
+/// The entries of a zip file that is within the limit.
+pub(crate) struct Archive<'a>(Vec<Entry<'a>>);
+
+struct Entry<'a> {
+    name: &'a [u8],
+    data: Data<'a>,
+}
+
+enum Data<'a> {
+    Stored(&'a [u8]),
+    Deflated { input: &'a [u8], unpacked_bytes: usize },
+    Damaged,
+}
+
+impl<'a> Archive<'a> {
+    /// Checks that all entries together are within the limit.
+    pub(crate) fn open(bytes: &'a [u8]) -> Result<Self, String> {
+        let mut bytes_left = UNPACKED_BYTES_MAX;
+        let mut entries = Vec::new();
+        // Whatever the directory says, an entry can only begin at one of these places.
+        let starts = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(ENTRY));
+        for entry in starts.map(|at| &bytes[at..]) {
+            let field = |at: usize| {
+                entry.get(at..at + 2).map_or(0, |it| usize::from(it[0]) | usize::from(it[1]) << 8)
+            };
+            let is_stored = field(8) == 0;
+            let stored_bytes = field(18) | field(20) << 16;
+            let name_end = HEADER_BYTES + field(26);
+            let input = entry.get(name_end + field(28)..).unwrap_or_default();
+
+            let mut stream = DeflateDecoder::new(input);
+            let unpacked = io::copy(&mut stream.by_ref().take(bytes_left), &mut io::sink());
+            let cost = stream.total_out() + stream.total_in();
+            if cost >= bytes_left || entries.len() >= ENTRIES_MAX {
+                return Err(too_large("is larger than 64 MiB when it is unpacked"));
+            }
+            bytes_left -= cost;
+
+            let data = match (input.get(..stored_bytes), unpacked) {
+                (Some(stored), _) if is_stored => Data::Stored(stored),
+                (_, Ok(length)) => Data::Deflated { input, unpacked_bytes: length as usize },
+                (_, Err(_)) => Data::Damaged,
+            };
+            let name = entry.get(HEADER_BYTES..name_end).unwrap_or_default();
+            entries.push(Entry { name, data });
+        }
+        Ok(Self(entries))
+    }
+
+    /// The content of the last entry with this name, if there is one.
+    pub(crate) fn unpack(&self, name: &str) -> Result<Option<Cow<'a, [u8]>>, String> {
+        let Some(entry) = self.0.iter().rfind(|entry| entry.name == name.as_bytes()) else {
+            return Ok(None);
+        };
+        match entry.data {
+            Data::Stored(content) => Ok(Some(content.into())),
+            Data::Deflated { input, unpacked_bytes } => {
+                // A buffer that grows would need up to three times the memory.
+                let mut content = vec![0; unpacked_bytes];
+                DeflateDecoder::new(input).read_exact(&mut content).map_err(|why| damaged(&why))?;
+                Ok(Some(content.into()))
+            }
+            Data::Damaged => Err(damaged(&format!("its part {name} is damaged"))),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Decides what each line of a file does to which key. In doubt, it does nothing.
+//!
+//! `matching` finds each line's key, and `history` reads the lines of one key together. The changes of
+//! a new plan are only candidates until `evidence` has looked for doubts.
+
+pub(crate) mod evidence;
+pub(crate) mod guess;
+pub(crate) mod history;
+pub(crate) mod instalments;
+pub(crate) mod keys;
+pub(crate) mod matching;
+pub(crate) mod meaning;
+pub(crate) mod preview;
+pub(crate) mod response;
+pub(crate) mod rows;
+pub(crate) mod verdict;
+pub(crate) mod width;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_api::keys::KeyState;
+use latchkey_api::settlements::{MissingChoice, SettleChoices};
+use latchkey_core::doubt::Evidence;
+use latchkey_core::time::StoreTime;
+
+use super::file::Table;
+use evidence::Statements;
+
+use super::file::time;
+use super::file::time::LineTimes;
+use history::{Entry, Histories};
+use keys::OpenKey;
+use matching::{Match, Matches};
+use meaning::{Meanings, Role};
+use response::{Paid, ResponseTemplate};
+use verdict::{Tally, Verdict};
+
+/// What paid keys get unless the operator chooses another status.
+pub(crate) const DEFAULT_STATUS: u16 = 201;
+
+pub(crate) struct Plan {
+    pub(crate) table: Table,
+    pub(crate) keys: Vec<OpenKey>,
+    /// With the guesses.
+    pub(crate) choices: SettleChoices,
+    pub(crate) meanings: Meanings,
+    pub(crate) times: Option<LineTimes>,
+    pub(crate) matches: Matches,
+    /// One for each line. Empty if no column names the keys.
+    pub(crate) rulings: Vec<Ruling>,
+    pub(crate) missing: BTreeSet<MissingChoice>,
+    /// The names that have several payments, but no open key whose rule could say whether that is right.
+    pub(crate) paid_twice_without_key: Vec<String>,
+}
+
+/// What one line does.
+pub(crate) struct Ruling {
+    pub(crate) verdict: Verdict,
+    pub(crate) detail: String,
+    /// The place of the one key that the line names, or nearly names.
+    pub(crate) key: Option<usize>,
+    pub(crate) paid: Option<Paid>,
+    /// What a change rests on.
+    pub(crate) evidence: Option<Evidence>,
+}
+
+impl Plan {
+    pub(crate) fn new(
+        table: Table,
+        keys: Vec<OpenKey>,
+        mut choices: SettleChoices,
+        now: StoreTime,
+    ) -> Result<Self, String> {
+        if choices.template.is_empty()
+            && let Some(guess) = guess::template(&table, &keys)
+        {
+            (choices.by, choices.template) = guess;
+        }
+        let name = choices.column.take().or_else(|| guess::column(&table, &choices));
+        let column = name.filter(|it| !it.is_empty()).map(|it| table.column(&it)).transpose()?;
+        choices.column = Some(column.map(|it| table.columns[it].clone()).unwrap_or_default());
+        let exported_at = time::fix_export_time(&mut choices, now)?;
+        let mut plan = Self {
+            meanings: Meanings::new(&table, &choices)?,
+            times: LineTimes::new(&table, &choices, now)?,
+            table,
+            keys,
+            choices,
+            matches: Matches::default(),
+            rulings: Vec::new(),
+            missing: BTreeSet::new(),
+            paid_twice_without_key: Vec::new(),
+        };
+        if !plan.choices.template.is_empty() {
+            plan.matches =
+                matching::match_lines(&plan.table, &plan.keys, &plan.choices, &plan.meanings)?;
+            plan.rule_lines(Statements::new(&plan.choices, exported_at))?;
+        }
+        Ok(plan)
+    }
+
+    pub(crate) fn tally(&self) -> Tally {
+        Tally::of(self.rulings.iter().map(|ruling| ruling.verdict))
+    }
+
+    /// The places of the stuck keys that no line of the table is about.
+    pub(crate) fn keys_without_line(&self) -> Vec<usize> {
+        let client = &self.choices.client;
+        let is_any_client = client.is_empty() || client.contains('{');
+        let mut places = Vec::new();
+        for (place, key) in self.keys.iter().enumerate() {
+            let is_wanted = key.is_stuck() && (is_any_client || key.client() == client);
+            if is_wanted && !self.matches.mentioned.contains(&place) {
+                places.push(place);
+            }
+        }
+        places.sort_by_key(|place| self.keys[*place].record.created_at);
+        places
+    }
+
+    fn rule_lines(&mut self, statements: Statements) -> Result<(), String> {
+        let status = self.choices.status.unwrap_or(DEFAULT_STATUS);
+        let mut histories = Histories {
+            meanings: &self.meanings,
+            statements,
+            response: ResponseTemplate::parse(status, self.choices.response.as_ref(), &self.table)?,
+            response_bytes: 0,
+            missing: BTreeSet::new(),
+        };
+        let id_column = guess::payment_id_column(&self.table, &self.matches.name_columns);
+        let mut by_stuck_key = BTreeMap::<usize, Vec<Entry<'_>>>::new();
+        let mut paid_without_key = BTreeMap::<&str, Vec<Entry<'_>>>::new();
+        let mut rulings = Vec::with_capacity(self.table.lines.len());
+        for (place, (line, found)) in self.table.lines.iter().zip(&self.matches.lines).enumerate() {
+            let mut entry = Entry {
+                place,
+                line,
+                role: self.meanings.role(line),
+                value: self.meanings.value(line),
+                time: None,
+                has_unreadable_time: false,
+                payment_id: id_column.map_or("", |column| line.cell(column)),
+            };
+            rulings.push(self.ruling_on_its_own(found, &entry.role));
+            match found {
+                Match::Key(key) if self.keys[*key].is_stuck() => {
+                    if let Some(times) = &self.times
+                        && (entry.role == Role::Paid || !times.dates_only_payments)
+                    {
+                        entry.time = times.range(line);
+                        entry.has_unreadable_time = times.is_unreadable(line);
+                    }
+                    by_stuck_key.entry(*key).or_default().push(entry);
+                }
+                Match::NoKey if entry.role == Role::Paid => {
+                    paid_without_key.entry(&self.matches.names[place]).or_default().push(entry);
+                }
+                Match::SeveralKeys { differ_in_client_or_rule: true, .. } => {
+                    histories.missing.insert(MissingChoice::ClientOrRule);
+                }
+                Match::Key(_)
+                | Match::SeveralKeys { .. }
+                | Match::Unclear { .. }
+                | Match::NoKey
+                | Match::NoName(_) => {}
+            }
+        }
+
+        for (key, entries) in by_stuck_key {
+            let decided =
+                histories.decide(&self.keys[key], &entries, self.matches.blocked.get(&key));
+            for (entry, ruling) in entries.iter().zip(decided?) {
+                rulings[entry.place] = Ruling { key: Some(key), ..ruling };
+            }
+        }
+        for (name, entries) in paid_without_key {
+            if history::two_payments(&Vec::from_iter(&entries)).is_some() {
+                self.paid_twice_without_key.push(name.to_owned());
+            }
+        }
+        (self.rulings, self.missing) = (rulings, histories.missing);
+        Ok(())
+    }
+
+    /// What a line does unless it is part of a stuck key's history.
+    fn ruling_on_its_own(&self, found: &Match, role: &Role) -> Ruling {
+        match found {
+            Match::Key(key) => {
+                let state = self.keys[*key].state;
+                let ruling = if state == KeyState::Retryable && *role == Role::Paid {
+                    let why =
+                        "This is paid, but the key's next retry would run. Resolve it in the list.";
+                    Ruling::new(Verdict::Unsafe, why)
+                } else {
+                    Ruling::new(
+                        Verdict::NotStuck,
+                        format!("The key's state is: {}.", state.label()),
+                    )
+                };
+                Ruling { key: Some(*key), ..ruling }
+            }
+            Match::SeveralKeys { count, differ_in_client_or_rule } => {
+                let remedy = if *differ_in_client_or_rule {
+                    "Choose a client or a rule, or match by the upstream's key."
+                } else {
+                    "Match by the upstream's key."
+                };
+                Ruling::new(Verdict::SeveralKeys, format!("{count} keys match. {remedy}"))
+            }
+            Match::Unclear { why, key } => {
+                Ruling { key: *key, ..Ruling::new(Verdict::Invalid, why) }
+            }
+            Match::NoKey => {
+                let why = "No open key matches. It is completed, has expired, or never existed.";
+                Ruling::new(Verdict::NotStuck, why)
+            }
+            Match::NoName(why) => Ruling::new(Verdict::Ignored, *why),
+        }
+    }
+}
+
+impl Ruling {
+    pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> Self {
+        Self { verdict, detail: detail.into(), key: None, paid: None, evidence: None }
+    }
+
+    /// The place of the key that the line resolves or releases.
+    pub(crate) fn changed_key(&self) -> Option<usize> {
+        self.key.filter(|_| matches!(self.verdict, Verdict::ToResolve | Verdict::ToRelease))
+    }
+}

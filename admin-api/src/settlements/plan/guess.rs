@@ -1,0 +1,153 @@
+//! Which columns of a file have the key, the result, the type, the amount and the payment's id. What
+//! the values mean is never guessed.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashMap};
+
+use latchkey_api::settlements::{MatchBy, SettleChoices};
+
+use super::keys::OpenKey;
+use crate::settlements::file::words::words;
+use crate::settlements::file::{Table, number, plain};
+
+/// Words in the names of columns with a result.
+const RESULT_WORDS: [&str; 8] =
+    ["status", "state", "result", "outcome", "ergebnis", "statut", "estado", "stato"];
+
+/// Words in the names of columns that can tell payments from refunds. Mollie does so by the method.
+const TYPE_WORDS: [&str; 9] =
+    ["type", "kind", "category", "method", "typ", "art", "tipo", "soort", "betaalmethode"];
+
+const AMOUNT_WORDS: [&str; 10] = [
+    "amount", "gross", "total", "betrag", "brutto", "bedrag", "montant", "importe", "importo",
+    "sum",
+];
+
+/// With one of these words, a column has another amount than the payment's.
+const OTHER_AMOUNT_WORDS: [&str; 8] =
+    ["fee", "fees", "refund", "refunded", "refunds", "discount", "discounts", "tax"];
+
+/// The names of columns with the provider's id for a payment, without spaces. The best come first.
+const PAYMENT_ID_COLUMNS: [&str; 8] = [
+    "pspreference",
+    "transactionid",
+    "chargeid",
+    "paymentid",
+    "txnid",
+    "transaktionscode",
+    "sourceid",
+    "id",
+];
+
+/// A text that many keys share says nothing, so only its first keys count.
+const KEYS_PER_TEXT_MAX: usize = 8;
+
+/// How a cell becomes a key's name. Simpler ones come first.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+struct Form<'a> {
+    prefix: &'a str,
+    digits: usize,
+    by: MatchBy,
+}
+
+/// The template that finds the most keys, if no other one finds half as many in another way.
+pub(crate) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
+    let mut by_text = HashMap::<&str, Vec<(Form<'_>, usize)>>::new();
+    for (at, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
+        for by in [MatchBy::Label, MatchBy::Key, MatchBy::UpstreamKey] {
+            for (text, form) in forms(key.name(by), by) {
+                let known = by_text.entry(text).or_default();
+                if known.len() < KEYS_PER_TEXT_MAX {
+                    known.push((form, at));
+                }
+            }
+        }
+    }
+    // For each column and form, the keys that it finds, each with its first line.
+    let mut found = HashMap::<(Form<'_>, usize), HashMap<usize, usize>>::new();
+    for line in &table.lines {
+        for column in 0..table.columns.len() {
+            let cell = line.cell(column);
+            let exact = by_text.get(cell).into_iter().flatten();
+            let formatted =
+                cell.contains(['.', ',', ' ', '\u{a0}', '\u{202f}']).then(|| number::whole(cell));
+            let numbers =
+                formatted.flatten().and_then(|it| by_text.get(&*it)).into_iter().flatten();
+            for (form, key) in exact.chain(numbers.filter(|(form, _)| form.digits > 0)) {
+                found.entry((*form, column)).or_default().entry(*key).or_insert(line.number);
+            }
+        }
+    }
+    let ((form, column), best) =
+        found.iter().max_by_key(|(way, keys)| (keys.len(), Reverse(**way)))?;
+    let is_rival = |other: &HashMap<usize, usize>| {
+        2 * other.iter().filter(|(key, line)| best.get(key) != Some(line)).count() >= best.len()
+    };
+    let digits = if form.digits > 0 { format!(":0{}", form.digits) } else { String::new() };
+    let template = format!("{}{{{}{digits}}}", form.prefix, table.columns[*column]);
+    (!found.values().any(is_rival)).then_some((form.by, template))
+}
+
+/// The cells that could stand for `name`. For `order-007`, these are also `007` and `7`.
+fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
+    let word = name.find(|it: char| it.is_ascii_digit() || it == '{').unwrap_or(name.len());
+    let after_mark = name[..word].rfind(['-', '_', ':', '/']).map_or(0, |at| at + 1);
+    let mut forms = Vec::new();
+    for start in BTreeSet::from([0, after_mark, word]) {
+        let (prefix, rest) = name.split_at(start);
+        forms.push((rest, Form { prefix, digits: 0, by }));
+        if rest.bytes().all(|it| it.is_ascii_digit()) {
+            forms.push((rest.trim_start_matches('0'), Form { prefix, digits: rest.len(), by }));
+        }
+    }
+    forms.retain(|(text, _)| !text.is_empty());
+    forms
+}
+
+/// The only column with the values that you decided about, or else the only one with a fitting name.
+pub(crate) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
+    let decided: Vec<_> = choices.paid.iter().chain(&choices.unpaid).map(|it| plain(it)).collect();
+    let has_value = |column: usize| {
+        let is_decided = |cell: &str| !cell.is_empty() && decided.contains(&plain(cell));
+        !decided.is_empty() && table.lines.iter().any(|line| is_decided(line.cell(column)))
+    };
+    let has_name = |column: usize| {
+        let name = plain(&table.columns[column]);
+        !name.starts_with("latchkey") && RESULT_WORDS.iter().any(|word| name.ends_with(word))
+    };
+    let only = |fits: &dyn Fn(usize) -> bool| {
+        let mut fitting = (0..table.columns.len()).filter(|it| fits(*it));
+        fitting.next().filter(|_| fitting.next().is_none())
+    };
+    only(&has_value).or_else(|| only(&has_name)).map(|it| table.columns[it].clone())
+}
+
+pub(crate) fn type_columns(table: &Table) -> Vec<usize> {
+    let columns = 0..table.columns.len();
+    columns.filter(|column| has_word(&table.columns[*column], &TYPE_WORDS)).collect()
+}
+
+pub(crate) fn amount_column(table: &Table) -> Option<usize> {
+    let is_amount =
+        |name: &String| has_word(name, &AMOUNT_WORDS) && !has_word(name, &OTHER_AMOUNT_WORDS);
+    table.columns.iter().position(is_amount)
+}
+
+/// The column with the provider's id for a payment. The columns that name the key do not count.
+pub(crate) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
+    let names: Vec<String> = table.columns.iter().map(|it| words(&plain(it)).collect()).collect();
+    let find = |wanted: &&str| names.iter().position(|name| name == wanted);
+    PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))
+}
+
+/// Whether a column's name has one of the words, also if it is written as `transactionType`.
+fn has_word(name: &str, wanted: &[&str]) -> bool {
+    let mut spaced = String::new();
+    for character in name.chars() {
+        if character.is_uppercase() && spaced.ends_with(char::is_lowercase) {
+            spaced.push(' ');
+        }
+        spaced.push(character);
+    }
+    words(&plain(&spaced)).any(|word| wanted.contains(&word))
+}

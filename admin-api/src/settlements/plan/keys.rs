@@ -1,0 +1,89 @@
+//! The open keys that a file can be about.
+
+use latchkey_api::keys::KeyState;
+use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::settlements::MatchBy;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Record;
+use latchkey_state::driver::ReadLimits;
+
+use crate::auth::scope::Scope;
+use crate::http::problem::ApiResult;
+use crate::keys::open::SOME_WAITING;
+use crate::settlements::file::upload::Lane;
+use crate::settlements::file::words::clipped;
+use crate::{Admin, OPEN_READ_MAX};
+
+/// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting keys only
+/// explain why a line changes nothing.
+const LIMITS: ReadLimits =
+    ReadLimits { unconfirmed: OPEN_READ_MAX, without_effect: SOME_WAITING, ..ReadLimits::STUCK };
+
+pub(crate) struct OpenKey {
+    pub(crate) identity: Identity,
+    pub(crate) state: KeyState,
+    /// An open record has no response, so it is small.
+    pub(crate) record: Record,
+}
+
+/// The open keys of `rule`, or of all rules if it is empty.
+pub(crate) async fn open(
+    admin: &Admin,
+    scope: &Scope,
+    rule: &str,
+    lane: &mut Lane,
+) -> ApiResult<Vec<OpenKey>> {
+    let (mut keys, mut open_records) = (Vec::new(), admin.driver.open_records(LIMITS));
+    while let Some(records) = open_records.next().await? {
+        let view = admin.view();
+        let wanted = records.into_iter().filter(|(_, it)| {
+            scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
+        });
+        keys.extend(wanted.map(|(identity, record)| OpenKey {
+            identity,
+            state: view.state(&record),
+            record,
+        }));
+        lane.make_room_for_keys(keys.len()).await?;
+    }
+    if open_records.lacks_stuck_keys() {
+        let why = format!(
+            "More than {OPEN_READ_MAX} keys are stuck or running. Decide some in the list first."
+        );
+        return Err(crate::settlements::invalid(why));
+    }
+    Ok(keys)
+}
+
+impl OpenKey {
+    pub(crate) fn name(&self, by: MatchBy) -> &str {
+        match by {
+            MatchBy::Label => &self.record.subject.label,
+            MatchBy::Key => &self.record.subject.key,
+            MatchBy::UpstreamKey => &self.record.candidate.derived_key,
+        }
+    }
+
+    /// What people call it: its label, or else the name that is compared.
+    pub(crate) fn order(&self, by: MatchBy) -> String {
+        let label = self.name(MatchBy::Label);
+        clipped(if label.is_empty() { self.name(by) } else { label })
+    }
+
+    pub(crate) fn client(&self) -> &str {
+        &self.record.subject.client
+    }
+
+    pub(crate) fn rule(&self) -> &str {
+        &self.record.subject.rule
+    }
+
+    pub(crate) const fn seen(&self) -> SeenKey {
+        SeenKey { fence: self.record.fence.0, revision: self.record.revision }
+    }
+
+    /// Whether it waits for a decision. A request that runs for too long can still end.
+    pub(crate) const fn is_stuck(&self) -> bool {
+        matches!(self.state, KeyState::Held | KeyState::Lost | KeyState::Exhausted)
+    }
+}

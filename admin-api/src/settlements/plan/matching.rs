@@ -1,0 +1,394 @@
+//! Which key each line names, and which keys a line may mean without naming them exactly.
+//!
+//! Take the lines `ab-77,Failed` and `AB-77,Paid`. Only the first one names the key `ab-77`, but a
+//! release would charge twice. So a line that may mean a stuck key blocks every change of that key.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
+
+use latchkey_api::settlements::SettleChoices;
+
+use super::keys::OpenKey;
+use super::meaning::Meanings;
+use super::width::Widths;
+use crate::settlements::file::template::Template;
+use crate::settlements::file::words::{
+    clipped, has_letter_and_digit, outline, possible_names, shape,
+};
+use crate::settlements::file::{Line, Sheet, Table, number, plain};
+
+/// How lines with sums begin.
+const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand", "sum", "summe", "gesamt"];
+
+/// The header of another sheet is among its first lines.
+const HEADER_LINES_MAX: usize = 30;
+
+/// What a line names. Keys are places in the list of open keys.
+pub(crate) enum Match {
+    Key(usize),
+    SeveralKeys {
+        count: usize,
+        differ_in_client_or_rule: bool,
+    },
+    /// The line is damaged, or nearly names `key`.
+    Unclear {
+        why: String,
+        key: Option<usize>,
+    },
+    /// No open key has the line's name.
+    NoKey,
+    /// The line has no name, for this reason.
+    NoName(&'static str),
+}
+
+/// How the lines of a file and the open keys belong together.
+#[derive(Default)]
+pub(crate) struct Matches {
+    /// One for each line.
+    pub(crate) lines: Vec<Match>,
+    /// For each line, the text that was compared. Long ones are clipped.
+    pub(crate) names: Vec<String>,
+    /// The keys that a line of the table names or may mean.
+    pub(crate) mentioned: HashSet<usize>,
+    /// Why these stuck keys must not change.
+    pub(crate) blocked: HashMap<usize, String>,
+    /// The columns that the names are made of.
+    pub(crate) name_columns: Vec<usize>,
+}
+
+/// A name without its spelling, and the same of a client. An empty client stands for all clients.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Outline {
+    name: String,
+    client: String,
+}
+
+/// Stuck keys that a text may mean.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Similar {
+    Spelling(Outline),
+    /// These places in the list of numbers.
+    Rounding(Range<usize>),
+}
+
+/// A stuck key, and the number that the digits of its name make.
+struct NumberedKey {
+    number: f64,
+    key: usize,
+}
+
+struct Matcher<'a> {
+    table: &'a Table,
+    keys: &'a [OpenKey],
+    choices: &'a SettleChoices,
+    meanings: &'a Meanings,
+    widths: Widths,
+    name: Template,
+    client: Template,
+    /// The open keys by name and, if a client is chosen, by client.
+    by_name: HashMap<(&'a str, &'a str), Vec<usize>>,
+    by_outline: HashMap<Outline, Vec<usize>>,
+    /// In ascending order.
+    by_number: Vec<NumberedKey>,
+    /// A longer text does not resemble any stuck key's name.
+    name_bytes_max: usize,
+    /// Many lines can resemble the same many keys. Only the first line has to block them.
+    already_blocked: HashSet<Similar>,
+    /// For each name of several keys, by the first key: whether they differ in client or rule.
+    shared_names: HashMap<usize, bool>,
+    matches: Matches,
+}
+
+pub(crate) fn match_lines(
+    table: &Table,
+    keys: &[OpenKey],
+    choices: &SettleChoices,
+    meanings: &Meanings,
+) -> Result<Matches, String> {
+    let mut matcher = Matcher::new(table, keys, choices, meanings)?;
+    for line in &table.lines {
+        let name = matcher.name.fill(line);
+        matcher.matches.names.push(clipped(name.as_deref().unwrap_or_default()));
+        let found = matcher.match_line(line, name);
+        matcher.matches.lines.push(found);
+    }
+    let blocked_by_table: Vec<usize> = matcher.matches.blocked.keys().copied().collect();
+    matcher.matches.mentioned.extend(blocked_by_table);
+    for sheet in &table.other_sheets {
+        matcher.block_keys_on(sheet);
+    }
+    Ok(matcher.matches)
+}
+
+impl<'a> Matcher<'a> {
+    fn new(
+        table: &'a Table,
+        keys: &'a [OpenKey],
+        choices: &'a SettleChoices,
+        meanings: &'a Meanings,
+    ) -> Result<Self, String> {
+        let name = Template::parse(&choices.template, table)?;
+        if name.slots.is_empty() {
+            let example = table.columns.first().map_or("", String::as_str);
+            return Err(format!("The template names no column. Put one in braces: {{{example}}}."));
+        }
+        let name_columns = name.slots.iter().map(|(_, slot)| slot.column).collect();
+        let mut matcher = Self {
+            table,
+            keys,
+            choices,
+            meanings,
+            widths: Widths::of(table),
+            name,
+            client: Template::parse(&choices.client, table)?,
+            by_name: HashMap::new(),
+            by_outline: HashMap::new(),
+            by_number: Vec::new(),
+            name_bytes_max: 0,
+            already_blocked: HashSet::new(),
+            shared_names: HashMap::new(),
+            matches: Matches { name_columns, ..Matches::default() },
+        };
+        for (place, key) in keys.iter().enumerate() {
+            matcher.index(place, key);
+        }
+        matcher.by_number.sort_by(|one, other| one.number.total_cmp(&other.number));
+        Ok(matcher)
+    }
+
+    fn index(&mut self, place: usize, key: &'a OpenKey) {
+        let name = key.name(self.choices.by);
+        if name.is_empty() {
+            return;
+        }
+        let client = if self.choices.client.is_empty() { "" } else { key.client() };
+        self.by_name.entry((name, client)).or_default().push(place);
+        if !key.is_stuck() {
+            return;
+        }
+        for client in BTreeSet::from([String::new(), outline(client)]) {
+            let similar = Outline { name: outline(name), client };
+            self.by_outline.entry(similar).or_default().push(place);
+        }
+        let digits: String = name.chars().filter(char::is_ascii_digit).collect();
+        if let Ok(number) = digits.parse() {
+            self.by_number.push(NumberedKey { number, key: place });
+        }
+        // Wide characters take three bytes, and spreadsheets add separators.
+        self.name_bytes_max = self.name_bytes_max.max(3 * name.len() + 32);
+    }
+
+    fn match_line(&mut self, line: &Line, name: Result<String, String>) -> Match {
+        if self.widths.is_wrong(line, self.meanings) {
+            return self.match_damaged_line(line);
+        }
+        let name = match name {
+            Ok(name) => name,
+            Err(why) => {
+                let columns = &self.matches.name_columns;
+                let rounded = columns.iter().filter_map(|it| self.by_rounding(line.cell(*it)));
+                let similar = rounded.collect();
+                return Match::Unclear { why, key: self.block_for_line(similar, line) };
+            }
+        };
+        // Without a readable client, the line may be about any client.
+        let client = self.client.fill(line).unwrap_or_default();
+        let has_name = self.matches.name_columns.iter().all(|it| !line.cell(*it).is_empty());
+        if has_name && let Some(found) = self.match_exactly(line, &name, &client) {
+            return found;
+        }
+        if has_totals(line) {
+            return Match::NoName("This line has totals.");
+        }
+        if !self.meanings.is_harmless(line)
+            && let Some(unclear) = self.match_nearly(line, has_name.then_some(&name), &client)
+        {
+            return unclear;
+        }
+        if has_name { Match::NoKey } else { Match::NoName("The cell with the key is empty.") }
+    }
+
+    /// Any cell of a line with the wrong width can be the one with the key.
+    fn match_damaged_line(&mut self, line: &Line) -> Match {
+        if has_totals(line) && line.cells.len() <= self.table.columns.len() {
+            return Match::NoName("This line has totals.");
+        }
+        let mut similar = Vec::new();
+        for column in 0..line.cells.len() {
+            similar.extend(self.similar_to_cell(line, column));
+        }
+        match self.block_for_line(similar, line) {
+            Some(key) => Match::Unclear { why: self.widths.complaint(line), key: Some(key) },
+            None => {
+                Match::NoName("The line has the wrong number of cells, and names no stuck key.")
+            }
+        }
+    }
+
+    fn match_exactly(&mut self, line: &Line, text: &str, client: &str) -> Option<Match> {
+        let mut name = text;
+        if self.choices.contains && !self.by_name.contains_key(&(text, client)) {
+            let words: BTreeSet<&str> = possible_names(text).collect();
+            name = words.iter().copied().find(|it| self.by_name.contains_key(&(*it, client)))?;
+            // `Order 1001, part 2` is not about the order 2, even if 1001 has no open key.
+            let name_shape = shape(name);
+            let is_rival = |word: &str| {
+                let looks_alike = name_shape.contains('9') && shape(word) == name_shape;
+                word != name && (looks_alike || self.by_name.contains_key(&(word, client)))
+            };
+            if let Some(rival) = words.iter().copied().find(|word| is_rival(word)) {
+                let similar = words.iter().filter_map(|it| self.by_spelling(it, client)).collect();
+                let key = self.block_for_line(similar, line)?;
+                let (name, rival) = (clipped(name), clipped(rival));
+                let why = format!("The line could name {name:?} or {rival:?}. Use another column.");
+                return Some(Match::Unclear { why, key: Some(key) });
+            }
+        }
+
+        let found = self.by_name.get(&(name, client))?;
+        let first = *found.first()?;
+        if found.len() == 1 {
+            self.matches.mentioned.insert(first);
+            return Some(Match::Key(first));
+        }
+        let differ_in_client_or_rule = *self.shared_names.entry(first).or_insert_with(|| {
+            self.matches.mentioned.extend(found);
+            let owner = |key: usize| (self.keys[key].client(), self.keys[key].rule());
+            found.iter().any(|key| owner(*key) != owner(first))
+        });
+        Some(Match::SeveralKeys { count: found.len(), differ_in_client_or_rule })
+    }
+
+    fn match_nearly(&mut self, line: &Line, name: Option<&String>, client: &str) -> Option<Match> {
+        if let Some(name) = name {
+            let similar = Vec::from_iter(self.by_spelling(name, client));
+            if let Some(key) = self.block_for_line(similar, line) {
+                let column = &self.table.columns[self.matches.name_columns[0]];
+                let why = format!(
+                    "No key matches {:?}, but one is called {:?}. A spreadsheet may have changed the \
+                     cell. For a number with 6 digits and leading zeros, write {{{column}:06}}.",
+                    clipped(name),
+                    self.name_of(key)
+                );
+                return Some(Match::Unclear { why, key: Some(key) });
+            }
+            let similar = possible_names(name).filter_map(|word| self.by_spelling(word, client));
+            if let Some(key) = self.block_for_line(similar.collect(), line) {
+                let remedy = if self.choices.contains {
+                    "Correct its spelling."
+                } else {
+                    "To match words in a text, add --contains."
+                };
+                let (name, similar) = (clipped(name), self.name_of(key));
+                let why = format!("No key matches {name:?}, but it mentions {similar:?}. {remedy}");
+                return Some(Match::Unclear { why, key: Some(key) });
+            }
+        }
+
+        // A number in another column is an amount or a count, but `A1` is a name.
+        let mut similar = Vec::new();
+        for column in 0..line.cells.len() {
+            if has_letter_and_digit(line.cell(column))
+                && let Some(name) = self.name.fill_from(line, column, self.name_bytes_max)
+            {
+                similar.extend(self.by_spelling(&name, client));
+            }
+        }
+        let key = self.block_for_line(similar, line)?;
+        let why = format!("The line has {:?} in another column. Correct it.", self.name_of(key));
+        Some(Match::Unclear { why, key: Some(key) })
+    }
+
+    fn block_keys_on(&mut self, sheet: &Sheet) {
+        // If the sheet has our column, its other numbers are amounts and counts.
+        let wanted = plain(&self.table.columns[self.matches.name_columns[0]]);
+        let mut first_lines = sheet.lines.iter().take(HEADER_LINES_MAX);
+        let name_column =
+            first_lines.find_map(|line| line.cells.iter().position(|cell| plain(cell) == wanted));
+        for line in &sheet.lines {
+            let mut similar = Vec::new();
+            for column in 0..line.cells.len() {
+                let can_be_name = name_column.is_none_or(|it| it == column)
+                    || has_letter_and_digit(line.cell(column));
+                if can_be_name {
+                    similar.extend(self.similar_to_cell(line, column));
+                }
+            }
+            self.block(similar, || {
+                format!(
+                    "Line {} of the sheet {:?} may be about this key too. Put all lines on one sheet.",
+                    line.number,
+                    clipped(&sheet.name)
+                )
+            });
+        }
+    }
+
+    /// The stuck keys that `line` may mean if the name begins in `column`.
+    fn similar_to_cell(&self, line: &Line, column: usize) -> Vec<Similar> {
+        let cell = line.cell(column);
+        let mut similar = Vec::from_iter(self.by_rounding(cell));
+        if let Some(name) = self.name.fill_from(line, column, self.name_bytes_max) {
+            similar.extend(self.by_spelling(&name, ""));
+        }
+        for word in possible_names(cell) {
+            if self.choices.contains || has_letter_and_digit(word) {
+                similar.extend(self.by_spelling(word, ""));
+            }
+        }
+        similar
+    }
+
+    fn by_spelling(&self, name: &str, client: &str) -> Option<Similar> {
+        if name.len() > self.name_bytes_max {
+            return None;
+        }
+        let similar = Outline { name: outline(name), client: outline(&clipped(client)) };
+        let has_keys = !similar.name.is_empty() && self.by_outline.contains_key(&similar);
+        has_keys.then_some(Similar::Spelling(similar))
+    }
+
+    fn by_rounding(&self, cell: &str) -> Option<Similar> {
+        let numbers = number::before_rounding(cell)?;
+        let start = self.by_number.partition_point(|key| key.number < *numbers.start());
+        let end = self.by_number.partition_point(|key| key.number <= *numbers.end());
+        (start < end).then_some(Similar::Rounding(start..end))
+    }
+
+    fn block_for_line(&mut self, similar: Vec<Similar>, line: &Line) -> Option<usize> {
+        self.block(similar, || {
+            format!("Line {} may be about this key too. Correct that line.", line.number)
+        })
+    }
+
+    /// Returns the first of the keys.
+    fn block(&mut self, all_similar: Vec<Similar>, why: impl Fn() -> String) -> Option<usize> {
+        let mut first = None;
+        for similar in all_similar {
+            let is_new = self.already_blocked.insert(similar.clone());
+            let wanted = if is_new { usize::MAX } else { 1 };
+            let keys: Vec<usize> = match similar {
+                Similar::Spelling(outline) => {
+                    self.by_outline[&outline].iter().take(wanted).copied().collect()
+                }
+                Similar::Rounding(places) => {
+                    self.by_number[places].iter().take(wanted).map(|it| it.key).collect()
+                }
+            };
+            for key in keys {
+                first = first.or(Some(key));
+                self.matches.blocked.entry(key).or_insert_with(&why);
+            }
+        }
+        first
+    }
+
+    fn name_of(&self, key: usize) -> String {
+        clipped(self.keys[key].name(self.choices.by))
+    }
+}
+
+fn has_totals(line: &Line) -> bool {
+    let first = line.cells.iter().find(|cell| !cell.is_empty()).map(|cell| plain(cell));
+    TOTALS.contains(&first.unwrap_or_default().split([' ', ':']).next().unwrap_or_default())
+}

@@ -1,0 +1,183 @@
+//! What the operator sees of a plan, and the proof that a later plan does no more than that.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+
+use data_encoding::BASE64;
+use latchkey_api::settlements::{MatchBy, SettleChoices, SettlementPreview, TypeColumn};
+use sha2::{Digest as _, Sha256};
+
+use super::keys::OpenKey;
+use super::matching::Match;
+use super::response::Paid;
+use super::rows::Rows;
+use super::verdict::{Verdict, count};
+use super::{DEFAULT_STATUS, Plan, Ruling};
+use crate::settlements::file::{Line, plain};
+
+const VALUES_MAX: usize = 30;
+
+/// How many lines with a problem, and how many names in a note, are shown.
+const EXAMPLES_MAX: usize = 10;
+
+const DIGEST_BYTES: usize = 8;
+
+pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
+    let rows = Rows::of(&plan);
+    let keys_without_line = plan.keys_without_line();
+    let digests: Vec<_> =
+        plan.rulings.iter().filter_map(|ruling| digest(&plan, ruling)).flatten().collect();
+    let other_sheets = plan.table.other_sheets.iter().map(|sheet| sheet.name.clone());
+    SettlementPreview {
+        values: result_values(&plan),
+        summary: summary(&plan, keys_without_line.len()),
+        notes: notes(&plan, &keys_without_line),
+        sample: plan.rulings.iter().find_map(|ruling| ruling.paid.as_ref()).map(Paid::text),
+        changes: plan.tally().left(),
+        seen: BASE64.encode(&digests),
+        rows: rows.first(),
+        rows_left_out: rows.left_out(),
+        actions: rows.actions(),
+        csv: with_csv.then(|| rows.csv()),
+        missing: plan.missing.iter().copied().collect(),
+        type_column: type_column(&plan),
+        time_column: plan.times.as_ref().map(|times| times.shown(&plan.table)),
+        sheets: plan.table.sheet.iter().cloned().chain(other_sheets).collect(),
+        columns: plan.table.columns,
+        choices: plan.choices,
+    }
+}
+
+/// Drops the changes that the preview `seen` did not have.
+pub(crate) fn keep_seen(plan: &mut Plan, seen: &str) {
+    let seen = BASE64.decode(seen.as_bytes()).unwrap_or_default();
+    let seen: HashSet<_> = seen.chunks(DIGEST_BYTES).collect();
+    for at in 0..plan.rulings.len() {
+        if digest(plan, &plan.rulings[at]).is_some_and(|it| !seen.contains(&it[..])) {
+            let why = "The key has changed since the preview. Settle the file again.";
+            plan.rulings[at] = Ruling::new(Verdict::Changed, why);
+        }
+    }
+}
+
+/// Stands for a change: the key, its version, and what is recorded.
+fn digest(plan: &Plan, ruling: &Ruling) -> Option<[u8; DIGEST_BYTES]> {
+    let key = &plan.keys[ruling.changed_key()?];
+    let change = serde_json::to_vec(&(key.identity.to_hex(), key.seen(), &ruling.paid)).ok()?;
+    Sha256::digest(change).first_chunk().copied()
+}
+
+fn summary(plan: &Plan, keys_without_line: usize) -> Vec<String> {
+    let status = plan.choices.status.unwrap_or(DEFAULT_STATUS);
+    let with =
+        if plan.choices.response.is_some() { "with this response" } else { "without a response" };
+    let mut summary = Vec::new();
+    for (verdict, lines) in plan.tally().0 {
+        summary.push(if verdict == Verdict::ToResolve {
+            format!("{} paid: record {status} {with}.", count(lines))
+        } else if verdict == Verdict::ToRelease {
+            format!("{} not paid: release.", count(lines))
+        } else {
+            verdict.sentence(lines)
+        });
+    }
+    summary.extend(match keys_without_line {
+        _ if !plan.keys.iter().any(OpenKey::is_stuck) => Some(match &*plan.choices.rule {
+            "" => "No keys are stuck.".to_owned(),
+            rule => format!("No keys of a rule {rule:?} are stuck. Check its name."),
+        }),
+        _ if plan.rulings.is_empty() => Some(format!(
+            "No column clearly names the stuck keys. Choose one of: {}.",
+            plan.table.columns.join(", ")
+        )),
+        keys if plan.matches.mentioned.is_empty() => Some(format!(
+            "No line matches any of the {} stuck keys. Check the column, and whether it has labels or keys.",
+            count(keys)
+        )),
+        0 => None,
+        1 => Some("1 stuck key is not in the file.".to_owned()),
+        keys => Some(format!("{} stuck keys are not in the file.", count(keys))),
+    });
+    summary
+}
+
+/// The lines that have a name, unlike totals and footers.
+fn named_lines(plan: &Plan) -> impl Iterator<Item = &Line> {
+    let has_name = |at: usize| !matches!(plan.matches.lines.get(at), Some(Match::NoName(_)));
+    plan.table.lines.iter().enumerate().filter(move |(at, _)| has_name(*at)).map(|(_, line)| line)
+}
+
+fn result_values(plan: &Plan) -> Vec<(String, usize)> {
+    let relevant = named_lines(plan).filter(|line| plan.meanings.is_relevant(line));
+    most_common(relevant.map(|line| plan.meanings.value(line)))
+}
+
+fn type_column(plan: &Plan) -> Option<TypeColumn> {
+    let column = plan.meanings.type_column(&plan.table)?;
+    let values = most_common(named_lines(plan).map(|line| line.cell(column)));
+    Some(TypeColumn { name: plan.table.columns[column].clone(), values })
+}
+
+fn most_common<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<(String, usize)> {
+    let mut lines_by_value = BTreeMap::<String, usize>::new();
+    for cell in cells {
+        *lines_by_value.entry(plain(cell)).or_default() += 1;
+    }
+    let mut values: Vec<_> = lines_by_value.into_iter().collect();
+    values.sort_by_key(|(_, lines)| Reverse(*lines));
+    values.truncate(VALUES_MAX);
+    values
+}
+
+fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
+    let SettleChoices { by, paid, unpaid, ignore, only, .. } = &plan.choices;
+    let mut notes = Vec::from_iter(plan.table.note.clone());
+    notes.extend(list("Means paid", paid));
+    notes.extend(list("Means not paid", unpaid));
+    notes.extend(list("Ignored", ignore));
+    let lines = || plan.table.lines.iter();
+    let results: HashSet<_> = lines().map(|line| plain(plan.meanings.value(line))).collect();
+    let stated = paid.iter().chain(unpaid).chain(ignore);
+    let mut unused: Vec<_> = stated.filter(|value| !results.contains(&plain(value))).collect();
+    if let (Some(only), Some(column)) = (only, plan.meanings.selection_column) {
+        let types: HashSet<_> = lines().map(|line| plain(line.cell(column))).collect();
+        unused.extend(only.values.iter().filter(|value| !types.contains(&plain(value))));
+    }
+    notes.extend(list("No line has the value", unused));
+
+    // Another client or rule can have the same order numbers.
+    let changed = || plan.rulings.iter().filter_map(Ruling::changed_key).map(|it| &plan.keys[it]);
+    notes.extend(list("Clients", changed().map(OpenKey::client)));
+    notes.extend(list("Rules", changed().map(OpenKey::rule)));
+    if *by != MatchBy::UpstreamKey && changed().next().is_some() {
+        let advice = "Amounts are not compared. If your provider's file has the upstream's key, match \
+                      by it: it names exactly one request.";
+        notes.push(advice.to_owned());
+    }
+    let mut all_evidence = plan.rulings.iter().filter_map(|ruling| ruling.evidence);
+    if *by != MatchBy::UpstreamKey && all_evidence.any(|evidence| evidence.line_time.is_none()) {
+        let warning = "Lines without a time decide keys here, and could be about older payments. If \
+                       the file has a column with times, name it with --time-column.";
+        notes.push(warning.to_owned());
+    }
+    let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
+    notes.extend(list("Stuck, but not in the file", absent));
+    notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));
+    let problems = lines().zip(&plan.rulings).filter(|(_, ruling)| ruling.verdict.is_problem());
+    for (line, ruling) in problems.take(EXAMPLES_MAX) {
+        notes.push(format!("Line {}: {}", line.number, ruling.detail));
+    }
+    notes
+}
+
+/// `title` with the first of `names`, if there are any.
+fn list<'a, Name: AsRef<str> + ?Sized + 'a>(
+    title: &str,
+    names: impl IntoIterator<Item = &'a Name>,
+) -> Option<String> {
+    let names: BTreeSet<&str> = names.into_iter().map(AsRef::as_ref).collect();
+    let shown: Vec<_> =
+        names.iter().copied().filter(|it| !it.is_empty()).take(EXAMPLES_MAX).collect();
+    let more = if names.len() > shown.len() { " and more" } else { "" };
+    (!shown.is_empty()).then(|| format!("{title}: {}{more}.", shown.join(", ")))
+}

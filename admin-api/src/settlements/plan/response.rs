@@ -1,0 +1,128 @@
+//! The response for a paid line, from the operator's template.
+
+use latchkey_api::keys::HeaderLine;
+use latchkey_api::keys::operations::SuppliedResponse;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use crate::keys::operations::supplied;
+use crate::settlements::file::template::Template;
+use crate::settlements::file::{Line, Table, number};
+
+/// What is recorded for a paid key.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Paid {
+    pub(crate) status: u16,
+    pub(crate) response: Option<SuppliedResponse>,
+}
+
+pub(crate) struct ResponseTemplate {
+    status: u16,
+    headers: Vec<(String, Template)>,
+    body: Option<Template>,
+    /// One for each slot of the body.
+    escapes: Vec<Escape>,
+    is_json: bool,
+}
+
+/// How a cell gets into the body.
+#[derive(Clone, Copy)]
+enum Escape {
+    JsonText,
+    /// With the decimal mark of its column.
+    JsonNumber(Option<char>),
+    Xml,
+    Form,
+    None,
+}
+
+impl ResponseTemplate {
+    pub(crate) fn parse(
+        status: u16,
+        response: Option<&SuppliedResponse>,
+        table: &Table,
+    ) -> Result<Self, String> {
+        supplied::outcome(status, response.cloned()).map_err(|it| it.detail)?;
+        let lines = response.map_or(&[][..], |it| &it.headers);
+        let header = |it: &HeaderLine| Ok((it.name.clone(), Template::parse(&it.value, table)?));
+        let headers = lines.iter().map(header).collect::<Result<_, String>>()?;
+        let body = response.map(|it| Template::parse(&it.body, table)).transpose()?;
+        let kind = lines.iter().find(|it| it.name == "content-type");
+        let kind = kind.map(|it| it.value.to_lowercase()).unwrap_or_default();
+        let is_json = kind.contains("json");
+        let (mut is_quoted, mut is_escaped, mut escapes) = (false, false, Vec::new());
+        let mut marks = vec![None; table.columns.len()];
+        for (before, slot) in body.iter().flat_map(|it| &it.slots) {
+            for character in before.chars() {
+                is_quoted ^= character == '"' && !is_escaped;
+                is_escaped = character == '\\' && !is_escaped;
+            }
+            let mark = || number::decimal_mark(table.lines.iter().map(|it| it.cell(slot.column)));
+            escapes.push(match is_json {
+                true if is_quoted => Escape::JsonText,
+                true => Escape::JsonNumber(*marks[slot.column].get_or_insert_with(mark)),
+                false if kind.contains("xml") || kind.contains("html") => Escape::Xml,
+                false if kind.contains("urlencoded") => Escape::Form,
+                false => Escape::None,
+            });
+        }
+        if let Some(body) = body.as_ref().filter(|_| is_json) {
+            let texts = body.slots.iter().map(|(before, _)| before.as_str());
+            check_json(&texts.chain([body.end.as_str()]).collect::<Vec<_>>().join("1"))?;
+        }
+        Ok(Self { status, headers, body, escapes, is_json })
+    }
+
+    pub(crate) fn fill(&self, line: &Line) -> Result<Paid, String> {
+        let Some(body) = &self.body else {
+            return Ok(Paid { status: self.status, response: None });
+        };
+        let body = body.fill_with(line, |at, cell| self.escapes[at].write(cell))?;
+        if self.is_json {
+            check_json(&body)?;
+        }
+        let header = |(name, value): &(String, Template)| {
+            Ok(HeaderLine { name: name.clone(), value: value.fill(line)? })
+        };
+        let headers = self.headers.iter().map(header).collect::<Result<_, String>>()?;
+        let response = Some(SuppliedResponse { headers, body });
+        supplied::outcome(self.status, response.clone()).map_err(|it| it.detail)?;
+        Ok(Paid { status: self.status, response })
+    }
+}
+
+fn check_json(body: &str) -> Result<(), String> {
+    serde_json::from_str::<IgnoredAny>(body).map(drop).map_err(|why| {
+        format!("The response is invalid JSON: {why}. Write it like {{\"id\": \"{{column}}\"}}.")
+    })
+}
+
+impl Escape {
+    fn write(self, cell: &str) -> Result<String, String> {
+        Ok(match self {
+            Self::JsonText => {
+                let quoted = serde_json::Value::from(cell).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            }
+            Self::JsonNumber(mark) => number::json(cell, mark)?,
+            Self::Xml => quick_xml::escape::escape(cell).into_owned(),
+            Self::Form => form_urlencoded::byte_serialize(cell.as_bytes()).collect(),
+            Self::None => cell.to_owned(),
+        })
+    }
+}
+
+impl Paid {
+    /// As a retry gets it.
+    pub(crate) fn text(&self) -> String {
+        let Some(SuppliedResponse { headers, body }) = &self.response else {
+            return format!(
+                "409, which says that the request was processed with status {}",
+                self.status
+            );
+        };
+        let headers: Vec<_> =
+            headers.iter().map(|it| format!("{}: {}\n", it.name, it.value)).collect();
+        format!("{}\n{}\n{body}", self.status, headers.concat())
+    }
+}

@@ -1,0 +1,171 @@
+//! The table that the operator confirms: each line next to its key, and the stuck keys without a line.
+
+use std::collections::BTreeMap;
+
+use latchkey_api::settlements::{
+    ActionCount, PREVIEW_ROWS_MAX, RowAction, RowKey, SettlementRow, csv_line,
+};
+use latchkey_core::time::StoreTime;
+
+use super::Plan;
+use super::keys::OpenKey;
+use super::verdict::Verdict;
+use crate::settlements::file::time::to_the_second;
+use crate::settlements::file::words::clipped;
+
+const CSV_COLUMNS: [&str; 10] = [
+    "line",
+    "order",
+    "value",
+    "line_time",
+    "client",
+    "rule",
+    "requested_at",
+    "action",
+    "doubt",
+    "identity",
+];
+
+/// The rows of a plan, with the most urgent first.
+pub(crate) struct Rows<'a> {
+    plan: &'a Plan,
+    places: Vec<RowPlace>,
+}
+
+/// A row before its texts are made. The fields are in the order by which rows are sorted.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RowPlace {
+    action: RowAction,
+    /// A month's export has thousands of lines about orders that were never stuck.
+    is_about_no_stuck_key: bool,
+    source: Source,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Line(usize),
+    KeyWithoutLine { requested_at: StoreTime, key: usize },
+}
+
+impl<'a> Rows<'a> {
+    pub(crate) fn of(plan: &'a Plan) -> Self {
+        let mut places = Vec::new();
+        for (line, ruling) in plan.rulings.iter().enumerate() {
+            let action = action(ruling.verdict);
+            let is_about_no_stuck_key = action == RowAction::NoChange
+                && !ruling.key.is_some_and(|key| plan.keys[key].is_stuck());
+            places.push(RowPlace { action, is_about_no_stuck_key, source: Source::Line(line) });
+        }
+        for key in plan.keys_without_line() {
+            let requested_at = plan.keys[key].record.created_at;
+            places.push(RowPlace {
+                action: RowAction::NotInFile,
+                is_about_no_stuck_key: false,
+                source: Source::KeyWithoutLine { requested_at, key },
+            });
+        }
+        places.sort_unstable();
+        Self { plan, places }
+    }
+
+    /// The rows for a screen.
+    pub(crate) fn first(&self) -> Vec<SettlementRow> {
+        self.for_screen().take(PREVIEW_ROWS_MAX).map(|place| self.row(place)).collect()
+    }
+
+    pub(crate) fn left_out(&self) -> usize {
+        self.for_screen().count().saturating_sub(PREVIEW_ROWS_MAX)
+    }
+
+    pub(crate) fn actions(&self) -> Vec<ActionCount> {
+        let mut counts = BTreeMap::<RowAction, usize>::new();
+        for place in self.for_screen() {
+            *counts.entry(place.action).or_default() += 1;
+        }
+        counts.into_iter().map(|(action, rows)| ActionCount { action, rows }).collect()
+    }
+
+    /// All rows, with the separator of the operator's own file.
+    pub(crate) fn csv(&self) -> String {
+        let separator = self.plan.table.separator;
+        // Without the mark, Excel does not read it as UTF-8.
+        let mut csv = format!("\u{feff}{}\r\n", csv_line(&CSV_COLUMNS, separator));
+        for place in &self.places {
+            let row = self.row(place);
+            let key = row.key.as_ref();
+            let line = row.line.map(|number| number.to_string());
+            let requested_at = key.map(|key| to_the_second(StoreTime(key.requested_at_us)));
+            let cells: [&str; CSV_COLUMNS.len()] = [
+                line.as_deref().unwrap_or_default(),
+                &row.order,
+                &row.value,
+                &row.line_time,
+                key.map_or("", |key| &key.client),
+                key.map_or("", |key| &key.rule),
+                requested_at.as_deref().unwrap_or_default(),
+                row.action.label(),
+                &row.doubt,
+                key.map_or("", |key| &key.identity),
+            ];
+            csv.push_str(&csv_line(&cells, separator));
+            csv.push_str("\r\n");
+        }
+        csv
+    }
+
+    fn for_screen(&self) -> impl Iterator<Item = &RowPlace> {
+        self.places.iter().filter(|place| !place.is_about_no_stuck_key)
+    }
+
+    fn row(&self, place: &RowPlace) -> SettlementRow {
+        let plan = self.plan;
+        match place.source {
+            Source::Line(at) => {
+                let (line, ruling) = (&plan.table.lines[at], &plan.rulings[at]);
+                let key = ruling.key.map(|key| &plan.keys[key]);
+                let name = || plan.matches.names[at].clone();
+                SettlementRow {
+                    line: Some(line.number),
+                    order: key.map_or_else(name, |key| key.order(plan.choices.by)),
+                    value: clipped(plan.meanings.value(line)),
+                    line_time: plan.times.as_ref().map(|it| it.text(line)).unwrap_or_default(),
+                    key: key.map(row_key),
+                    action: place.action,
+                    doubt: ruling.detail.clone(),
+                }
+            }
+            Source::KeyWithoutLine { key, .. } => SettlementRow {
+                line: None,
+                order: plan.keys[key].order(plan.choices.by),
+                value: String::new(),
+                line_time: String::new(),
+                key: Some(row_key(&plan.keys[key])),
+                action: place.action,
+                doubt: plan.matches.blocked.get(&key).cloned().unwrap_or_default(),
+            },
+        }
+    }
+}
+
+fn action(verdict: Verdict) -> RowAction {
+    if verdict == Verdict::ToResolve {
+        RowAction::Resolve
+    } else if verdict == Verdict::ToRelease {
+        RowAction::Release
+    } else if verdict == Verdict::PaidTwice {
+        RowAction::PaidTwice
+    } else if verdict.is_problem() {
+        RowAction::Check
+    } else {
+        RowAction::NoChange
+    }
+}
+
+fn row_key(key: &OpenKey) -> RowKey {
+    RowKey {
+        identity: key.identity.to_hex(),
+        client: clipped(key.client()),
+        rule: clipped(key.rule()),
+        requested_at_us: key.record.created_at.0,
+    }
+}

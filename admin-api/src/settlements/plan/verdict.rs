@@ -1,0 +1,144 @@
+//! What happens to a line, and how many lines each verdict has.
+
+use std::collections::BTreeMap;
+
+use latchkey_api::keys::operations::OperationOutcome;
+use serde::{Deserialize, Serialize};
+
+/// The names are those in the column `latchkey_result`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Verdict {
+    Resolved,
+    Released,
+    ToResolve,
+    ToRelease,
+    AlreadyReleased,
+    AlreadyCompleted,
+    Changed,
+    Failed,
+    Unknown,
+    Undecided,
+    NotStuck,
+    Duplicate,
+    SeveralKeys,
+    Conflict,
+    Unsafe,
+    Invalid,
+    Ignored,
+    NeedsApproval,
+    PaidTwice,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Tally(pub(crate) BTreeMap<Verdict, usize>);
+
+impl Verdict {
+    pub(crate) const fn of(outcome: OperationOutcome) -> Self {
+        match outcome {
+            OperationOutcome::Resolved => Self::Resolved,
+            OperationOutcome::Released => Self::Released,
+            OperationOutcome::AlreadyReleased => Self::AlreadyReleased,
+            OperationOutcome::AlreadyCompleted => Self::AlreadyCompleted,
+            OperationOutcome::Changed | OperationOutcome::Live | OperationOutcome::NotFound => {
+                Self::Changed
+            }
+            OperationOutcome::Forgotten
+            | OperationOutcome::Kept
+            | OperationOutcome::Refused
+            | OperationOutcome::TooSoon => Self::Failed,
+            OperationOutcome::NeedsApproval => Self::NeedsApproval,
+            OperationOutcome::Unknown => Self::Unknown,
+        }
+    }
+
+    pub(crate) fn name(self) -> String {
+        serde_json::to_string(&self).unwrap_or_default().replace('"', "")
+    }
+
+    /// Whether the line needs the operator's attention.
+    pub(crate) const fn is_problem(self) -> bool {
+        matches!(
+            self,
+            Self::AlreadyCompleted
+                | Self::Changed
+                | Self::Failed
+                | Self::SeveralKeys
+                | Self::Conflict
+                | Self::Unsafe
+                | Self::Invalid
+                | Self::NeedsApproval
+                | Self::PaidTwice
+        )
+    }
+
+    /// What this many lines have in common.
+    pub(crate) fn sentence(self, lines: usize) -> String {
+        let (one, many) = match self {
+            Self::Resolved => ("resolved", None),
+            Self::Released => ("released", None),
+            Self::ToResolve => ("still to resolve", None),
+            Self::ToRelease => ("still to release", None),
+            Self::AlreadyReleased => ("already released", None),
+            Self::AlreadyCompleted => ("already completed: skipped", None),
+            Self::Changed => ("changed since the preview: skipped", None),
+            Self::Failed => ("failed", None),
+            Self::Unknown => ("with an unknown result", None),
+            Self::Undecided => ("without your decision: no change", None),
+            Self::NotStuck => ("is not stuck", Some("are not stuck")),
+            Self::Duplicate => ("repeats an earlier line", Some("repeat an earlier line")),
+            Self::SeveralKeys => {
+                ("matches several keys: no change", Some("match several keys: no change"))
+            }
+            Self::Conflict => {
+                ("contradicts another line: no change", Some("contradict another line: no change"))
+            }
+            Self::Unsafe => {
+                ("needs a closer look: no change", Some("need a closer look: no change"))
+            }
+            Self::Invalid => ("is invalid: no change", Some("are invalid: no change")),
+            Self::NeedsApproval => {
+                ("waiting for a second operator, who settles the same file", None)
+            }
+            Self::Ignored => ("decides nothing", Some("decide nothing")),
+            Self::PaidTwice => (
+                "shows an order that was paid more than once: no change",
+                Some("show an order that was paid more than once: no change"),
+            ),
+        };
+        format!("{} {}.", count(lines), many.filter(|_| lines != 1).unwrap_or(one))
+    }
+}
+
+impl Tally {
+    pub(crate) fn of(verdicts: impl Iterator<Item = Verdict>) -> Self {
+        let mut tally = Self::default();
+        verdicts.for_each(|it| *tally.0.entry(it).or_default() += 1);
+        tally
+    }
+
+    pub(crate) fn count(&self, wanted: impl Fn(Verdict) -> bool) -> usize {
+        self.0.iter().filter(|(verdict, _)| wanted(**verdict)).map(|(_, lines)| lines).sum()
+    }
+
+    /// How many keys are still to change.
+    pub(crate) fn left(&self) -> usize {
+        self.count(|it| matches!(it, Verdict::ToResolve | Verdict::ToRelease))
+    }
+
+    /// Gives a line another verdict.
+    pub(crate) fn change(&mut self, from: Verdict, to: Verdict) {
+        self.0.entry(from).and_modify(|lines| *lines = lines.saturating_sub(1));
+        *self.0.entry(to).or_default() += 1;
+        self.0.retain(|_, lines| *lines > 0);
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.0.iter().map(|(verdict, lines)| verdict.sentence(*lines)).collect::<Vec<_>>().join(" ")
+    }
+}
+
+/// `2,351`.
+pub(crate) fn count(number: usize) -> String {
+    latchkey_api::text::count(number as u64)
+}

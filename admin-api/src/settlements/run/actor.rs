@@ -1,0 +1,32 @@
+//! In whose name a settlement changes keys: whoever started it, or continued it last.
+
+use latchkey_api::problem::Code;
+
+use super::parts::Part;
+use super::progress::Progress;
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::author::Author;
+use crate::http::problem::{ApiResult, Refusal};
+
+/// The actor with the rights that they have now. Fails if these are not enough for `part`.
+pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) -> ApiResult<Actor> {
+    // In the two seconds for which servers cache tokens, a settlement changes thousands of keys.
+    admin.access.read_tokens(&admin.driver).await?;
+    let (name, address, request) = progress.actor.clone();
+    let author =
+        Author { name: &name, proof: progress.proof.as_ref(), since_us: progress.started_at_us };
+    let actor = admin.access.author(&admin.driver, author).await?;
+    let Some(mut actor) = actor.filter(|actor| actor.changes().covers(&progress.scope)) else {
+        let why = format!(
+            "It has stopped because the token or the rights of {name} have ended. Check the file. If \
+             you continue, it changes keys in your name."
+        );
+        return Err(Refusal::new(Code::Forbidden, why));
+    };
+    if part.steps().any(|step| step.paid.is_some()) {
+        actor.check_signed()?;
+    }
+    (actor.address, actor.request) = (address, request);
+    Ok(actor)
+}

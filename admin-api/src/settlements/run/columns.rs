@@ -1,0 +1,99 @@
+//! Which cells of a file the store keeps.
+//!
+//! A provider's export has names, addresses and more that a settlement does not need. So the store
+//! keeps only the columns that the choices name. The other columns stay in their places, but empty.
+
+use csv::ReaderBuilder;
+use latchkey_api::settlements::csv_line;
+
+use super::parts::NOT_IN_FILE;
+use crate::settlements::file;
+use crate::settlements::file::Table;
+use crate::settlements::file::template::Template;
+use crate::settlements::file::time::LineTimes;
+use crate::settlements::plan::Plan;
+
+/// Without this mark at its start, Excel does not read a result as UTF-8.
+pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
+
+/// Empties the cells that the settlement neither needs nor was asked to return.
+pub(crate) fn empty_unneeded(plan: &mut Plan) {
+    let needed = needed(plan);
+    for line in &mut plan.table.lines {
+        for (column, cell) in line.cells.iter_mut().enumerate() {
+            if needed.get(column) != Some(&true) {
+                *cell = String::new();
+            }
+        }
+    }
+}
+
+/// For each column, whether the plan rests on it, or the choices name it.
+fn needed(plan: &Plan) -> Vec<bool> {
+    let Plan { table, choices, .. } = plan;
+    let mut needed = vec![false; table.columns.len()];
+
+    let mut templates = vec![&choices.template, &choices.client];
+    if let Some(response) = &choices.response {
+        templates.push(&response.body);
+        templates.extend(response.headers.iter().map(|header| &header.value));
+    }
+    for template in templates.into_iter().filter_map(|text| Template::parse(text, table).ok()) {
+        for (_, slot) in &template.slots {
+            needed[slot.column] = true;
+        }
+    }
+
+    let mut names: Vec<_> = choices.keep_columns.iter().collect();
+    names.extend(&choices.column);
+    for column in names.into_iter().filter_map(|name| table.column(name).ok()) {
+        needed[column] = true;
+    }
+    // These can be guesses, which the choices do not have.
+    let time_columns = plan.times.iter().flat_map(LineTimes::columns);
+    for column in time_columns.chain(plan.meanings.type_column(table)) {
+        needed[column] = true;
+    }
+    needed
+}
+
+/// A settlement's `result` with all cells of the file in Base64 that it was started with, or `None` if
+/// the result is not about that file. It reads the file in this process, so it is not for a server.
+#[must_use]
+pub fn restore_columns(result: &str, base64: String, sheet: &str) -> Option<String> {
+    let mut records = Vec::new();
+    file::write_cells(base64.into_bytes(), &mut records).ok()?;
+    let table = file::table(&records, sheet).ok()?;
+    let Table { lines, separator, .. } = &table;
+
+    let mut reader = ReaderBuilder::new()
+        .delimiter(u8::try_from(*separator).ok()?)
+        .from_reader(result.strip_prefix(BYTE_ORDER_MARK)?.as_bytes());
+    let header = reader.headers().ok()?.clone();
+    let mut restored = BYTE_ORDER_MARK.to_owned();
+    restored.extend([&csv_line(&header.iter().collect::<Vec<_>>(), *separator), "\r\n"]);
+
+    let mut rows = reader.into_records();
+    for line in lines {
+        let row = rows.next()?.ok()?;
+        let mut cells: Vec<_> = row.iter().collect();
+        for (column, original) in line.cells.iter().enumerate() {
+            let kept = cells.get_mut(column)?;
+            // The result has a `'` before a formula.
+            let is_same = *kept == original || kept.strip_prefix('\'') == Some(original);
+            if !kept.is_empty() && !is_same {
+                return None;
+            }
+            *kept = original;
+        }
+        restored.extend([&csv_line(&cells, *separator), "\r\n"]);
+    }
+    for row in rows {
+        let row = row.ok()?;
+        if row.iter().nth_back(1) != Some(NOT_IN_FILE) {
+            return None;
+        }
+        restored.extend([&csv_line(&row.iter().collect::<Vec<_>>(), *separator), "\r\n"]);
+    }
+    Some(restored)
+}

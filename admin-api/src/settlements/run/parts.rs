@@ -1,0 +1,239 @@
+//! A settlement's lines in the store, in parts that are changed one after the other.
+//!
+//! They are encrypted like responses. A file can have clients' keys, and the store's administrators
+//! must not be able to record responses by writing a part.
+
+use latchkey_api::keys::operations::{BULK_MAX, SeenKey};
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::csv_line;
+use latchkey_core::doubt::Evidence;
+use latchkey_core::key::identity::Identity;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Name};
+use serde::{Deserialize, Serialize};
+
+use super::progress::{Progress, name};
+use crate::Admin;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::secrets::cipher::Cipher;
+use crate::settlements::file::time::to_the_second;
+use crate::settlements::plan::Plan;
+use crate::settlements::plan::response::Paid;
+use crate::settlements::plan::verdict::{Verdict, count};
+
+/// A part ends after this many bytes, so that no claim waits long behind it.
+const PART_BYTES: usize = 128 << 10;
+
+/// How many stuck keys without a line the result names. Each of them takes room in the store.
+const KEYS_WITHOUT_LINE_MAX: usize = 5_000;
+const KEYS_WITHOUT_LINE_PER_PART: usize = 500;
+
+/// The result of a stuck key without a line.
+pub(crate) const NOT_IN_FILE: &str = "not_in_file";
+
+/// How a part begins that has keys to change.
+const OPEN: &str = "open ";
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Part {
+    separator: char,
+    /// The file's header, in the first part.
+    header: Option<String>,
+    pub(crate) lines: Vec<SavedLine>,
+    /// Whole lines of the result, as CSV. They are in parts without steps, which no server writes again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    keys_without_line: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SavedLine {
+    /// Its cells, as CSV.
+    text: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) detail: String,
+    /// Its change, until that has a result.
+    pub(crate) step: Option<Step>,
+    /// From then on, the verdict that it had before.
+    pub(crate) planned: Option<Verdict>,
+}
+
+/// A change to a key, as the preview saw it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Step {
+    identity: String,
+    pub(crate) seen: SeenKey,
+    /// Without it, the key is released.
+    pub(crate) paid: Option<Paid>,
+    /// What it rests on, so that its doubts can be checked again. Release 0.3.0 did not store it.
+    #[serde(default)]
+    pub(crate) evidence: Option<Evidence>,
+}
+
+pub(crate) fn split(plan: Plan) -> Vec<Part> {
+    let absent = describe_keys_without_line(&plan);
+    let Plan { table, keys, rulings, .. } = plan;
+    let separator = table.separator;
+    let width = table.lines.iter().map(|it| it.cells.len()).fold(table.columns.len(), usize::max);
+    let text = |cells: &[String]| {
+        let cells: Vec<_> = (0..width).map(|at| cells.get(at).map_or("", String::as_str)).collect();
+        csv_line(&cells, separator)
+    };
+    let mut parts = Vec::new();
+    let mut part = Part { header: Some(text(&table.columns)), ..Part::empty(separator) };
+    let (mut bytes, mut steps) = (0, 0);
+    for (line, ruling) in table.lines.iter().zip(rulings) {
+        if bytes >= PART_BYTES || steps == BULK_MAX {
+            parts.push(std::mem::replace(&mut part, Part::empty(separator)));
+            (bytes, steps) = (0, 0);
+        }
+        let key = ruling.changed_key().map(|at| &keys[at]);
+        let step = key.map(|key| Step {
+            identity: key.identity.to_hex(),
+            seen: key.seen(),
+            paid: ruling.paid,
+            evidence: ruling.evidence,
+        });
+        let line = SavedLine {
+            text: text(&line.cells),
+            verdict: ruling.verdict,
+            detail: ruling.detail,
+            step,
+            planned: None,
+        };
+        bytes += serde_json::to_string(&line).map_or(0, |it| it.len());
+        steps += usize::from(key.is_some());
+        part.lines.push(line);
+    }
+    parts.push(part);
+    for details in absent.chunks(KEYS_WITHOUT_LINE_PER_PART) {
+        let line = |detail: &String| text(&[]) + &csv_line(&["", NOT_IN_FILE, detail], separator);
+        let keys_without_line = details.iter().map(line).collect();
+        parts.push(Part { keys_without_line, ..Part::empty(separator) });
+    }
+    parts
+}
+
+fn describe_keys_without_line(plan: &Plan) -> Vec<String> {
+    let places = plan.keys_without_line();
+    let mut details = Vec::new();
+    for place in places.iter().take(KEYS_WITHOUT_LINE_MAX) {
+        let key = &plan.keys[*place];
+        details.push(format!(
+            "{} is stuck. Client: {}. Rule: {}. Requested at {}.",
+            key.order(plan.choices.by),
+            key.client(),
+            key.rule(),
+            to_the_second(key.record.created_at)
+        ));
+    }
+    if places.len() > details.len() {
+        let more = count(places.len() - details.len());
+        details.push(format!("{more} more keys are stuck. The preview's table has all."));
+    }
+    details
+}
+
+impl Part {
+    const fn empty(separator: char) -> Self {
+        Self { separator, header: None, lines: Vec::new(), keys_without_line: Vec::new() }
+    }
+
+    pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.lines.iter().filter_map(|line| line.step.as_ref())
+    }
+
+    /// Appends its lines with their results.
+    pub(crate) fn print(&self, file: &mut String) {
+        let mut print = |text: &str, result: &str, detail: &str| {
+            file.extend([text, &csv_line(&["", result, detail], self.separator), "\r\n"]);
+        };
+        if let Some(header) = &self.header {
+            print(header, "latchkey_result", "latchkey_detail");
+        }
+        for line in &self.lines {
+            print(&line.text, &line.verdict.name(), &line.detail);
+        }
+        for line in &self.keys_without_line {
+            file.extend([line, "\r\n"]);
+        }
+    }
+}
+
+impl Step {
+    pub(crate) fn identity(&self) -> ApiResult<Identity> {
+        crate::auth::extract::identity(&self.identity)
+    }
+}
+
+/// Stores a part of a new settlement.
+pub(crate) async fn add(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+    part: &Part,
+    is_signed: bool,
+) -> ApiResult<()> {
+    let name = name(&progress.id, Some(number));
+    let text = stored_text(admin, name, part, is_signed).await?;
+    let kept = Kept::Until(progress.expires_at());
+    admin.driver.side_data().add(Collection::Settlements, name, text, kept).await?;
+    Ok(())
+}
+
+/// Writes a part's results. It replaces only a part that has none yet: the first server wins, and a
+/// part that an operator has deleted in the meantime does not come back.
+pub(crate) async fn write(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+    part: &Part,
+    is_signed: bool,
+) -> ApiResult<()> {
+    let name = name(&progress.id, Some(number));
+    let text = stored_text(admin, name, part, is_signed).await?;
+    let write = |before: Option<&str>, _| {
+        let put = || Text::Put(text.clone(), Kept::Until(progress.expires_at()));
+        (before.is_some_and(|it| it.starts_with(OPEN)).then(put), ())
+    };
+    Ok(admin.driver.side_data().update(Collection::Settlements, name, write).await?)
+}
+
+async fn stored_text(admin: &Admin, name: Name, part: &Part, is_signed: bool) -> ApiResult<String> {
+    let text = serde_json::to_string(part).unwrap_or_default();
+    let text = Cipher::new(admin, name).await?.seal(&text, is_signed).unwrap_or(text);
+    let mark = if part.steps().next().is_some() { OPEN } else { "" };
+    Ok(format!("{mark}{text}"))
+}
+
+/// A part, and whether it may record responses.
+pub(crate) async fn read(
+    admin: &Admin,
+    progress: &Progress,
+    number: usize,
+) -> ApiResult<(Part, bool)> {
+    let name = name(&progress.id, Some(number));
+    let Some(text) = admin.driver.side_data().text(Collection::Settlements, name).await? else {
+        return Err(Refusal::new(Code::NotFound, "The store has lost the file. Settle it again."));
+    };
+    let text = text.strip_prefix(OPEN).unwrap_or(&text);
+    let (json, is_signed) =
+        Cipher::new(admin, name).await?.open(text).unwrap_or((text.into(), false));
+    let part = serde_json::from_slice(&json).map_err(|_| {
+        let why = "The file was stored with another secret than this server has. Correct \
+                   LATCHKEY_SECRET or secret_file, or settle the file again.";
+        Refusal::new(Code::NoSecret, why)
+    })?;
+    Ok((part, is_signed))
+}
+
+/// Deletes the parts before they expire.
+pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    for number in 0..progress.parts {
+        admin
+            .driver
+            .side_data()
+            .delete(Collection::Settlements, name(&progress.id, Some(number)))
+            .await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! How far each settlement is, and which server runs it. Only these entries are listed.
+
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::{Settlement, SettlementState};
+use latchkey_core::time::StoreTime;
+use latchkey_state::driver::Text;
+use latchkey_state::{Collection, Kept, Moment, Name};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::{parts, room};
+use crate::Admin;
+use crate::auth::scope::Scope;
+use crate::auth::tokens::random_hex;
+use crate::auth::{Actor, Proof};
+use crate::http::problem::{ApiResult, Refusal};
+use crate::settlements::plan::verdict::{Tally, Verdict};
+
+const RETENTION_US: u64 = 7 * 86_400_000_000;
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    /// Who started it or continued it last, from where, and with which request.
+    pub(crate) actor: (String, String, String),
+    /// How they signed in.
+    #[serde(default)]
+    pub(crate) proof: Option<Proof>,
+    /// Where the operator who started it could change keys.
+    pub(crate) scope: Scope,
+    /// The namespace of its first key. It counts towards the limit of that namespace.
+    #[serde(default)]
+    pub(crate) namespace: Option<String>,
+    pub(crate) reason: String,
+    pub(crate) started_at_us: u64,
+    pub(crate) state: SettlementState,
+    /// Why a server has stopped it.
+    pub(crate) problem: Option<String>,
+    changes: usize,
+    pub(crate) tally: Tally,
+    pub(crate) parts: usize,
+    /// The first part without results.
+    pub(crate) next: usize,
+    /// How often a server has begun that part, and when first, in µs.
+    pub(crate) tries: u32,
+    pub(crate) begun_at_us: u64,
+    /// The server that runs it. Others take over after the lease's end, in µs.
+    pub(crate) runner: String,
+    pub(crate) lease_until_us: u64,
+}
+
+impl Progress {
+    pub(crate) fn new(
+        admin: &Admin,
+        actor: &Actor,
+        name: String,
+        reason: &str,
+        tally: Tally,
+        parts: usize,
+    ) -> Self {
+        Self {
+            id: random_hex::<8>(),
+            name,
+            actor: (actor.name.clone(), actor.address.clone(), actor.request.clone()),
+            proof: actor.proof.clone(),
+            scope: actor.changes(),
+            namespace: None,
+            reason: reason.to_owned(),
+            started_at_us: admin.driver.moment().now.0,
+            state: SettlementState::Running,
+            problem: None,
+            changes: tally.left(),
+            tally,
+            parts,
+            next: 0,
+            tries: 0,
+            begun_at_us: 0,
+            runner: String::new(),
+            lease_until_us: 0,
+        }
+    }
+
+    /// From now on, it changes keys in the name of `actor`, and with their rights.
+    pub(crate) fn hand_over(&mut self, actor: &Actor) {
+        self.actor = (actor.name.clone(), actor.address.clone(), actor.request.clone());
+        self.proof.clone_from(&actor.proof);
+    }
+
+    pub(crate) fn expires_at(&self) -> StoreTime {
+        StoreTime(self.started_at_us).plus(RETENTION_US)
+    }
+
+    pub(crate) fn shown(&self) -> Settlement {
+        let problem = self.problem.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+        Settlement {
+            id: self.id.clone(),
+            name: self.name.clone(),
+            actor: self.actor.0.clone(),
+            reason: self.reason.clone(),
+            started_at_us: self.started_at_us,
+            state: self.state,
+            changes: self.changes,
+            done: self.changes.saturating_sub(self.tally.left()),
+            failed: self.tally.count(Verdict::is_problem),
+            unknown: self.tally.count(|it| it == Verdict::Unknown),
+            summary: self.tally.text() + &problem,
+        }
+    }
+
+    fn text(&self) -> String {
+        // Texts and numbers, which serialise.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+/// The name of a settlement's progress, or of one of its parts.
+pub(crate) fn name(id: &str, part: Option<usize>) -> Name {
+    let part = part.map(|it| it.to_string()).unwrap_or_default();
+    Name(Sha256::digest(format!("{id}/{part}")).into())
+}
+
+fn not_found() -> Refusal {
+    let why = "Settlement not found. The server keeps up to 20 for each namespace, for 7 days.";
+    Refusal::new(Code::NotFound, why)
+}
+
+/// All settlements, oldest first.
+pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
+    // Servers that add one at the same moment can exceed the limit.
+    let limit = 2 * room::TOTAL_MAX.settlements;
+    let texts = admin.driver.side_data().texts(Collection::Settlements, None, limit).await?;
+    let mut all: Vec<Progress> =
+        texts.iter().filter_map(|(_, it)| serde_json::from_str(it).ok()).collect();
+    all.sort_by_key(|it| it.started_at_us);
+    Ok(all)
+}
+
+/// A settlement within the namespaces that `actor` can change.
+pub(crate) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Progress> {
+    let (progress, _) = update(admin, id, |_, _| None).await?;
+    actor.changes().covers(&progress.scope).then_some(progress).ok_or_else(not_found)
+}
+
+pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    let name = name(&progress.id, None);
+    let added = admin
+        .driver
+        .side_data()
+        .add(Collection::Settlements, name, progress.text(), Kept::Listed)
+        .await;
+    added.map(drop).map_err(|error| {
+        let why =
+            format!("The settlement may have started: {error}. Check the list of settlements.");
+        Refusal::new(Code::Internal, why)
+    })
+}
+
+/// Saves what `change` does, unless it returns `None`. Returns the result, and whether it is new.
+pub(crate) async fn update(
+    admin: &Admin,
+    id: &str,
+    change: impl Fn(&mut Progress, StoreTime) -> Option<()>,
+) -> ApiResult<(Progress, bool)> {
+    let decide = |text: Option<&str>, moment: Moment| {
+        let Some(Ok(mut progress)) = text.map(serde_json::from_str::<Progress>) else {
+            return (None, None);
+        };
+        let put =
+            change(&mut progress, moment.now).map(|()| Text::Put(progress.text(), Kept::Listed));
+        let is_changed = put.is_some();
+        (put, Some((progress, is_changed)))
+    };
+    admin
+        .driver
+        .side_data()
+        .update(Collection::Settlements, name(id, None), decide)
+        .await?
+        .ok_or_else(not_found)
+}
+
+pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    // The parts go first. If the store fails in between, the settlement is still listed, and you can
+    // delete it again.
+    parts::delete(admin, progress).await?;
+    admin.driver.side_data().delete(Collection::Settlements, name(&progress.id, None)).await?;
+    Ok(())
+}

@@ -1,0 +1,79 @@
+//! How many settlements the store keeps.
+//!
+//! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
+//! other shares have filled the room for all, the new one is refused.
+
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::SettlementState;
+
+use super::progress::{self, Progress};
+use crate::Admin;
+use crate::http::problem::{ApiResult, Refusal};
+
+/// An amount of settlements, and of their parts. 1,024 parts are about 200 MB.
+#[derive(Clone, Copy)]
+pub(crate) struct Amount {
+    pub(crate) settlements: usize,
+    parts: usize,
+}
+
+const SHARE_MAX: Amount = Amount { settlements: 20, parts: 1_024 };
+
+pub(crate) const TOTAL_MAX: Amount = Amount { settlements: 200, parts: 2_048 };
+
+impl Amount {
+    fn of<'a>(settlements: impl Iterator<Item = &'a Progress>) -> Self {
+        let mut amount = Self { settlements: 0, parts: 0 };
+        for settlement in settlements {
+            amount.settlements += 1;
+            amount.parts += settlement.parts;
+        }
+        amount
+    }
+
+    const fn without(self, settlement: &Progress) -> Self {
+        Self { settlements: self.settlements - 1, parts: self.parts - settlement.parts }
+    }
+
+    const fn fits(self, limit: Self) -> bool {
+        self.settlements <= limit.settlements && self.parts <= limit.parts
+    }
+}
+
+/// Deletes the oldest settlements of its share until `new` fits: finished ones first, then stopped ones.
+/// If that cannot be enough, it deletes nothing.
+pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
+    let all = progress::all(admin).await?;
+    // An operator of one namespace cannot see the settlements of those who have more, and must not
+    // delete them either.
+    let mut same_share: Vec<&Progress> =
+        all.iter().filter(|old| old.namespace == new.namespace && old.scope == new.scope).collect();
+    let mut share = Amount::of(same_share.iter().copied().chain([new]));
+    let mut total = Amount::of(all.iter().chain([new]));
+    // One large file can be more than a share.
+    let share_max = Amount { parts: SHARE_MAX.parts.max(new.parts), ..SHARE_MAX };
+
+    same_share.retain(|old| old.state != SettlementState::Running);
+    same_share.sort_by_key(|old| old.state == SettlementState::Stopped);
+    let mut to_delete = Vec::new();
+    for old in same_share {
+        if share.fits(share_max) && total.fits(TOTAL_MAX) {
+            break;
+        }
+        (share, total) = (share.without(old), total.without(old));
+        to_delete.push(old);
+    }
+    if !share.fits(share_max) {
+        let why = "Too many settlements are running. Wait until one ends.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    }
+    if !total.fits(TOTAL_MAX) {
+        let why = "The store has no room for this settlement, because all namespaces together keep too \
+                   many. Ask an operator of all namespaces to delete finished ones, or split the file.";
+        return Err(Refusal::new(Code::TooManyRequests, why));
+    }
+    for old in to_delete {
+        progress::delete(admin, old).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,207 @@
+//! Changes the keys of running settlements, one part at a time.
+//!
+//! The lease only saves work. If a part runs twice, its keys are no longer as the preview saw them,
+//! so the second run changes nothing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use latchkey_api::keys::operations::OperationOutcome;
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::SettlementState;
+use latchkey_core::record::{CompletedBy, State};
+use latchkey_state::endpoint::STORE_TIMEOUT;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::actor;
+use super::parts::{self, Part, Step};
+use super::progress::{self, Progress};
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::tokens::random_hex;
+use crate::http::problem::{ApiResult, Refusal};
+use crate::keys::operations;
+use crate::keys::operations::{Grounds, What, supplied};
+use crate::settlements::plan::verdict::Verdict;
+
+const LEASE_US: u64 = 5_000_000;
+
+/// How often a server looks for settlements that other servers have left.
+const LOOK: Duration = Duration::from_secs(2);
+
+/// Leaves the store to claims between two parts.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The time limit for a part, if the store hangs.
+const PART_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// After this many runs of a part, keys that the store does not confirm stay unknown.
+const TRIES_MAX: u32 = 3;
+
+/// Never returns. A read-only server leaves the work to others.
+pub(crate) async fn work(admin: Arc<Admin>) {
+    if admin.settings.read_only {
+        return std::future::pending().await;
+    }
+    let me = random_hex::<8>();
+    loop {
+        // Other tasks report a store that is down.
+        if let Ok(Ok(true)) = timeout(PART_TIMEOUT, next_part(&admin, &me)).await {
+            sleep(PAUSE).await;
+        } else {
+            let _is_due = timeout(LOOK, admin.settlements.started.notified()).await;
+        }
+    }
+}
+
+/// Runs a part of the oldest settlement that is free. Returns whether there was one.
+async fn next_part(admin: &Arc<Admin>, me: &str) -> ApiResult<bool> {
+    for listed in progress::all(admin).await? {
+        if listed.expires_at() <= admin.driver.moment().now {
+            progress::delete(admin, &listed).await?;
+        } else if listed.state == SettlementState::Running {
+            let taking = progress::update(admin, &listed.id, |it, now| {
+                let is_free = it.runner == me || it.lease_until_us <= now.0;
+                (it.state == SettlementState::Running && is_free).then(|| {
+                    (it.runner, it.lease_until_us) = (me.to_owned(), now.plus(LEASE_US).0);
+                    it.begun_at_us = if it.tries == 0 { now.0 } else { it.begun_at_us };
+                    it.tries += 1;
+                })
+            });
+            if let (taken, true) = taking.await? {
+                return run(admin, &taken).await.map(|()| true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
+    let (mut part, is_signed) = match parts::read(admin, taken, taken.next).await {
+        Ok(read) => read,
+        Err(refusal) => return stop(admin, taken, refusal).await,
+    };
+    if part.steps().next().is_some() {
+        let mut actor = match actor::for_part(admin, taken, &part).await {
+            Ok(actor) => actor,
+            Err(refusal) => return stop(admin, taken, refusal).await,
+        };
+        // The store's administrators can write a part, but cannot sign it.
+        actor.is_signed &= is_signed;
+        change(admin, &actor, taken, &mut part).await?;
+        parts::write(admin, taken, taken.next, &part, is_signed).await?;
+        // Another server may have written its results first.
+        part = parts::read(admin, taken, taken.next).await?.0;
+    }
+    let advance = |it: &mut Progress, _| {
+        (it.next == taken.next).then(|| {
+            for line in &part.lines {
+                line.planned.into_iter().for_each(|planned| it.tally.change(planned, line.verdict));
+            }
+            (it.next, it.tries) = (it.next + 1, 0);
+            if it.next >= it.parts {
+                it.state = SettlementState::Done;
+            }
+        })
+    };
+    progress::update(admin, &taken.id, advance).await.map(drop)
+}
+
+/// Stops the settlement before it has begun its part, unless waiting for the store is enough.
+async fn stop(admin: &Admin, taken: &Progress, refusal: Refusal) -> ApiResult<()> {
+    if refusal.code == Code::StoreUnavailable {
+        return Err(refusal);
+    }
+    let stop = |progress: &mut Progress, _| {
+        // Another operator may have continued it in the meantime, with rights of their own.
+        (progress.actor == taken.actor && progress.next == taken.next).then(|| {
+            progress.state = SettlementState::Stopped;
+            progress.problem = Some(refusal.detail.clone());
+            progress.tries = progress.tries.saturating_sub(1);
+        })
+    };
+    if let (_, true) = progress::update(admin, &taken.id, stop).await? {
+        tracing::warn!(id = taken.id, detail = refusal.detail, "a settlement has stopped");
+    }
+    Ok(())
+}
+
+/// Replaces the steps of `part` with their results.
+async fn change(
+    admin: &Arc<Admin>,
+    actor: &Actor,
+    taken: &Progress,
+    part: &mut Part,
+) -> ApiResult<()> {
+    let mut lines: Vec<_> =
+        part.lines.iter_mut().filter_map(|it| Some((it.step.take()?, it))).collect();
+    let preparing: Vec<_> =
+        lines.iter().map(|(step, _)| prepare(admin, (actor, &taken.reason), step)).collect();
+    let prepared: Vec<_> =
+        futures_util::stream::iter(preparing).buffered(operations::READ_AT_ONCE).collect().await;
+    let (mut changes, mut changed) = (Vec::new(), Vec::new());
+    for ((step, line), prepared) in lines.iter_mut().zip(prepared) {
+        line.planned = Some(line.verdict);
+        match prepared {
+            Ok(change) => {
+                changes.push(change);
+                changed.push((&*step, line));
+            }
+            Err(refusal) if refusal.code == Code::StoreUnavailable && taken.tries < TRIES_MAX => {
+                return Err(refusal);
+            }
+            Err(refusal) => (line.verdict, line.detail) = (Verdict::Failed, refusal.detail),
+        }
+    }
+    let results =
+        operations::commit(Arc::clone(admin), actor, &taken.reason, changes, true).await?;
+    for ((step, line), result) in changed.into_iter().zip(results) {
+        if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
+            return Err(Refusal::new(Code::StoreUnavailable, result.detail));
+        }
+        (line.verdict, line.detail) = (Verdict::of(result.outcome), result.detail);
+        let is_new = matches!(line.verdict, Verdict::Resolved | Verdict::Released);
+        if taken.tries > 1 && !is_new && was_changed_before(admin, taken, step).await {
+            line.verdict = if step.paid.is_some() { Verdict::Resolved } else { Verdict::Released };
+            "The key was changed just before an interruption.".clone_into(&mut line.detail);
+        }
+    }
+    Ok(())
+}
+
+async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<operations::Change> {
+    let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
+    let what = match step.paid.clone() {
+        Some(paid) => What::Resolve {
+            outcome: supplied::outcome(paid.status, paid.response)?,
+            force: false,
+            grounds,
+        },
+        None => What::Release { force: false, grounds },
+    };
+    operations::prepare(
+        admin,
+        by,
+        (step.identity()?, step.seen),
+        &what,
+        Instant::now() + STORE_TIMEOUT,
+    )
+    .await
+}
+
+/// Whether the key's only change since the preview is this step, by an earlier run of the part.
+async fn was_changed_before(admin: &Admin, taken: &Progress, step: &Step) -> bool {
+    let Ok(identity) = step.identity() else { return false };
+    let Ok(Some(record)) = admin.driver.get(identity).await else { return false };
+    let is_as_wanted = match (&record.state, &step.paid) {
+        (State::Completed { outcome, by: CompletedBy::Operator }, Some(paid)) => {
+            outcome.status == paid.status
+        }
+        (State::Retryable { released, .. }, None) => *released,
+        _ => false,
+    };
+    is_as_wanted
+        && record.revision == step.seen.revision + 1
+        && record.changed_at.0 >= taken.begun_at_us
+}

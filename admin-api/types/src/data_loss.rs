@@ -1,0 +1,38 @@
+//! The store as a whole, and whether it has lost data.
+
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "openapi")]
+use crate::keys::operations::reason_schema;
+
+/// Whether the store has everything that was written to it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct StoreStatus {
+    /// What it has lost, until an operator acknowledges that.
+    pub loss: Option<StoreLoss>,
+}
+
+/// A time from which keys are missing. Retries of their requests can run again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct StoreLoss {
+    /// What happened, for people.
+    pub cause: String,
+    /// When it begins, in µs since the Unix epoch.
+    pub from_us: u64,
+    /// When it ends.
+    pub until_us: u64,
+}
+
+/// Says that you have seen a loss. Rules with `on_store_loss: reject` then run requests again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Acknowledge {
+    /// The end of the loss that you saw. If the store has lost more since, the loss stays open.
+    pub until_us: u64,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+}

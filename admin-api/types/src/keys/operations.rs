@@ -1,0 +1,363 @@
+//! Changes to keys.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+#[cfg(feature = "openapi")]
+use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
+
+use super::actions::KeyAction;
+use super::doubts::{Doubt, DoubtKind};
+use crate::audit::Action;
+use crate::keys::{HeaderLine, KeySummary};
+
+/// The most keys in one bulk operation.
+pub const BULK_MAX: usize = 200;
+
+/// The longest reason, in characters.
+pub const REASON_MAX: usize = 500;
+
+/// The version of a key that you saw. The server changes the key only if it is still the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SeenKey {
+    /// The key's `fence`.
+    #[cfg_attr(feature = "openapi", schema(format = "uint64", maximum = 18446744073709551615u64))]
+    pub fence: u64,
+    /// The key's `revision`.
+    #[cfg_attr(feature = "openapi", schema(format = "uint64", maximum = 18446744073709551615u64))]
+    pub revision: u64,
+}
+
+/// Lets the next retry run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Release {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: the upstream may then process both.
+    #[serde(default)]
+    pub force: bool,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
+}
+
+/// Records the result. All retries get it from now on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Resolve {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: its own result is then rejected.
+    #[serde(default)]
+    pub force: bool,
+    /// The status, 200 to 599.
+    #[cfg_attr(feature = "openapi", schema(minimum = 200, maximum = 599))]
+    pub status: u16,
+    /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<SuppliedResponse>,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
+}
+
+/// A response that an operator supplies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SuppliedResponse {
+    /// Header lines, with names in lower case. They may describe the result. Cookies, credentials,
+    /// CORS, HTML, addresses on other hosts, and orders to browsers or proxies are rejected.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(max_items = 64))]
+    pub headers: Vec<HeaderLine>,
+    /// The body.
+    #[serde(default)]
+    pub body: String,
+}
+
+/// A change that waits for a second operator. To approve it, send the same change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Proposal {
+    /// Stands for all that the proposal says. Use it to approve, withdraw or decline exactly this one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub id: String,
+    /// Who proposed it.
+    pub actor: String,
+    /// Their reason.
+    pub reason: String,
+    /// `release`, `resolve` or `forget`.
+    pub action: Action,
+    /// The version of the key that they saw.
+    pub seen: SeenKey,
+    /// Whether it also applies if a request is running.
+    pub force: bool,
+    /// The status to record.
+    pub status: Option<u16>,
+    /// The response to record. Only those who can change the key get it.
+    pub response: Option<SuppliedResponse>,
+    /// The kinds of doubts that they have overridden. The second operator has to override them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
+}
+
+/// Ends a proposal without changing its key. The response is the [`Proposal`] that has ended.
+///
+/// Its author sends this to `POST /keys/{identity}/proposal/withdraw`, and another operator to
+/// `POST /keys/{identity}/proposal/decline`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct EndProposal {
+    /// The `id` of the proposal that you saw. If a different one waits now, the response is 404.
+    pub proposal: String,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+}
+
+/// Deletes a finished key. The next request with it runs as a new one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Forget {
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// The kinds of the key's `doubts` that you override. The audit log records them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub despite: Vec<DoubtKind>,
+}
+
+/// Records the same result for several keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BulkResolve {
+    /// The keys, at most 200.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 200))]
+    pub keys: Vec<Selected>,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: its own result is then rejected.
+    #[serde(default)]
+    pub force: bool,
+    /// The status, 200 to 599.
+    #[cfg_attr(feature = "openapi", schema(minimum = 200, maximum = 599))]
+    pub status: u16,
+    /// The response. Without one, retries get 409 `idempotency-replay-unavailable` with the status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub response: Option<SuppliedResponse>,
+}
+
+/// Releases several keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct BulkRelease {
+    /// The keys, at most 200.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 200))]
+    pub keys: Vec<Selected>,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
+    pub reason: String,
+    /// Also if a request is running: the upstream may then process both.
+    #[serde(default)]
+    pub force: bool,
+}
+
+/// A selected key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Selected {
+    /// The key's identity: 64 hexadecimal digits.
+    #[cfg_attr(feature = "openapi", schema(pattern = "^[0-9a-fA-F]{64}$"))]
+    pub identity: String,
+    /// The version of the key that you saw.
+    pub seen: SeenKey,
+}
+
+/// The result of an operation on a key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Operated {
+    /// The key's identity.
+    pub identity: String,
+    /// The key's label, or else the key as it was before the change. Empty if it has neither.
+    #[serde(default)]
+    pub name: String,
+    /// The outcome.
+    pub outcome: OperationOutcome,
+    /// What the outcome means, in a sentence.
+    pub detail: String,
+    /// The key as it is now; none if it does not exist, or could not be read.
+    pub key: Option<KeySummary>,
+    /// The doubts that were not overridden. If there are any, the outcome is `refused`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub doubts: Vec<Doubt>,
+}
+
+/// The results of a bulk operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct BulkOperated {
+    /// In the order of the selection.
+    pub results: Vec<Operated>,
+}
+
+/// The outcomes of operations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum OperationOutcome {
+    /// The next retry runs.
+    Released,
+    /// It was already released.
+    AlreadyReleased,
+    /// The operator's result is recorded.
+    Resolved,
+    /// The key already had a result; nothing was changed.
+    AlreadyCompleted,
+    /// The key is deleted.
+    Forgotten,
+    /// The key stays for at least the days that you asked for.
+    Kept,
+    /// A request is running, and `force` was not given; nothing was changed.
+    Live,
+    /// A doubt speaks against it, the key's state does not allow it, or its record is damaged; nothing was changed.
+    Refused,
+    /// The key has just changed, and can be deleted in a few seconds; nothing was changed.
+    TooSoon,
+    /// The key has changed since it was seen; nothing was changed.
+    Changed,
+    /// The key does not exist.
+    NotFound,
+    /// The key's rule asks for a second person, who has to send the same change; nothing was changed.
+    NeedsApproval,
+    /// The store did not answer. The key may have been changed, or not.
+    Unknown,
+}
+
+/// The reason in `text`, if it is valid: 1 to [`REASON_MAX`] characters on one line.
+#[must_use]
+pub fn reason(text: &str) -> Option<&str> {
+    let text = text.trim();
+    let length = text.chars().count();
+    let is_valid = (1..=REASON_MAX).contains(&length) && !text.chars().any(char::is_control);
+    is_valid.then_some(text)
+}
+
+#[cfg(feature = "openapi")]
+pub(crate) fn reason_schema() -> Object {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .description(Some("Why, for the audit log; 1 to 500 characters."))
+        .min_length(Some(1))
+        .max_length(Some(REASON_MAX))
+        // On one line, and more than spaces.
+        .pattern(Some(concat!(
+            r"^[^\u0000-\u001f\u007f-\u009f]*",
+            r"[^\s\u0000-\u001f\u007f-\u009f]",
+            r"[^\u0000-\u001f\u007f-\u009f]*$",
+        )))
+        .build()
+}
+
+// === impl Proposal ===
+
+impl Proposal {
+    /// What it does to the key.
+    #[must_use]
+    pub fn key_action(&self) -> KeyAction {
+        let is_it = |it: &KeyAction| it.name() == <&str>::from(self.action);
+        KeyAction::ALL.into_iter().find(is_it).unwrap_or(KeyAction::Release)
+    }
+
+    /// What it is about, in a sentence.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let what = match (self.key_action(), self.status) {
+            (_, Some(status)) => format!("record the status {status}"),
+            (KeyAction::Delete, None) => "delete the key".to_owned(),
+            (KeyAction::Release | KeyAction::Resolve, None) => "let the next retry run".to_owned(),
+        };
+        let force = if self.force { ", even while a request runs" } else { "" };
+        format!("{} wants to {what}{force}. Reason: {}", self.actor, self.reason)
+    }
+
+    /// The response as HTTP has it, if there is one.
+    #[must_use]
+    pub fn response_text(&self) -> Option<String> {
+        let SuppliedResponse { headers, body } = self.response.as_ref()?;
+        let lines: String =
+            headers.iter().map(|it| format!("{}: {}\n", it.name, it.value)).collect();
+        Some(format!("{lines}\n{body}"))
+    }
+}
+
+// === impl SeenKey ===
+
+impl SeenKey {
+    /// The version of `key`.
+    #[must_use]
+    pub const fn of(key: &KeySummary) -> Self {
+        Self { fence: key.fence, revision: key.revision }
+    }
+}
+
+// === impl Selected ===
+
+impl Selected {
+    /// Selects `key` as you saw it.
+    #[must_use]
+    pub fn of(key: &KeySummary) -> Self {
+        Self { identity: key.identity.clone(), seen: SeenKey::of(key) }
+    }
+}
+
+// === impl Operated ===
+
+impl Operated {
+    /// What people call the key: its name, or else the start of its identity.
+    #[must_use]
+    pub fn shown_name(&self) -> &str {
+        let start = self.identity.get(..12).unwrap_or(&self.identity);
+        if self.name.is_empty() { start } else { &self.name }
+    }
+}
+
+// === impl OperationOutcome ===
+
+impl OperationOutcome {
+    /// The HTTP status: 200 if the key is as you wanted it, now or before.
+    #[must_use]
+    pub const fn status(self) -> u16 {
+        match self {
+            Self::Released
+            | Self::AlreadyReleased
+            | Self::Resolved
+            | Self::AlreadyCompleted
+            | Self::Forgotten
+            | Self::Kept => 200,
+            Self::Live | Self::Refused | Self::TooSoon | Self::Changed | Self::NeedsApproval => 409,
+            Self::NotFound => 404,
+            Self::Unknown => 504,
+        }
+    }
+}

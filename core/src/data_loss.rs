@@ -1,0 +1,338 @@
+//! Whether a store still has what was written to it.
+//!
+//! Servers write the time into the store's [`Stamp`] every second, and they and their gateways remember
+//! it. A store that does not know a time that was [seen](Sighting) in it has lost data.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::counter::Counts;
+use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
+use crate::time::StoreTime;
+pub use crate::wire::state_v1::Sighting;
+
+#[cfg(test)]
+mod tests;
+
+/// How often the time is written, in µs.
+pub const INTERVAL_US: u64 = 1_000_000;
+
+/// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
+pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
+
+/// After a large jump, servers trust the clock once it has been steady for six hours. That gives operators
+/// time to correct it.
+pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
+
+/// How many of the latest gaps are kept: for longer than an idle gateway stays silent.
+const RECENT_GAPS: usize = 16;
+
+/// How many long gaps are kept besides, for gateways that were cut off.
+const LONG_GAPS: usize = 8;
+const LONG_GAP_US: u64 = 5 * INTERVAL_US;
+
+/// How many namespaces a loss names. A deployment has a few.
+const NAMESPACES_MAX: usize = 256;
+
+/// Which store this is, and until when it has everything. Times are µs of the store's clock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
+    /// Random. A copy has the same.
+    pub id: u64,
+    /// When it was first written.
+    pub born_us: u64,
+    /// When it was last written. This only rises.
+    pub at_us: u64,
+    /// Times between two writes. They still show a loss after a new server has written again.
+    gaps: Vec<(u64, u64)>,
+    /// The latest loss.
+    pub loss: Option<Loss>,
+    /// Whether a copy into this store has begun, and not ended.
+    pub incomplete: bool,
+    /// Operators' tokens from before this time may have been revoked in lost data.
+    #[serde(default)]
+    pub doubts_tokens_before_us: u64,
+    /// What the clock read at the last write, if that is less than `at_us`: the clock has gone back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    clock_us: Option<u64>,
+    /// For how much longer the clock has to be steady after a large jump. A server that starts goes on from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_doubt_left_us: Option<u64>,
+}
+
+/// A time from which a store lacks data.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The id of the store that had the data.
+    pub store: u64,
+    /// How it was detected.
+    pub cause: Cause,
+    /// The store has what was written until then.
+    pub from_us: u64,
+    /// When it was noticed.
+    pub until_us: u64,
+    /// If only gateways with limited rights have reported it: their namespaces. They must not be able
+    /// to stop the others.
+    pub only: Option<BTreeSet<String>>,
+    /// Whether a backup has made it shorter than gateways know it.
+    pub is_restored: bool,
+    /// Whether an operator has seen it.
+    pub acknowledged: bool,
+}
+
+/// How a loss was detected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The store has begun again without data.
+    Empty,
+    /// It has an earlier state.
+    Older,
+    /// It has other data.
+    Other,
+}
+
+/// What a store knows of an execution that has had its claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trace {
+    /// The record has it.
+    Kept,
+    /// It is lost, and the next retry would run.
+    Missing,
+    /// It is lost, and the key has had another execution.
+    Repeated,
+}
+
+// === impl Stamp ===
+
+impl Stamp {
+    /// The stamp of a store that has none.
+    #[must_use]
+    pub const fn new(id: u64, now: StoreTime) -> Self {
+        Self {
+            id,
+            born_us: now.0,
+            at_us: now.0,
+            gaps: Vec::new(),
+            loss: None,
+            incomplete: false,
+            doubts_tokens_before_us: 0,
+            clock_us: None,
+            clock_doubt_left_us: None,
+        }
+    }
+
+    /// What to remember of it.
+    #[must_use]
+    pub const fn sighting(&self) -> Sighting {
+        Sighting { store: self.id, born_us: self.born_us, at_us: self.at_us }
+    }
+
+    /// When it was last written, for people. After a jump to 2028 and back, `at_us` stays in 2028.
+    #[must_use]
+    pub fn written_at_us(&self) -> u64 {
+        self.clock_us.unwrap_or(self.at_us)
+    }
+
+    /// For how long a server that starts at `now` doubts the store's clock, in µs. It cannot tell a long
+    /// stop of all servers from a clock that has jumped meanwhile.
+    #[must_use]
+    pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
+        if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
+            return Some(STEADY_US);
+        }
+        self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
+    }
+
+    /// Whether it is time to write, also after the clock has gone back.
+    #[must_use]
+    pub const fn is_due(&self, now: StoreTime) -> bool {
+        now.0.abs_diff(self.at_us) >= INTERVAL_US
+    }
+
+    /// Writes the time.
+    pub fn advance(&mut self, now: StoreTime) {
+        let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
+        let next = now.0.max(last.saturating_add(1));
+        self.gaps.insert(0, (self.at_us, next));
+        self.at_us = next;
+        self.clock_us = (now.0 < next).then_some(now.0);
+        let older = self.gaps.split_off(self.gaps.len().min(RECENT_GAPS));
+        let long = older.into_iter().filter(|(from, to)| to.saturating_sub(*from) > LONG_GAP_US);
+        self.gaps.extend(long.take(LONG_GAPS));
+    }
+
+    /// The loss that `seen` proves, if this stamp was read after it.
+    #[must_use]
+    pub fn lacks(&self, seen: &Sighting) -> Option<Loss> {
+        let (cause, from_us) = if seen.store != self.id {
+            (if self.born_us > seen.at_us { Cause::Empty } else { Cause::Other }, seen.born_us)
+        } else if seen.at_us > self.at_us {
+            (Cause::Older, self.at_us)
+        } else {
+            let gap = self.gaps.iter().find(|(from, to)| *from < seen.at_us && seen.at_us < *to);
+            (Cause::Older, gap?.0)
+        };
+        Some(Loss::new(seen.store, cause, from_us, seen.at_us))
+    }
+
+    /// Whether `found` is a part of the loss that is recorded.
+    #[must_use]
+    pub fn knows(&self, found: &Loss) -> bool {
+        self.loss.as_ref().is_some_and(|known| {
+            let is_as_wide = match &found.only {
+                None => known.only.is_none(),
+                Some(namespaces) => namespaces.iter().all(|it| known.affects(it)),
+            };
+            let is_as_long = known.is_restored || known.from_us <= found.from_us;
+            found.until_us <= known.until_us && (known.acknowledged || is_as_wide && is_as_long)
+        })
+    }
+
+    /// Records a loss, unless it is known. One that is still open grows.
+    pub fn record(&mut self, mut found: Loss, now: StoreTime) {
+        if found.only.is_some() {
+            // A time in the future would hide later losses.
+            found.until_us = found.until_us.min(now.0);
+        }
+        if self.knows(&found) {
+            return;
+        }
+        if found.cause == Cause::Empty && found.only.is_none() {
+            // It is the same store to its operators, and its backups still fit.
+            (self.id, self.born_us) = (found.store, found.from_us);
+        }
+        found.until_us = found.until_us.max(now.0);
+        found.from_us = found.from_us.min(found.until_us);
+        self.loss = Some(self.open_loss().cloned().into_iter().fold(found, Loss::and));
+        self.advance(now);
+    }
+
+    /// Records a loss that a gateway or a backup proves. If it is new, no server remembers which tokens were
+    /// revoked. A gateway with limited rights must not be able to lock operators out.
+    pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
+        if found.only.is_none() && !self.knows(&found) {
+            self.doubts_tokens_before_us =
+                self.doubts_tokens_before_us.max(found.until_us.min(now.0));
+        }
+        self.record(found, now);
+    }
+
+    /// Whether `backup` is of this store, or may be of one that it has replaced.
+    #[must_use]
+    pub fn follows(&self, backup: &Self) -> bool {
+        let lost = self.loss.as_ref();
+        self.id == backup.id || lost.map_or(self.born_us > backup.at_us, |it| it.store == backup.id)
+    }
+
+    /// A backup from `at_us` was added, so the loss begins there.
+    pub fn restored(&mut self, at_us: u64) {
+        let is_shorter = |it: &&mut Loss| (it.from_us..it.until_us).contains(&at_us);
+        if let Some(loss) = self.loss.as_mut().filter(is_shorter) {
+            (loss.cause, loss.from_us, loss.is_restored) = (Cause::Older, at_us, true);
+        }
+    }
+
+    /// Ends the loss, unless it has grown beyond the `until_us` that the operator saw.
+    pub fn acknowledge(&mut self, until_us: u64) {
+        if let Some(loss) = self.loss.as_mut().filter(|it| it.until_us <= until_us) {
+            loss.acknowledged = true;
+        }
+    }
+
+    /// The loss that no operator has acknowledged.
+    #[must_use]
+    pub fn open_loss(&self) -> Option<&Loss> {
+        self.loss.as_ref().filter(|loss| !loss.acknowledged)
+    }
+}
+
+// === impl Loss ===
+
+impl Loss {
+    /// An open one, in all namespaces.
+    #[must_use]
+    pub const fn new(store: u64, cause: Cause, from_us: u64, until_us: u64) -> Self {
+        Self {
+            store,
+            cause,
+            from_us,
+            until_us,
+            only: None,
+            is_restored: false,
+            acknowledged: false,
+        }
+    }
+
+    /// The open losses of a store's parts, as one.
+    pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a Stamp>) -> Option<Self> {
+        stamps.into_iter().filter_map(Stamp::open_loss).cloned().reduce(Self::and)
+    }
+
+    /// Whether it affects rules in `namespace`.
+    #[must_use]
+    pub fn affects(&self, namespace: &str) -> bool {
+        self.only.as_ref().is_none_or(|only| only.contains(namespace))
+    }
+
+    fn and(self, other: Self) -> Self {
+        let &Self { store, cause, .. } = if self.from_us < other.from_us { &self } else { &other };
+        let from_us = self.from_us.min(other.from_us);
+        let until_us = self.until_us.max(other.until_us);
+        let both = self.only.zip(other.only);
+        let only = both.map(|(new, old)| old.into_iter().chain(new).take(NAMESPACES_MAX).collect());
+        Self { only, ..Self::new(store, cause, from_us, until_us) }
+    }
+}
+
+// === impl Trace ===
+
+impl Trace {
+    /// Looks for `execution` in its key's record.
+    #[must_use]
+    pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
+        match record {
+            // A history has room for the last ones only.
+            Some(it)
+                if it.history.iter().filter(|past| past.fence > fence).count() == HISTORY_MAX =>
+            {
+                Self::Kept
+            }
+            Some(it) if it.execution == execution || it.history.has(&execution) => Self::Kept,
+            Some(it) if !did_nothing(it) => Self::Repeated,
+            Some(_) | None => Self::Missing,
+        }
+    }
+}
+
+/// Adds a [repeated](Trace::Repeated) execution to its key's record, so that all servers and its own late
+/// outcome count it once. Returns what to count.
+pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
+    Counts {
+        suspected_duplicates: record.history.suspect(execution, fence).into(),
+        ..Counts::default()
+    }
+}
+
+/// Whether a key began again while the store lacked the backup's record, and both may have had an effect.
+#[must_use]
+pub fn ran_twice(backup: &Record, present: &Record) -> bool {
+    let is_another =
+        backup.execution != present.execution && backup.created_at != present.created_at;
+    is_another && !did_nothing(backup) && !did_nothing(present)
+}
+
+const fn did_nothing(record: &Record) -> bool {
+    matches!(record.state, State::Retryable { unknown: false, .. })
+}
+
+/// Whether a backup's record replaces the `present` one. An outcome that a client may have stays.
+#[must_use]
+pub fn replaces(backup: &Record, present: &Record) -> bool {
+    let is_later = backup.changed_at > present.changed_at;
+    let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
+    // A retry that found the record in progress has changed it since.
+    let is_its_outcome = backup.execution == present.execution && !backup.unresolved();
+    present.unresolved() && (is_later || is_lost || is_its_outcome)
+}

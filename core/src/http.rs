@@ -1,0 +1,5 @@
+//! What responses mean, and how Latchkey's own are written. None of it needs a rule.
+
+pub mod classify;
+pub mod problem;
+pub mod retry_after;

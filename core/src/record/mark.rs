@@ -1,0 +1,67 @@
+//! What a key's name holds instead of a record, so that the request does not run under this name.
+
+use crate::key::identity::Identity;
+use crate::record::Record;
+use crate::time::StoreTime;
+
+/// What a key's name holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "nearly all are records")]
+pub enum Stored {
+    /// The key's record.
+    Record(Record),
+    /// Something in its place.
+    Mark(Mark),
+}
+
+/// Reserves a name for a time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mark {
+    /// When it expires.
+    pub until: StoreTime,
+    /// Why the name is taken.
+    pub kind: MarkKind,
+}
+
+/// Why a name is taken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MarkKind {
+    /// The key has this other name.
+    Moved(Identity),
+    /// The request ran under a rule that only observed.
+    Observed {
+        /// The gateway's. Reports have no key, so a server cannot check that the name is in it.
+        namespace: String,
+        /// The keyed digest of the request.
+        fingerprint: Vec<u8>,
+        /// The final status. `None` if the result is unknown.
+        status: Option<u16>,
+    },
+}
+
+impl Mark {
+    /// Whether it counts for a key in `namespace`.
+    #[must_use]
+    pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
+        let is_foreign =
+            matches!(&self.kind, MarkKind::Observed { namespace: its, .. } if its != namespace);
+        now <= self.until && !is_foreign
+    }
+}
+
+impl Stored {
+    /// Whether it counts for a key in `namespace`. Otherwise the name is free.
+    #[must_use]
+    pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
+        match self {
+            Self::Record(record) => !record.has_expired(now, is_clock_in_doubt),
+            Self::Mark(mark) => mark.counts(namespace, now),
+        }
+    }
+
+    /// The record, if it is one.
+    #[must_use]
+    pub fn record(self) -> Option<Record> {
+        if let Self::Record(record) = self { Some(record) } else { None }
+    }
+}

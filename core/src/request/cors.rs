@@ -1,0 +1,44 @@
+//! Which pages may read the responses that the service does not send itself (Fetch, "CORS protocol").
+//!
+//! The gateway has no policy of its own. It only repeats what the page was already allowed.
+
+use super::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN, EXPOSE, is_media_type};
+
+type Request = [(Vec<u8>, Vec<u8>)];
+
+/// Whether this header is a permission from the service.
+#[must_use]
+pub fn is_permission((name, value): &(String, Vec<u8>)) -> bool {
+    name.starts_with("access-control-") && value != EXPOSE.1.as_bytes()
+}
+
+/// Removes the permissions of a stored response, unless they are for the origin of `request`.
+pub fn fit_replay(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
+    let mut allowed = headers.iter().filter(|(name, _)| name == ALLOW_ORIGIN);
+    let fits = match (first(request, "origin"), allowed.next(), allowed.next()) {
+        (Some(origin), Some((_, allowed)), None) => allowed == origin || allowed == b"*",
+        _ => false,
+    };
+    headers.retain(|header| fits || !is_permission(header));
+}
+
+/// Lets a page read an error of the gateway if its `request` has passed a preflight. The service or Envoy
+/// has then allowed this origin for this URL, with cookies if the request has any.
+pub fn allow_error(headers: &mut Vec<(String, Vec<u8>)>, request: &Request) {
+    if let Some(origin) = first(request, "origin").filter(|_| is_preflighted(request)) {
+        headers.push((ALLOW_ORIGIN.to_owned(), origin.to_vec()));
+        headers.push((ALLOW_CREDENTIALS.to_owned(), b"true".to_vec()));
+    }
+}
+
+/// Browsers ask before they send these headers (Fetch, "CORS-safelisted request-header").
+fn is_preflighted(request: &Request) -> bool {
+    let is_json = |value| is_media_type(value, "application/json");
+    first(request, "sec-fetch-mode") == Some(b"cors")
+        && (first(request, crate::key::KEY_HEADER).is_some()
+            || first(request, "content-type").is_some_and(is_json))
+}
+
+fn first<'a>(request: &'a Request, name: &str) -> Option<&'a [u8]> {
+    request.iter().find(|(it, _)| it == name.as_bytes()).map(|(_, value)| value.as_slice())
+}

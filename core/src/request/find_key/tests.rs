@@ -1,0 +1,176 @@
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::config::Config;
+
+fn rule(rule: Value) -> KeyRule {
+    whole_rule(rule).unwrap().key
+}
+
+fn whole_rule(mut rule: Value) -> Option<crate::config::Rule> {
+    let common = json!({
+        "name": "events", "client": { "fixed": "all" }, "execute": { "direct": true },
+        "on_ambiguous": "reexecute",
+    });
+    rule.as_object_mut().unwrap().extend(common.as_object().unwrap().clone());
+    let config = json!({
+        "namespace": "test", "secrets": [{ "id": "1", "env": "SECRET" }],
+        "state": { "cluster": "latchkey" }, "rules": [rule],
+    });
+    Config::from_json(config.to_string().as_bytes()).ok()?.rules.pop()
+}
+
+fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Found>, KeyError> {
+    Request { headers, body: body.as_bytes() }.key(&rule(json!({ "key": key })))
+}
+
+#[test]
+fn a_label_is_a_header_or_a_field_and_never_an_error() {
+    let label = |name: &str, headers: &[(&str, &str)], body: &str| {
+        let parts = whole_rule(json!({ "label": name })).unwrap().label;
+        Request { headers, body: body.as_bytes() }.label(&parts)
+    };
+    let (header, form) =
+        ([("ref", " h ")], [("content-type", "application/x-www-form-urlencoded")]);
+    assert_eq!(label("Ref", &header, r#"{"Ref": "b"}"#), "h");
+    assert_eq!(
+        label("body:ref", &header, r#"{"ref": 12345678901234567890}"#),
+        "12345678901234567890"
+    );
+    assert_eq!(label("order.id", &[], r#"{"order": {"id": "a\nb"}}"#), "a b");
+    assert_eq!(label("metadata[order]", &form, "metadata%5Border%5D=B%C3%BCro"), "Büro");
+    assert_eq!(label("ref", &[], &json!({ "ref": "€".repeat(200) }).to_string()), "€".repeat(42));
+    for body in ["", "{", "[1]", r#"{"ref": {}}"#, r#"{"ref": null}"#] {
+        assert_eq!(label("ref", &[], body), "", "{body}");
+    }
+    assert_eq!(whole_rule(json!({ "label": "Authorization" })), None);
+}
+
+#[test]
+fn every_part_counts_and_none_shifts_into_another() {
+    let key = json!({ "parts": ["x-shop", "body:kind", "body:id"] });
+    let of =
+        |shop, body: Value| find(&key, &[("x-shop", shop)], &body.to_string()).unwrap().unwrap();
+    let all = [
+        of("a", json!({ "kind": "bc", "id": 1 })),
+        of("ab", json!({ "kind": "c", "id": 1 })),
+        of("a", json!({ "kind": "bc", "id": 2 })),
+        of("a", json!({ "kind": true, "id": 1 })),
+        of("a", json!({ "kind": false, "id": 1 })),
+        of("a", json!({ "kind": "bc", "id": "é" })),
+        of("a", json!({ "kind": "bc", "id": "%C3%A9" })),
+    ];
+    for (at, one) in all.iter().enumerate() {
+        assert!(!all[..at].contains(one), "{at}");
+    }
+    assert_eq!(all[0], of("a", json!({ "id": "1", "kind": "bc", "attempt": 2 })));
+    assert_eq!((all[0].key.as_str(), all[5].key.as_str()), ("1", "%C3%A9"));
+}
+
+#[test]
+fn one_part_gives_the_name_that_a_header_or_a_field_gives() {
+    let read = |key| find(&key, &[("x-id", "\"7\"")], r#"{"id": "8"}"#).unwrap().unwrap();
+    assert_eq!(read(json!({ "parts": ["X-Id"] })), read(json!({ "header": "x-id" })));
+    assert_eq!(read(json!({ "parts": ["body:id"] })), read(json!({ "body": "id" })));
+    assert_eq!(read(json!({ "parts": ["x-id"] })).scope(None), None);
+}
+
+#[test]
+fn the_first_complete_form_names_the_request() {
+    let key = json!({ "parts": ["x-source", "x-id"], "fallback": [["body:source", "body:id"]] });
+    let headers = [("x-source", "/a"), ("x-id", "1")];
+    let in_headers = find(&key, &headers, r#"{"source": "/b", "id": "2", "id": "3"}"#).unwrap();
+    assert!(in_headers.is_some());
+    assert_eq!(find(&key, &headers, "<xml/>"), Ok(in_headers.clone()));
+    let incomplete = [("x-source", ""), ("x-id", "2")];
+    assert_eq!(find(&key, &incomplete, r#"{"source": "/a", "id": "1"}"#), Ok(in_headers));
+    for body in
+        [r#"{"id": "1"}"#, r#"{"source": "/a", "id": true}"#, r#"{"source": "/a", "id": "1""#]
+    {
+        assert_eq!(find(&key, &[], body), Ok(None), "{body}");
+    }
+}
+
+#[test]
+fn a_repeated_part_is_an_error() {
+    let key = json!({ "parts": ["x-source", "body:id"] });
+    let twice = [("x-source", "a"), ("x-source", "b")];
+    assert_eq!(find(&key, &twice, r#"{"id": 1}"#), Err(KeyError::SeveralLines(2)));
+    assert_eq!(find(&key, &twice[..1], r#"{"id": 1, "id": 2}"#), Err(FieldError::Twice.into()));
+}
+
+#[test]
+fn batches_that_begin_alike_are_different_requests() {
+    let key = json!({ "parts": ["body", "body:0.id"] });
+    let of = |body| find(&key, &[], body).unwrap().unwrap();
+    assert_ne!(of(r#"[{"id": 1}]"#), of(r#"[{"id": 1}, {"id": 2}]"#));
+}
+
+#[test]
+fn only_events_that_the_last_release_read_have_its_name_too() {
+    let old = |rule: &KeyRule, headers: &[(&str, &str)], body: &str| {
+        Request { headers, body: body.as_bytes() }.key(rule).unwrap().unwrap().with_one_part()
+    };
+    let (events, binary) =
+        (rule(json!({ "source": "cloud-events" })), [("ce-source", "/a"), ("ce-id", "1")]);
+    assert_eq!(Ok(old(&events, &binary, "")), find(&json!({ "header": "ce-id" }), &binary, ""));
+    assert_eq!(old(&events, &[], r#"{"specversion": "1.0", "source": "/a", "id": "1"}"#), None);
+    assert_eq!(
+        old(&rule(json!({ "key": { "parts": ["ce-source", "ce-id"] } })), &binary, ""),
+        None
+    );
+}
+
+#[test]
+fn operators_see_the_id_of_a_body_that_is_cut_short() {
+    let rule = rule(json!({ "key": { "parts": ["x-id"], "fallback": [["body:a", "body:id"]] } }));
+    let shown = |headers: &[(&str, &str)], body: &str| {
+        Request { headers, body: body.as_bytes() }.shown_id(&rule)
+    };
+    assert_eq!(shown(&[], r#"{"id": "evt_1", "data": "aaa"#).as_deref(), Some("evt_1"));
+    assert_eq!(shown(&[("x-id", "é")], "").as_deref(), Some("%C3%A9"));
+    assert_eq!(shown(&[], "{}"), None);
+}
+
+/// JSON with so few names that most paths lead somewhere.
+fn any_json() -> impl Strategy<Value = Value> {
+    let leaf = prop_oneof![
+        Just(Value::Null),
+        any::<bool>().prop_map(Value::from),
+        any::<i64>().prop_map(Value::from),
+        "[a\"\\\\é]{0,3}".prop_map(Value::from),
+    ];
+    leaf.prop_recursive(3, 24, 3, |inner| {
+        prop_oneof![
+            vec(inner.clone(), 0..3).prop_map(Value::from),
+            vec(("[a01]", inner), 0..3).prop_map(Value::from_iter),
+        ]
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(5000) })]
+
+    #[test]
+    fn fields_are_those_that_a_json_pointer_finds(
+        body in any_json(),
+        paths in vec(vec("[a01]", 1..4), 1..6),
+    ) {
+        let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
+        let (fields, is_valid) = body_fields::read(b"", body.to_string().as_bytes(), &paths);
+        prop_assert!(is_valid);
+        for (path, field) in paths.iter().zip(fields) {
+            let expected = match body.pointer(&format!("/{}", path.join("/"))) {
+                Some(Value::String(text)) => Some(Field::Text(text.clone())),
+                Some(Value::Number(number)) => Some(Field::Text(number.to_string())),
+                Some(Value::Bool(flag)) => Some(Field::Flag(*flag)),
+                Some(_) | None => None,
+            };
+            let found = Some(field).filter(|it| matches!(it, Field::Text(_) | Field::Flag(_)));
+            prop_assert_eq!(found, expected, "{:?}", path);
+        }
+    }
+}

@@ -1,0 +1,429 @@
+//! Which headers are stored, and which are removed.
+//!
+//! Unknown headers are stored (RFC 9111 §3.1). Those that belong to one connection, one moment or
+//! one client are not.
+
+use std::borrow::Cow;
+
+use crate::config::{ClientName, KeyRule, Part, Rule, UpstreamKey};
+
+/// Headers that Latchkey sets. Values from clients and upstreams never pass.
+pub mod ours {
+    /// `true` on a replay, and on nothing else.
+    pub const REPLAYED: &str = "idempotent-replayed";
+    /// What was unusual about a response: `unstored` or `bypassed`.
+    pub const STATUS: &str = "idempotency-status";
+    /// The derived key, to the upstream.
+    pub const KEY: &str = crate::key::KEY_HEADER;
+    /// The derived key where [`KEY`] has the client's own or is left out, to the upstream.
+    pub const OPERATION: &str = "idempotency-operation";
+    /// The execution's number, to the upstream.
+    pub const ATTEMPT: &str = "idempotency-attempt";
+    /// The execution's fence, to the upstream.
+    pub const FENCE: &str = "idempotency-fence";
+}
+
+/// Lets scripts of other origins read Latchkey's headers, and those about retries (Fetch, CORS
+/// protocol).
+pub const EXPOSE: (&str, &str) = (
+    "access-control-expose-headers",
+    "idempotent-replayed, idempotency-status, retry-after, ratelimit, ratelimit-policy, \
+     x-should-retry",
+);
+
+/// The origin that may read a response, or `*`.
+pub const ALLOW_ORIGIN: &str = "access-control-allow-origin";
+
+/// Whether it may also read the response to a request with cookies.
+pub const ALLOW_CREDENTIALS: &str = "access-control-allow-credentials";
+
+/// Envoy's headers that describe a request, and control nothing (`conn_manager_utility.cc`).
+const ENVOY_FACTS: [&str; 3] = [
+    "x-envoy-external-address",
+    "x-envoy-downstream-service-cluster",
+    "x-envoy-downstream-service-node",
+];
+
+/// If Envoy treats a client as internal, these headers let it control the router, for example to
+/// cut its request short (Envoy's router filter, "HTTP headers").
+const ENVOY_CONTROLS: [&str; 5] = [
+    "x-envoy-upstream-alt-stat-name",
+    "x-envoy-upstream-rq-timeout-alt-response",
+    "x-envoy-upstream-rq-timeout-ms",
+    "x-envoy-upstream-stream-duration-ms",
+    "x-envoy-decorator-operation",
+];
+
+/// Headers that make Envoy send a request more than once.
+pub const RETRY_CONTROLS: [&str; 6] = [
+    "x-envoy-retry-on",
+    "x-envoy-retry-grpc-on",
+    "x-envoy-retriable-status-codes",
+    "x-envoy-retriable-header-names",
+    "x-envoy-hedge-on-per-try-timeout",
+    "x-envoy-upstream-rq-per-try-timeout-ms",
+];
+
+/// If a reused connection fails, Go's `net/http` sends a request again that has one of these headers
+/// and no body (`isReplayable` in its `request.go`). So do Caddy, Traefik and `httputil.ReverseProxy`.
+///
+/// No way to send the headers anyway is safe for all services. Go does not repeat an empty body in
+/// chunks, but `FastCGI` gateways answer it with 411 or hang (caddyserver/caddy#6637), and Python's
+/// `http.server` reads the last chunk as the next request. If `Connection` names the header, every
+/// proxy removes it. So a rule has to choose [`UpstreamKey::Operation`].
+pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
+
+/// Makes Envoy's router send a request once. It overrides the route's policy, and hedged tries
+/// count as retries.
+pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
+
+/// Asks for a response that every retry can read. Without this header, any encoding is allowed.
+pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");
+
+/// Fields that belong to one connection (RFC 9110 §7.6.1).
+const HOP_BY_HOP: [&str; 9] = [
+    "connection",
+    "keep-alive",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+    "http2-settings",
+    "proxy-authorization",
+];
+
+/// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
+const NOT_STORED: [&str; 30] = [
+    // One client's credentials and challenges.
+    "proxy-authenticate",
+    "proxy-authentication-info",
+    "www-authenticate",
+    "authentication-info",
+    "authorization",
+    "x-auth-token",
+    "api-key",
+    "x-api-key",
+    "x-access-token",
+    "x-refresh-token",
+    "x-session-token",
+    "x-csrf-token",
+    "x-xsrf-token",
+    "x-amz-security-token",
+    // One moment. Envoy makes its own Date and Server.
+    "date",
+    "age",
+    "server",
+    "via",
+    "alt-svc",
+    "retry-after",
+    "server-timing",
+    // Recomputed.
+    "content-length",
+    // One trace.
+    "traceparent",
+    "tracestate",
+    "traceresponse",
+    "baggage",
+    "b3",
+    "x-request-id",
+    "x-cloud-trace-context",
+    "x-amzn-trace-id",
+];
+
+/// Prefixes of the same kinds. Most CORS fields are for preflights.
+const NOT_STORED_PREFIXES: [&str; 6] =
+    ["access-control-", "ratelimit", "x-ratelimit", "x-b3-", "x-envoy-", "x-latchkey-"];
+
+/// Whether a response can have this header. Others could end its headers early, and forge what follows.
+#[must_use]
+pub fn is_valid(name: &str, value: &[u8]) -> bool {
+    let is_token = |byte: u8| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"!#$%&'*+-.^_`|~".contains(&byte)
+    };
+    let is_text = |byte: u8| byte == b'\t' || byte >= b' ' && byte != 0x7f;
+    !name.is_empty() && name.bytes().all(is_token) && value.iter().copied().all(is_text)
+}
+
+/// Whether a `Content-Type` names this type, with any parameters.
+#[must_use]
+pub fn is_media_type(value: &[u8], media_type: &str) -> bool {
+    let essence = value.split(|byte| *byte == b';').next().unwrap_or_default();
+    essence.trim_ascii().eq_ignore_ascii_case(media_type.as_bytes())
+}
+
+/// Whether only Latchkey may set `name`, in lower case.
+#[must_use]
+pub fn is_ours(name: &str) -> bool {
+    matches!(
+        name,
+        ours::REPLAYED
+            | ours::STATUS
+            | ours::KEY
+            | ours::OPERATION
+            | ours::ATTEMPT
+            | ours::FENCE
+            | crate::http::classify::OUTCOME_HEADER
+    ) || name.starts_with("x-latchkey-")
+}
+
+/// Whether an upstream's response may not have `name`, in lower case. It may repeat the key.
+#[must_use]
+pub fn is_ours_in_responses(name: &str) -> bool {
+    name != ours::KEY && is_ours(name)
+}
+
+/// How CGI, WSGI and PHP read the name of a header: `X_Client_Id` is `X-Client-Id` to them.
+fn hyphenated(name: &str) -> Cow<'_, str> {
+    if name.contains('_') { name.replace('_', "-").into() } else { name.into() }
+}
+
+/// Whether a client may not send the header `name`, in lower case: upstreams trust the gateway's
+/// own. The client's key is its own.
+#[must_use]
+pub fn is_forged(name: &str) -> bool {
+    name != ours::KEY && is_ours(&hyphenated(name))
+}
+
+/// Whether upstreams could read the header `name`, in lower case, as another one that only the
+/// gateway sets.
+#[must_use]
+pub fn is_lookalike(name: &str, rule: &Rule) -> bool {
+    let Cow::Owned(name) = hyphenated(name) else { return false };
+    let is_part =
+        rule.key.forms.iter().flatten().any(|it| matches!(it, Part::Header(it) if *it == name));
+    is_client(&name, rule) || is_key(&name, &rule.key) || is_part || is_ours(&name)
+}
+
+/// Whether upstreams could read the header `name`, in lower case, as one that names a client.
+#[must_use]
+pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
+    let Cow::Owned(name) = hyphenated(name) else { return false };
+    rules.iter().any(|rule| is_client(&name, rule))
+}
+
+fn is_client(name: &str, rule: &Rule) -> bool {
+    rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
+}
+
+/// Whether a detached call forwards the request header `name`, in lower case. Envoy's controls
+/// never pass: a client could cause retries with them. The call sets `content-length`, pseudo
+/// headers and [`NOT_ENCODED`] itself. The derived key replaces the client's, unless the rule says
+/// otherwise.
+#[must_use]
+pub fn forwarded(name: &str, key: &KeyRule) -> bool {
+    if is_key(name, key) {
+        return keeps_key(key);
+    }
+    is_end_to_end(name)
+}
+
+/// Whether the request header `name` is for the upstream, and not for Envoy or Latchkey.
+fn is_end_to_end(name: &str) -> bool {
+    !(name.starts_with(':')
+        || name == "accept-encoding"
+        || name == "content-length"
+        || name == "expect"
+        || name.starts_with("x-envoy-") && !ENVOY_FACTS.contains(&name)
+        || HOP_BY_HOP.contains(&name)
+        || is_ours(name))
+}
+
+/// Whether an attached request keeps the header `name`, in lower case. The router handles
+/// connection headers itself, and other filters may need harmless `x-envoy-` headers.
+#[must_use]
+pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
+    if is_key(name, key) {
+        return keeps_key(key);
+    }
+    !(name == "accept-encoding"
+        || name == SENT_ONCE.0
+        || RETRY_CONTROLS.contains(&name)
+        || ENVOY_CONTROLS.contains(&name)
+        || is_ours(name))
+}
+
+/// A sender of events can sign an `Idempotency-Key` that the rule does not read.
+fn is_key(name: &str, key: &KeyRule) -> bool {
+    name == ours::KEY || key.headers.iter().any(|header| header == name) || is_withheld(name, key)
+}
+
+/// Whether the rule keeps the header `name` from the upstream, so that no proxy repeats the request.
+fn is_withheld(name: &str, key: &KeyRule) -> bool {
+    key.upstream == UpstreamKey::Operation && REPEATED_BY_GO.contains(&name)
+}
+
+/// The headers that give the upstream the `derived` key. `client_key` has the client's own key headers.
+///
+/// A service that removes duplicates by `PayPal-Request-Id` needs the key there too. The id of an event
+/// stays as it is: it means something to the service, and its sender signs it.
+#[must_use]
+pub fn with_derived_key(
+    rule: &Rule,
+    derived: &str,
+    client_key: &[(String, String)],
+) -> Vec<(String, String)> {
+    let standard: &[&str] = match rule.key.upstream {
+        UpstreamKey::Derived => &[ours::KEY],
+        UpstreamKey::Operation => &[ours::OPERATION],
+        // The key's first attempt ran before the rule changed, under one of the other two.
+        UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
+    };
+    let mut headers: Vec<_> =
+        standard.iter().map(|name| ((*name).to_owned(), derived.to_owned())).collect();
+    let mut add = |name: &String, value: &str| {
+        let is_new = headers.iter().all(|(other, _)| other != name);
+        if is_new && is_end_to_end(name) && !is_withheld(name, &rule.key) {
+            headers.push((name.clone(), value.to_owned()));
+        }
+    };
+    if rule.is_for_events() {
+        client_key.iter().for_each(|(name, id)| add(name, id));
+        return headers;
+    }
+    if let Some(preferred) = rule.key.headers.first() {
+        add(preferred, derived);
+    }
+    for (name, _) in client_key {
+        // An attempt before a change has shown the upstream the derived key in the old header.
+        let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
+        if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
+            add(name, derived);
+        }
+    }
+    headers
+}
+
+fn keeps_key(key: &KeyRule) -> bool {
+    match key.upstream {
+        UpstreamKey::Derived | UpstreamKey::Operation => false,
+        UpstreamKey::Client => true,
+    }
+}
+
+/// Whether the client that caused the execution gets the response header `name`, in lower case.
+/// `connection` has the names in the response's `Connection` header.
+#[must_use]
+pub fn answered(name: &str, connection: &[String]) -> bool {
+    !(name.starts_with(':')
+        || name == "content-length"
+        || name == "date"
+        || name == "server"
+        || name == crate::http::classify::SERVICE_TIME_HEADER
+        || HOP_BY_HOP.contains(&name)
+        || connection.iter().any(|named| named == name)
+        || is_ours_in_responses(name))
+}
+
+/// Whether the response header `name`, in lower case, is stored and replayed. Cookies need
+/// `set_cookie`.
+#[must_use]
+pub fn stored(name: &str, set_cookie: bool) -> bool {
+    if matches!(name, "set-cookie" | "set-cookie2") {
+        return set_cookie;
+    }
+    // A replay has them only for the origin that they name.
+    if [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE.0].contains(&name) {
+        return true;
+    }
+    !(NOT_STORED.contains(&name)
+        || NOT_STORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
+}
+
+/// The fields that a Connection field's value names, in lower case.
+#[must_use]
+pub fn connection_names(value: &[u8]) -> Vec<String> {
+    value
+        .split(|byte| *byte == b',')
+        .map(|name| String::from_utf8_lossy(name.trim_ascii()).to_ascii_lowercase())
+        .filter(|name| !name.is_empty())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replay_keeps_headers_that_describe_the_result() {
+        let kept =
+            ["location", "etag", "content-type", "link", "vary", "cache-control", "x-payment-id"];
+        for name in kept {
+            assert!(answered(name, &[]) && stored(name, false), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_replay_drops_cookies_challenges_dates_traces_and_preflight_headers() {
+        let dropped = [
+            "set-cookie",
+            "www-authenticate",
+            "date",
+            "traceparent",
+            "x-request-id",
+            "access-control-max-age",
+            "ratelimit-policy",
+            "x-envoy-upstream-service-time",
+        ];
+        for name in dropped {
+            assert!(!stored(name, false), "{name}");
+        }
+        assert!(answered("set-cookie", &[]), "the first client gets its cookie");
+        assert!(stored("set-cookie", true), "a rule may ask for it");
+    }
+
+    #[test]
+    fn headers_named_in_connection_are_dropped() {
+        let named = connection_names(b"close, X-Hop");
+        assert!(!answered("x-hop", &named));
+        assert!(answered("x-other", &named));
+    }
+
+    fn key(header: &str, upstream: UpstreamKey) -> KeyRule {
+        KeyRule {
+            headers: vec![header.to_owned()],
+            body: None,
+            forms: Vec::new(),
+            first_id: None,
+            scope: crate::config::KeyScope::Client,
+            required: true,
+            syntax: crate::key::KeySyntax::Lenient,
+            length_max: 255,
+            upstream,
+        }
+    }
+
+    #[test]
+    fn a_clients_values_of_our_headers_never_reach_the_upstream() {
+        let rule = key("idempotency-key", UpstreamKey::Derived);
+        let ours =
+            ["idempotency-key", "idempotency-attempt", "idempotency-fence", "x-latchkey-details"];
+        for name in ours.into_iter().chain(["x-envoy-max-retries", "accept-encoding"]) {
+            assert!(!forwarded(name, &rule) && !kept_attached(name, &rule), "{name}");
+        }
+        let other = key("paypal-request-id", UpstreamKey::Derived);
+        for name in ["paypal-request-id", "idempotency-key"] {
+            assert!(!forwarded(name, &other) && !kept_attached(name, &other), "{name}");
+        }
+        for name in ["x-client", "authorization"] {
+            assert!(forwarded(name, &rule) && kept_attached(name, &rule), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_clients_own_key_reaches_the_upstream_where_the_rule_says_so() {
+        let rule = key("idempotency-key", UpstreamKey::Client);
+        assert!(forwarded("idempotency-key", &rule) && kept_attached("idempotency-key", &rule));
+        assert!(!forwarded("idempotency-fence", &rule));
+        let other = key("webhook-id", UpstreamKey::Client);
+        assert!(forwarded("idempotency-key", &other) && kept_attached("idempotency-key", &other));
+    }
+
+    #[test]
+    fn only_attached_requests_keep_the_routers_headers() {
+        let rule = key("idempotency-key", UpstreamKey::Derived);
+        for name in ["content-length", "connection", "te", "x-envoy-original-url", ":path"] {
+            assert!(kept_attached(name, &rule) && !forwarded(name, &rule), "{name}");
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! What a server knows of the store's clocks, from the answers of the store.
+//!
+//! A gateway that cannot reach the store loses its leases although it is alive. So a server that had no
+//! answer for a while, or has just started, treats every lease as live for one whole lease.
+
+pub(crate) mod doubt;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::network::RoundTrip;
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::Env;
+
+use crate::{Name, StoreClock};
+use doubt::{ClockDoubt, Reference};
+
+/// A longer time between two replies is an outage, in µs. The shortest lease is more than twice as
+/// long, so an unnoticed outage cannot end a lease.
+pub const SILENCE_US: u64 = 2_000_000;
+
+/// The store's time, and the end of its last outage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Moment {
+    /// The store's clock.
+    pub now: StoreTime,
+    /// Since when this server is in touch with the store.
+    pub resumed_at: StoreTime,
+    /// Whether the clock has made a large jump lately, so that `now` may be wrong.
+    pub is_clock_in_doubt: bool,
+}
+
+/// The clocks of all shards.
+#[derive(Debug)]
+pub(crate) struct Clocks {
+    pub(crate) ours: StoreClock,
+    round_trip: Mutex<RoundTrip>,
+    shards: Mutex<[Shard; Name::SHARDS]>,
+    jumps: AtomicU64,
+    pub(crate) doubt: ClockDoubt,
+}
+
+/// One shard's clock.
+#[derive(Clone, Copy, Debug, Default)]
+struct Shard {
+    last: Moment,
+    /// When that was, by our clock; `None` before the first answer.
+    heard_at: Option<StoreTime>,
+    has_jumped: bool,
+    reference: Option<Reference>,
+}
+
+// === impl Moment ===
+
+impl From<Moment> for Env {
+    fn from(Moment { now, resumed_at, is_clock_in_doubt }: Moment) -> Self {
+        Self { is_clock_in_doubt, ..Self::new(now, resumed_at) }
+    }
+}
+
+// === impl Clocks ===
+
+impl Clocks {
+    pub(crate) fn new(ours: StoreClock) -> Self {
+        Self {
+            ours,
+            round_trip: Mutex::default(),
+            shards: Mutex::default(),
+            jumps: AtomicU64::new(0),
+            doubt: ClockDoubt::default(),
+        }
+    }
+
+    /// The store answered for `name` at `now`, by its clock.
+    pub(crate) fn heard(&self, name: &Name, now: StoreTime) -> Moment {
+        let ours = self.ours.now();
+        // Each clock is replaced as a whole, so a poisoned lock does no harm.
+        let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shard = &mut shards[name.shard()];
+        let jumped = shard.heard(now, ours);
+        // Under the lock, so that nobody gets the new time without the doubt.
+        shard.reference = Some(self.doubt.compare(shard.reference, Reference { store: now, ours }));
+        let moment = self.with_doubt(Moment { now, ..shard.last }, ours);
+        // Shards on one machine see the same jump, one after the other.
+        let has_followed =
+            |it: &&Shard| it.has_jumped && it.estimate(ours).now.0.abs_diff(now.0) <= SILENCE_US;
+        let jumped = jumped.filter(|_| shards.iter().filter(has_followed).count() == 1);
+        drop(shards);
+        if let Some(us) = jumped {
+            self.jumps.fetch_add(1, Ordering::Relaxed);
+            let seconds = us as f64 / 1e6;
+            tracing::warn!(seconds, "the store's clock jumped. Check its time synchronisation");
+        }
+        moment
+    }
+
+    /// The shard of `name` answers reads, but gateways cannot renew their leases in it. That is an outage too.
+    pub(crate) fn note_failing_writes(&self, name: &Name) {
+        let ours = self.ours.now();
+        let mut shards = self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let shard = &mut shards[name.shard()];
+        shard.last.resumed_at = shard.estimate(ours).now;
+    }
+
+    /// What the clock of `name`'s shard should read now.
+    pub(crate) fn estimate(&self, name: &Name) -> Moment {
+        let ours = self.ours.now();
+        let shard = self.shards.lock().unwrap_or_else(PoisonError::into_inner)[name.shard()];
+        self.with_doubt(shard.estimate(ours), ours)
+    }
+
+    /// The same for the shard that was out of reach last.
+    pub(crate) fn latest(&self) -> Moment {
+        let ours = self.ours.now();
+        let shards = *self.shards.lock().unwrap_or_else(PoisonError::into_inner);
+        let moments = shards.iter().map(|shard| shard.estimate(ours));
+        self.with_doubt(moments.max_by_key(|moment| moment.resumed_at).unwrap_or_default(), ours)
+    }
+
+    fn with_doubt(&self, moment: Moment, ours: StoreTime) -> Moment {
+        Moment { is_clock_in_doubt: self.doubt.left_us(ours).is_some(), ..moment }
+    }
+
+    pub(crate) fn round_trip(&self) -> MutexGuard<'_, RoundTrip> {
+        self.round_trip.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn jumps(&self) -> u64 {
+        self.jumps.load(Ordering::Relaxed)
+    }
+}
+
+// === impl Shard ===
+
+impl Shard {
+    /// Notes an answer, and returns by how many µs the clock has jumped, if it has.
+    fn heard(&mut self, now: StoreTime, ours: StoreTime) -> Option<i64> {
+        let expected = self.estimate(ours).now;
+        let off = now.0 as i64 - expected.0 as i64;
+        let jumped = self.heard_at.is_some() && off.unsigned_abs() > SILENCE_US;
+        self.has_jumped |= jumped;
+        let silent = now.since(self.last.now) > SILENCE_US;
+        if self.heard_at.is_none() || silent || jumped {
+            self.last = Moment { now, resumed_at: now, ..self.last };
+        }
+        // Answers overtake each other.
+        if now >= self.last.now {
+            self.last.now = now;
+            self.heard_at = Some(ours);
+        }
+        jumped.then_some(off)
+    }
+
+    fn estimate(&self, ours: StoreTime) -> Moment {
+        let since = self.heard_at.map_or(0, |at| ours.since(at));
+        Moment { now: self.last.now.plus(since), ..self.last }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const START: StoreTime = StoreTime(1_000_000_000);
+    const NAME: Name = Name([0; 32]);
+
+    /// Gets replies at these times, in ms after the start. Returns when the last outage ended.
+    fn resumed_after(clocks: &Clocks, answers: &[u64]) -> u64 {
+        let mut last = 0;
+        for ms in answers {
+            if let StoreClock::Manual(ours) = &clocks.ours {
+                ours.store(START.0 + ms * 1_000, Ordering::SeqCst);
+            }
+            last = clocks.heard(&NAME, START.plus(ms * 1_000)).resumed_at.since(START) / 1_000;
+        }
+        last
+    }
+
+    #[test]
+    fn a_server_is_in_touch_since_its_first_answer_or_the_last_outage() {
+        let clocks = Clocks::new(StoreClock::manual(START));
+        assert_eq!(resumed_after(&clocks, &[500]), 500, "it has just started");
+        assert_eq!(resumed_after(&clocks, &[2_500, 4_500]), 500, "pings that are late");
+        assert_eq!(resumed_after(&clocks, &[6_501]), 6_501, "an outage");
+        assert_eq!(resumed_after(&clocks, &[6_400, 7_000]), 6_501, "answers overtake each other");
+        assert_eq!(clocks.jumps(), 0);
+    }
+
+    #[test]
+    fn a_clock_that_jumps_is_followed_at_once_and_counts_as_an_outage() {
+        let ours = StoreClock::manual(START);
+        let clocks = Clocks::new(ours.clone());
+        clocks.heard(&NAME, START);
+        for jumped in [START.plus(3_600_000_000), START.plus(1)] {
+            ours.advance(1);
+            assert_eq!(
+                clocks.heard(&NAME, jumped),
+                Moment { now: jumped, resumed_at: jumped, is_clock_in_doubt: false }
+            );
+            ours.advance(7);
+            assert_eq!(clocks.estimate(&NAME).now, jumped.plus(7));
+        }
+        assert_eq!(clocks.jumps(), 2);
+    }
+
+    #[test]
+    fn a_jump_counts_once_for_all_shards() {
+        let clocks = Clocks::new(StoreClock::manual(START));
+        for hours in [0, 1, 2, 0] {
+            for shard in 0..Name::SHARDS {
+                clocks.heard(&Name::first_in(shard), START.plus(hours * 3_600_000_000));
+            }
+        }
+        assert_eq!(clocks.jumps(), 3);
+    }
+
+    #[test]
+    fn shards_have_clocks_of_their_own() {
+        let clocks = Clocks::new(StoreClock::manual(START));
+        clocks.heard(&NAME, START);
+        clocks.heard(&Name([0xff; 32]), START.plus(5));
+        assert_eq!(clocks.estimate(&NAME).now, START);
+        assert_eq!(
+            clocks.latest(),
+            Moment { now: START.plus(5), resumed_at: START.plus(5), is_clock_in_doubt: false }
+        );
+    }
+}

@@ -1,0 +1,47 @@
+//! Whether the store's clock can be trusted to expire what matters.
+//!
+//! After a [large jump](LARGE_JUMP_US), a server doubts the clock until it has been [steady](STEADY_US).
+//! The server measures both with its own monotonic clock, and hands what is left to the next server
+//! through the store's stamp.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
+use latchkey_core::time::StoreTime;
+
+/// Until when the store's clock is in doubt, by this server's clock.
+#[derive(Debug, Default)]
+pub(crate) struct ClockDoubt(AtomicU64);
+
+/// A reading of both clocks. Later readings are compared with it, so that many small jumps count as a large one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Reference {
+    pub(crate) store: StoreTime,
+    pub(crate) ours: StoreTime,
+}
+
+impl ClockDoubt {
+    /// Compares a new `reading` with the `reference` of its shard, and returns the shard's next reference.
+    pub(crate) fn compare(&self, reference: Option<Reference>, reading: Reference) -> Reference {
+        let Some(reference) = reference else { return reading };
+        let elapsed_us = reading.ours.since(reference.ours);
+        let expected = reference.store.plus(elapsed_us);
+        if reading.store.0.abs_diff(expected.0) > LARGE_JUMP_US {
+            self.extend(reading.ours, STEADY_US);
+            return reading;
+        }
+        // Healthy clocks drift apart too, and that must not add up over years.
+        if elapsed_us > STEADY_US { reading } else { reference }
+    }
+
+    /// Doubts the clock for at least `for_us` from `ours`.
+    pub(crate) fn extend(&self, ours: StoreTime, for_us: u64) {
+        self.0.fetch_max(ours.plus(for_us).0, Ordering::SeqCst);
+    }
+
+    /// For how much longer the clock is in doubt at `ours`, in µs. `None` if it is trusted.
+    pub(crate) fn left_us(&self, ours: StoreTime) -> Option<u64> {
+        let left_us = StoreTime(self.0.load(Ordering::SeqCst)).since(ours);
+        (left_us > 0).then_some(left_us)
+    }
+}

@@ -1,0 +1,192 @@
+//! The events that gateways have refused for good. They have no record, so the store keeps a list of them.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::time::StoreTime;
+use latchkey_core::wire::state_v1::Observation;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::driver::Text;
+use crate::{Collection, Driver, Kept, Name, StoreError};
+
+/// The most events in a namespace's list, and the most pairs of rule and reason that are counted.
+const EVENTS_MAX: usize = 200;
+const COUNTS_MAX: usize = 1024;
+
+/// The most namespaces that are read. A deployment has a few.
+const NAMESPACES_MAX: usize = 256;
+
+/// How long an event is listed: a week, so that a list of Friday night is still there after a holiday.
+const LISTED_US: u64 = 7 * 24 * 60 * 60 * 1_000_000;
+
+/// What gateways have refused.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusals {
+    /// All deliveries that were ever refused, by rule and then by reason.
+    pub counts: BTreeMap<String, BTreeMap<String, u64>>,
+    /// The latest events, the last one first.
+    pub events: Vec<Refused>,
+}
+
+/// An event. Those without an id are one entry for each rule, client and reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refused {
+    /// The id that its sender shows. Empty if it is unknown.
+    pub id: String,
+    /// The rule.
+    pub rule: String,
+    /// The sender.
+    pub client: String,
+    /// Why, as the access log says it.
+    pub reason: String,
+    /// Method and path of its last delivery.
+    pub request: String,
+    /// That delivery's id in the gateway's log.
+    pub request_id: String,
+    /// How many of its deliveries were refused.
+    pub deliveries: u64,
+    /// When the last one was, in µs.
+    pub last_at_us: u64,
+}
+
+fn name(namespace: &str) -> Name {
+    Name(Sha256::digest(namespace).into())
+}
+
+impl Refusals {
+    /// Those of all namespaces, or `only` of some.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn read(
+        driver: &Driver,
+        only: Option<&BTreeSet<String>>,
+    ) -> Result<Self, StoreError> {
+        let mut all = Self::default();
+        let mut lists =
+            driver.side_data().texts(Collection::Refusals, None, NAMESPACES_MAX).await?;
+        lists.retain(|(listed, _)| only.is_none_or(|it| it.iter().any(|it| name(it) == *listed)));
+        for (_, text) in lists {
+            let Self { counts, events } = Self::parse(&text);
+            for (rule, reasons) in counts {
+                for (reason, count) in reasons {
+                    all.count(&rule, &reason, count);
+                }
+            }
+            all.events.extend(events);
+        }
+        all.tidy(driver.moment().now);
+        Ok(all)
+    }
+
+    /// Adds a gateway's reports to the store.
+    pub(crate) async fn note(
+        driver: &Driver,
+        namespace: &str,
+        reports: &[Observation],
+    ) -> Result<(), StoreError> {
+        if reports.is_empty() {
+            return Ok(());
+        }
+        let noted =
+            driver.side_data().update(Collection::Refusals, name(namespace), |text, moment| {
+                let mut list = text.map(Self::parse).unwrap_or_default();
+                reports.iter().for_each(|it| list.add(it, moment.now));
+                list.tidy(moment.now);
+                // Texts and numbers serialise.
+                (
+                    Some(Text::Put(serde_json::to_string(&list).unwrap_or_default(), Kept::Listed)),
+                    (),
+                )
+            });
+        noted.await
+    }
+
+    /// A damaged list starts again.
+    fn parse(text: &str) -> Self {
+        serde_json::from_str(text).unwrap_or_default()
+    }
+
+    fn add(&mut self, report: &Observation, now: StoreTime) {
+        let Observation {
+            event_id: id,
+            rule,
+            client,
+            rejected: reason,
+            request,
+            request_id,
+            ago_us,
+            ..
+        } = report.clone();
+        self.count(&rule, &reason, 1);
+        let is_it = |it: &mut Refused| {
+            (&it.id, &it.rule, &it.client, &it.reason) == (&id, &rule, &client, &reason)
+        };
+        let deliveries = self.events.extract_if(.., is_it).map(|it| it.deliveries).sum::<u64>() + 1;
+        let last_at_us = now.0.saturating_sub(ago_us);
+        self.events.insert(
+            0,
+            Refused { id, rule, client, reason, request, request_id, deliveries, last_at_us },
+        );
+    }
+
+    fn count(&mut self, rule: &str, reason: &str, count: u64) {
+        if let Some(known) = self.counts.get_mut(rule).and_then(|it| it.get_mut(reason)) {
+            *known += count;
+        } else if self.counts.values().map(BTreeMap::len).sum::<usize>() < COUNTS_MAX {
+            self.counts.entry(rule.to_owned()).or_default().insert(reason.to_owned(), count);
+        }
+    }
+
+    /// Each rule and reason gets an equal share of the list, so a flood of one cannot hide another.
+    fn tidy(&mut self, now: StoreTime) {
+        self.events.retain(|it| now.0.saturating_sub(it.last_at_us) <= LISTED_US);
+        self.events.sort_by_key(|it| Reverse(it.last_at_us));
+        let mut newer = BTreeMap::new();
+        let rank = |it: Refused| {
+            let newer = newer.entry((it.rule.clone(), it.reason.clone())).or_insert(0);
+            *newer += 1;
+            (*newer, it)
+        };
+        let mut ranked: Vec<_> = self.events.drain(..).map(rank).collect();
+        ranked.sort_by_key(|(rank, _)| *rank);
+        self.events.extend(ranked.into_iter().take(EVENTS_MAX).map(|(_, it)| it));
+        self.events.sort_by_key(|it| Reverse(it.last_at_us));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refuse(list: &mut Refusals, id: u64, reason: &str, at_us: u64) {
+        let (event_id, rule, rejected) = (id.to_string(), "hooks".to_owned(), reason.to_owned());
+        list.add(
+            &Observation { event_id, rule, rejected, ..Observation::default() },
+            StoreTime(at_us),
+        );
+        list.tidy(StoreTime(at_us));
+    }
+
+    #[test]
+    fn a_flood_is_counted_and_hides_no_other_reason() {
+        let mut list = Refusals::default();
+        (1..=2).for_each(|at_us| refuse(&mut list, 7, "payload_too_large", at_us));
+        (3..1003).for_each(|it| refuse(&mut list, it, "key_invalid", it));
+        assert_eq!(list.counts["hooks"].values().collect::<Vec<_>>(), [&1000, &2]);
+        let seen = |it: &Refused| (it.id.clone(), it.deliveries);
+        assert_eq!(list.events.len(), EVENTS_MAX);
+        assert_eq!(list.events.first().map(seen), Some(("1002".to_owned(), 1)));
+        assert_eq!(list.events.last().map(seen), Some(("7".to_owned(), 2)));
+    }
+
+    #[test]
+    fn events_leave_the_list_after_a_week_and_stay_counted() {
+        let mut list = Refusals::default();
+        refuse(&mut list, 1, "key_missing", 1);
+        refuse(&mut list, 2, "key_missing", LISTED_US + 2);
+        assert_eq!((list.events.len(), list.counts["hooks"]["key_missing"]), (1, 2));
+    }
+}

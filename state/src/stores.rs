@@ -1,0 +1,489 @@
+//! The contract that every store keeps: named, versioned values, and one clock.
+//!
+//! A store decides nothing. [`Driver`](crate::Driver) reads, lets the core decide, and swaps. A store
+//! promises:
+//!
+//! 1. A write's checks, its value, its place in the list and its counts happen in one step, or not at
+//!    all.
+//! 2. Answers to a swap are current, never from a replica or an older snapshot.
+//! 3. A write cannot appear after its `void_after`, by the store's own clock. A swap waits for writes
+//!    in progress on the same name, except with [`Change::Read`].
+//! 4. Nothing is sent twice. A request that was sent before a failover never runs after it.
+//! 5. Only entries with an end are dropped, at the earliest [`KEPT_LONGER_US`] after it.
+//! 6. The clock runs at normal speed.
+
+pub mod clock;
+#[cfg(feature = "faulty")]
+pub mod faulty;
+pub mod memory;
+pub(crate) mod migration;
+pub mod network;
+#[cfg(feature = "remote")]
+pub mod postgres;
+#[cfg(feature = "remote")]
+pub mod redis;
+pub mod sqlite;
+pub mod tls;
+pub mod url;
+
+use std::fmt::Debug;
+
+use async_trait::async_trait;
+use latchkey_core::network::LARGE_BYTES;
+use latchkey_core::record::counter::Counts;
+use latchkey_core::time::StoreTime;
+
+use network::TimeLimit;
+
+/// How long an entry stays after its end, in µs. Servers' clocks differ by less.
+pub const KEPT_LONGER_US: u64 = 60_000_000;
+
+/// Where entries are kept.
+#[async_trait]
+pub trait Store: Debug + Send + Sync + 'static {
+    /// Carries out each of `writes` in one step, independently of the others, and answers in their
+    /// order. No name comes twice.
+    async fn swap(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>>;
+
+    /// Up to `limit` of the listed entries after `after`, by name. A page is short only if it is the
+    /// last one. Entries that change meanwhile may be missing, or have either value.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn list(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Value)>, StoreError>;
+
+    /// The entries with these `names` that exist, listed or not, in any order. `names` are sorted. Like
+    /// [`Self::list`], it does not wait for writes, so claims must not rest on it.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let mut found = Vec::new();
+        for (name, answer) in names.into_iter().zip(self.swap(collection, checks).await) {
+            if let Swapped::Changed(Some(value)) = answer?.result {
+                found.push((name, value));
+            }
+        }
+        Ok(found)
+    }
+
+    /// The sum of all counts that writes have added.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn counts(&self) -> Result<Counts, StoreError>;
+
+    /// Drops up to `limit` entries whose end has passed, and returns how many. Stores that drop them
+    /// on their own keep this one.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+        let _ = limit;
+        Ok(0)
+    }
+
+    /// How much disk or memory it takes, and how much is left.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    async fn space(&self) -> Result<Space, StoreError> {
+        Ok(Space::default())
+    }
+
+    /// How long a request may take, if the store is on a network.
+    fn time_limit(&self) -> Option<&TimeLimit> {
+        None
+    }
+
+    /// How many parts can lose data independently: 1, or one for each shard.
+    fn parts(&self) -> usize {
+        1
+    }
+}
+
+/// A store as a whole, for administrators. Claims need none of this.
+#[async_trait]
+pub trait Inventory: Store {
+    /// About `limit` entries of any collection, and where the next page begins. An entry that exists
+    /// all the time is on at least one page.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, or an entry is unreadable.
+    async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError>;
+
+    /// Looks for damage, and if `thorough` also compares indexes. Database servers check their own files.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if there is some.
+    async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
+        let _ = thorough;
+        Ok(())
+    }
+}
+
+/// The disk or memory of a store, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Space {
+    /// What the store takes.
+    pub used: u64,
+    /// That of its fullest machine, if there is a limit and the store knows it.
+    pub limit: Option<SpaceLimit>,
+}
+
+/// How far a store can grow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SpaceLimit {
+    /// What is left.
+    pub free: u64,
+    /// The whole disk, or the limit of the memory.
+    pub capacity: u64,
+}
+
+/// Entries, and where the next page begins unless this is the last.
+pub type Page = (Vec<Entry>, Option<Cursor>);
+
+/// A place in a scan, which only its store understands. The default is the beginning.
+#[derive(Clone, Debug, Default)]
+pub struct Cursor {
+    pub(crate) part: usize,
+    pub(crate) number: u64,
+    pub(crate) name: Vec<u8>,
+}
+
+/// An entry, with all that a copy needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its kind.
+    pub collection: Collection,
+    /// Its name.
+    pub name: Name,
+    /// What it holds.
+    pub value: Value,
+    /// How long.
+    pub kept: Kept,
+}
+
+/// What kind of entry it is. Each kind has names of its own, and is listed on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Collection {
+    /// One for each key.
+    Records,
+    /// Retry budgets.
+    Accounts,
+    /// One for each server and span of time.
+    Statistics,
+    /// What operators did.
+    Audit,
+    /// Operators' tokens.
+    Tokens,
+    /// Browsers that are signed in.
+    Sessions,
+    /// The namespaces of gateways.
+    Namespaces,
+    /// The first runs of requests that are only observed.
+    Observed,
+    /// Which store this is, and when it was last written: one for each part.
+    Stamps,
+    /// The identities of completed keys with a scope. Only older versions write them.
+    Aliases,
+    /// The events that gateways have refused: one list for each namespace.
+    Refusals,
+    /// Files that settle stuck keys, and their results.
+    Settlements,
+    /// What leads from the names of completed keys to their identities.
+    Index,
+    /// Which requests were rejected: by key, and by client.
+    Rejections,
+    /// The limits of retry budgets, and how operators have raised them.
+    Budgets,
+    /// Links to a client's report.
+    Links,
+    /// The ids of revoked tokens.
+    Revoked,
+    /// The digests that chain the audit log.
+    Chain,
+    /// Changes of keys that wait for a second operator.
+    Proposals,
+    /// The keys that have had each label.
+    Labels,
+    /// The order in which the keys of strangers are dropped.
+    Strangers,
+    /// Pointers to unlisted keys that wait for a retry, and did nothing.
+    Waiting,
+    /// Pointers to unlisted keys that wait for a retry, and may have had an effect.
+    Unconfirmed,
+    /// Keys that have expired undecided, on their way into the audit log.
+    Expired,
+}
+
+/// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Name(pub [u8; 32]);
+
+/// Says whether an entry is still the same. Random, so that no version comes twice for a name, also
+/// not after the entry was deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Version(pub u64);
+
+/// What an entry holds.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Value {
+    /// Its version.
+    pub version: Version,
+    /// Its content. Stores do not look into it.
+    pub bytes: Vec<u8>,
+}
+
+/// A conditional write.
+#[derive(Clone, Debug)]
+pub struct Write {
+    /// Which entry.
+    pub name: Name,
+    /// The version that it must have; `None` if there must be no such entry.
+    pub expected: Option<Version>,
+    /// The change to make.
+    pub change: Change,
+    /// After this time, by the store's clock, nothing happens.
+    pub void_after: StoreTime,
+    /// What is counted if it is done.
+    pub counts: Counts,
+}
+
+/// A change to an entry.
+#[derive(Clone, Debug)]
+pub enum Change {
+    /// Nothing. The write only compares.
+    Nothing,
+    /// Like [`Self::Nothing`], but the store need not wait for writes in progress. The answer has every
+    /// write that was acknowledged. It does not prove that a write without an answer has failed.
+    Read,
+    /// It gets this value.
+    Put(Value, Kept),
+    /// It is deleted.
+    Delete,
+}
+
+/// How long an entry is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kept {
+    /// Until it is deleted. It is listed.
+    Listed,
+    /// Until this time. It is not listed.
+    Until(StoreTime),
+}
+
+/// The result of a write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SwapResult {
+    /// The store's clock at that moment.
+    pub now: StoreTime,
+    /// What happened.
+    pub result: Swapped,
+}
+
+/// What happened to a write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Swapped {
+    /// The entry was as expected, and the change is made.
+    Done,
+    /// The entry is another one, or `None` if it is missing. Nothing was changed.
+    Changed(Option<Value>),
+    /// The write came too late. Nothing was changed.
+    Void,
+}
+
+/// Why a store did not answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The store is not reachable, or did not answer in time. Whether it made the change is unknown.
+    #[error("the store is unavailable: {0}")]
+    Unavailable(String),
+    /// An entry is damaged, or a newer version of Latchkey wrote it. Nothing was changed, and it will
+    /// not help to ask again.
+    #[error("the entry is unreadable: {0}")]
+    Unreadable(String),
+    /// The store cannot be used with its present settings. Only opening a store returns this.
+    #[error("the store cannot be used: {0}")]
+    Unfit(String),
+    /// Any answer of the store may be wrong, so it gives none until it is opened again.
+    #[error("the store is damaged: {0}")]
+    Damaged(String),
+}
+
+// === impl StoreError ===
+
+impl StoreError {
+    /// The error of a store that was fit when it was opened, and may be so again.
+    pub(crate) fn while_open(self) -> Self {
+        if let Self::Unfit(why) = self { Self::Unavailable(why) } else { self }
+    }
+}
+
+// === impl Collection ===
+
+impl Collection {
+    /// All of them, in the order of their numbers.
+    pub const ALL: [Self; 24] = [
+        Self::Records,
+        Self::Accounts,
+        Self::Statistics,
+        Self::Audit,
+        Self::Tokens,
+        Self::Sessions,
+        Self::Namespaces,
+        Self::Observed,
+        Self::Stamps,
+        Self::Aliases,
+        Self::Refusals,
+        Self::Settlements,
+        Self::Index,
+        Self::Rejections,
+        Self::Budgets,
+        Self::Links,
+        Self::Revoked,
+        Self::Chain,
+        Self::Proposals,
+        Self::Labels,
+        Self::Strangers,
+        Self::Waiting,
+        Self::Unconfirmed,
+        Self::Expired,
+    ];
+
+    /// The name in stores.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Records => "records",
+            Self::Accounts => "accounts",
+            Self::Statistics => "statistics",
+            Self::Audit => "audit",
+            Self::Tokens => "tokens",
+            Self::Sessions => "sessions",
+            Self::Namespaces => "namespaces",
+            Self::Observed => "observed",
+            Self::Stamps => "stamps",
+            Self::Aliases => "aliases",
+            Self::Refusals => "refusals",
+            Self::Settlements => "settlements",
+            Self::Index => "index",
+            Self::Rejections => "rejections",
+            Self::Budgets => "budgets",
+            Self::Links => "links",
+            Self::Revoked => "revoked",
+            Self::Chain => "chain",
+            Self::Proposals => "proposals",
+            Self::Labels => "labels",
+            Self::Strangers => "strangers",
+            Self::Waiting => "waiting",
+            Self::Unconfirmed => "unconfirmed",
+            Self::Expired => "expired",
+        }
+    }
+
+    /// The one that `is_it` chooses.
+    pub(crate) fn find(is_it: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
+        let newer = || StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned());
+        Self::ALL.into_iter().find(is_it).ok_or_else(newer)
+    }
+}
+
+// === impl Name ===
+
+impl Name {
+    /// How many shards there are. A store may keep each of them on a machine of its own, with a clock
+    /// of its own.
+    pub const SHARDS: usize = 16;
+
+    /// The first name in `shard`.
+    #[must_use]
+    pub const fn first_in(shard: usize) -> Self {
+        let mut name = [0; 32];
+        name[0] = (shard as u8) << 4;
+        Self(name)
+    }
+
+    /// The shard that the entry is in, from 0. Names are in the order of their shards.
+    #[must_use]
+    pub const fn shard(&self) -> usize {
+        (self.0[0] >> 4) as usize
+    }
+}
+
+impl Debug for Name {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&latchkey_core::hex::encode(&self.0))
+    }
+}
+
+// === impl Version ===
+
+impl Version {
+    /// A new one.
+    #[must_use]
+    pub fn random() -> Self {
+        Self(fastrand::u64(1..))
+    }
+}
+
+// === impl Value ===
+
+impl Value {
+    /// A new value, with a new version.
+    #[must_use]
+    pub fn new(bytes: Vec<u8>) -> Self {
+        Self { version: Version::random(), bytes }
+    }
+}
+
+/// Values hold other people's payments: they stay out of logs.
+impl Debug for Value {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Value({:x}, {} bytes)", self.version.0, self.bytes.len())
+    }
+}
+
+// === impl Write ===
+
+impl Write {
+    /// Whether others should not wait behind it on a connection.
+    pub(crate) fn is_large(&self) -> bool {
+        matches!(&self.change, Change::Put(value, _) if value.bytes.len() > LARGE_BYTES)
+    }
+
+    /// Whether it has no effect, and no deadline.
+    pub(crate) fn only_reads(&self) -> bool {
+        matches!(self.change, Change::Read)
+            && self.counts == Counts::default()
+            && self.void_after == StoreTime(u64::MAX)
+    }
+
+    /// Reads an entry, unless it has the `known` version. No store writes anything for this.
+    #[must_use]
+    pub fn read(name: Name, known: Option<Version>) -> Self {
+        Self { change: Change::Read, ..Self::check(name, known) }
+    }
+
+    /// Waits for writes in progress, compares, and changes nothing. If the entry is missing, that costs
+    /// Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
+    #[must_use]
+    pub fn check(name: Name, expected: Option<Version>) -> Self {
+        let (void_after, counts) = (StoreTime(u64::MAX), Counts::default());
+        Self { name, expected, change: Change::Nothing, void_after, counts }
+    }
+}

@@ -1,0 +1,204 @@
+//! A store that fails at some of its swaps: for tests.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::memory::MemoryStore;
+use crate::{
+    Change, Collection, Driver, Name, Space, Store, StoreClock, StoreError, SwapResult, Value,
+    Write,
+};
+use async_trait::async_trait;
+use latchkey_core::record::counter::Counts;
+
+/// How swaps fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// Nothing is done, and the store says that it is unavailable.
+    Refuses,
+    /// The swap is done, and its answer lost.
+    LosesAnswer,
+    /// The swap is done, and there is never an answer.
+    Hangs,
+    /// The swap is done after a second.
+    IsSlow,
+    /// All is done, and the answer for this entry lost.
+    LosesAnswerFor(Name),
+    /// All is done, but the first answer is lost, and the second entry is unreadable.
+    FailsFirstTwo,
+    /// The swap succeeds, but other tasks may run before and after it.
+    Yields,
+}
+
+/// The store in memory. Swaps fail from the number `first` to the number `last`.
+#[derive(Debug)]
+pub struct Faulty {
+    /// What it stores in.
+    pub store: Arc<MemoryStore>,
+    /// How swaps fail.
+    fault: Mutex<Fault>,
+    /// The first swap that fails.
+    pub first: AtomicUsize,
+    /// The last swap that fails.
+    pub last: AtomicUsize,
+    /// How many swaps it has seen.
+    pub swaps: AtomicUsize,
+    /// How many values these swaps tried to write.
+    pub puts: AtomicUsize,
+    /// How many entries lists and look-ups have read.
+    pub entries_read: AtomicUsize,
+    /// Whether lists fail while everything else works.
+    pub fails_lists: AtomicBool,
+}
+
+impl Faulty {
+    /// A store that does not fail yet, and a driver that is connected to it.
+    pub async fn start(
+        store: Arc<MemoryStore>,
+        clock: StoreClock,
+        fault: Fault,
+    ) -> (Arc<Self>, Arc<Driver>) {
+        let (first, last, swaps, puts, entries_read, fails_lists) = Default::default();
+        let faulty = Arc::new(Self {
+            store,
+            fault: fault.into(),
+            first,
+            last,
+            swaps,
+            puts,
+            entries_read,
+            fails_lists,
+        });
+        let driver = Arc::new(Driver::new(faulty.clone(), clock));
+        driver.ping().await.unwrap();
+        faulty.swaps.store(0, Ordering::SeqCst);
+        (faulty, driver)
+    }
+
+    /// Like [`Self::start`], with an empty store.
+    pub async fn empty(clock: &StoreClock) -> (Arc<Self>, Arc<Driver>) {
+        Self::start(Arc::new(MemoryStore::new(clock.clone())), clock.clone(), Fault::Refuses).await
+    }
+
+    /// Lets these swaps fail. The first one has the number 1.
+    pub fn fail(&self, first: usize, last: usize) {
+        self.first.store(first, Ordering::SeqCst);
+        self.last.store(last, Ordering::SeqCst);
+    }
+
+    /// Gives all swaps this fault, until [`Self::recover`].
+    pub fn fail_all(&self, fault: Fault) {
+        *self.fault.lock().unwrap() = fault;
+        self.fail(1, usize::MAX);
+    }
+
+    /// Lets all swaps succeed again.
+    pub fn recover(&self) {
+        self.fail(0, 0);
+    }
+
+    fn fault(&self) -> Fault {
+        *self.fault.lock().unwrap()
+    }
+
+    fn fails(&self) -> bool {
+        let nth = 1 + self.swaps.fetch_add(1, Ordering::SeqCst);
+        self.first.load(Ordering::SeqCst) <= nth && nth <= self.last.load(Ordering::SeqCst)
+    }
+
+    fn is_down(&self) -> Result<(), StoreError> {
+        let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::Refuses;
+        if down { Err(reset()) } else { Ok(()) }
+    }
+}
+
+async fn pause() {
+    for _ in 0..fastrand::u8(0..3) {
+        tokio::task::yield_now().await;
+    }
+}
+
+fn reset() -> StoreError {
+    StoreError::Unavailable("connection reset".to_owned())
+}
+
+#[async_trait]
+impl Store for Faulty {
+    async fn swap(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        let puts = writes.iter().filter(|write| matches!(write.change, Change::Put(..)));
+        self.puts.fetch_add(puts.count(), Ordering::SeqCst);
+        if !self.fails() {
+            return self.store.swap(collection, writes).await;
+        }
+        let fault = self.fault();
+        let names: Vec<_> = writes.iter().map(|write| write.name).collect();
+        let lost = || names.iter().map(|_| Err(reset())).collect();
+        match fault {
+            Fault::Refuses => return lost(),
+            Fault::IsSlow => tokio::time::sleep(Duration::from_secs(1)).await,
+            Fault::Yields => pause().await,
+            Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {
+            }
+        }
+        let mut answers = self.store.swap(collection, writes).await;
+        match fault {
+            Fault::LosesAnswer => return lost(),
+            Fault::Hangs => std::future::pending().await,
+            Fault::LosesAnswerFor(name) => {
+                let lost = names.iter().position(|it| *it == name);
+                lost.into_iter().for_each(|at| answers[at] = Err(reset()));
+            }
+            Fault::FailsFirstTwo => {
+                answers[0] = Err(reset());
+                answers[1] = Err(StoreError::Unreadable("no lease".to_owned()));
+            }
+            Fault::Yields => pause().await,
+            Fault::Refuses | Fault::IsSlow => {}
+        }
+        answers
+    }
+
+    async fn list(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        self.is_down()?;
+        if self.fails_lists.load(Ordering::SeqCst) {
+            return Err(reset());
+        }
+        let listed = self.store.list(collection, after, limit).await?;
+        self.entries_read.fetch_add(listed.len(), Ordering::SeqCst);
+        Ok(listed)
+    }
+
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        self.is_down()?;
+        self.entries_read.fetch_add(names.len(), Ordering::SeqCst);
+        self.store.look_up(collection, names).await
+    }
+
+    async fn counts(&self) -> Result<Counts, StoreError> {
+        self.is_down()?;
+        self.store.counts().await
+    }
+
+    async fn space(&self) -> Result<Space, StoreError> {
+        self.is_down().map(|()| Space::default())
+    }
+
+    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+        self.is_down()?;
+        self.store.drop_expired(limit).await
+    }
+}

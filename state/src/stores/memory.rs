@@ -1,0 +1,112 @@
+//! A store in memory. Tests compare the others with it.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use latchkey_core::record::counter::Counts;
+use latchkey_core::time::StoreTime;
+
+use super::KEPT_LONGER_US;
+use crate::{
+    Change, Collection, Kept, Name, Store, StoreClock, StoreError, SwapResult, Swapped, Value,
+    Write,
+};
+
+/// A store in memory.
+#[derive(Debug)]
+pub struct MemoryStore {
+    clock: StoreClock,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    entries: BTreeMap<(Collection, Name), (Value, Kept)>,
+    counts: Counts,
+}
+
+impl MemoryStore {
+    /// An empty store.
+    #[must_use]
+    pub fn new(clock: StoreClock) -> Self {
+        Self { clock, inner: Mutex::default() }
+    }
+
+    /// How many entries `collection` has, also expired ones.
+    #[must_use]
+    pub fn entry_count(&self, collection: Collection) -> usize {
+        self.inner().entries.keys().filter(|(of, _)| *of == collection).count()
+    }
+
+    fn inner(&self) -> MutexGuard<'_, Inner> {
+        // Nothing panics between two changes of one write, so a poisoned lock does no harm.
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Inner {
+    fn swap(&mut self, collection: Collection, write: Write, now: StoreTime) -> Swapped {
+        let Write { name, expected, change, void_after, counts } = write;
+        if now > void_after {
+            return Swapped::Void;
+        }
+        let name = (collection, name);
+        let present = self.entries.get(&name).map(|(value, _)| value);
+        if present.map(|value| value.version) != expected {
+            return Swapped::Changed(present.cloned());
+        }
+        match change {
+            Change::Nothing | Change::Read => {}
+            Change::Put(value, kept) => drop(self.entries.insert(name, (value, kept))),
+            Change::Delete => drop(self.entries.remove(&name)),
+        }
+        self.counts.add_all(&counts);
+        Swapped::Done
+    }
+}
+
+#[async_trait]
+impl Store for MemoryStore {
+    async fn swap(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        let mut inner = self.inner();
+        let now = self.clock.now();
+        let swap = |write| Ok(SwapResult { now, result: inner.swap(collection, write, now) });
+        writes.into_iter().map(swap).collect()
+    }
+
+    async fn list(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        use std::ops::Bound::{Excluded, Included};
+        let from = after
+            .map_or(Included((collection, Name([0; 32]))), |after| Excluded((collection, after)));
+        let to = Included((collection, Name([u8::MAX; 32])));
+        let inner = self.inner();
+        let listed = inner.entries.range((from, to)).filter(|(_, (_, kept))| *kept == Kept::Listed);
+        Ok(listed.take(limit).map(|((_, name), (value, _))| (*name, value.clone())).collect())
+    }
+
+    async fn counts(&self) -> Result<Counts, StoreError> {
+        Ok(self.inner().counts)
+    }
+
+    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+        let now = self.clock.now();
+        let mut inner = self.inner();
+        let over = |kept: Kept| matches!(kept, Kept::Until(end) if now > end.plus(KEPT_LONGER_US));
+        let expired = inner.entries.iter().filter(|(_, (_, kept))| over(*kept));
+        let expired: Vec<_> = expired.take(limit).map(|(name, _)| *name).collect();
+        for name in &expired {
+            inner.entries.remove(name);
+        }
+        Ok(expired.len())
+    }
+}

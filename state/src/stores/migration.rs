@@ -1,0 +1,116 @@
+//! From what the first release (`ee00a7c`) stored to entries. SQLite and Redis each read their own layout.
+//! The same data always give the same entries, so a migration can be repeated.
+
+use std::time::{Duration, Instant};
+
+use latchkey_core::data_loss::Stamp;
+use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
+use latchkey_core::wire::{FirstRecord, encode_record};
+
+use crate::driver::{kept, log_name, stamp_entry, text_value};
+use crate::statistics::{Row, minute};
+use crate::{Collection, Entry, Kept, Name, StoreError, Value};
+
+/// How often a long migration says how far it is.
+const PROGRESS: Duration = Duration::from_secs(5);
+
+/// The error of a store that has to be migrated first.
+pub(crate) fn needed() -> StoreError {
+    let why = "it has the first format of Latchkey. Stop the old servers, and start `latchkey serve` with the \
+               gateways' secret in LATCHKEY_SECRET. That migrates it";
+    StoreError::Unfit(why.to_owned())
+}
+
+pub(crate) fn failed(why: impl std::fmt::Display) -> StoreError {
+    StoreError::Unfit(format!(
+        "it has the first format of Latchkey, and cannot be migrated: {why}. Do not start with an empty store, \
+         because all retries would run again"
+    ))
+}
+
+pub(crate) struct Migration<'a> {
+    secrets: &'a [String],
+    now: StoreTime,
+    /// The new numbers of the audit log's entries, which were numbered from 1.
+    numbers: Vec<u64>,
+    pub(crate) keys: u64,
+    reported: Instant,
+}
+
+impl<'a> Migration<'a> {
+    pub(crate) fn new(secrets: &'a [String], now: StoreTime) -> Self {
+        Self { secrets, now, numbers: Vec::new(), keys: 0, reported: Instant::now() }
+    }
+
+    /// The record of `identity`, unless it has expired.
+    pub(crate) fn record(
+        &mut self,
+        identity: &str,
+        read: Option<FirstRecord>,
+    ) -> Result<Option<Entry>, StoreError> {
+        let Some(record) = read.filter(|it| it.identity().to_hex() == identity) else {
+            return Err(failed(format_args!(
+                "the key {identity} is damaged. Restore a backup, or delete this key"
+            )));
+        };
+        if record.expires_at() < self.now {
+            return Ok(None);
+        }
+        let name = Name(record.identity().0);
+        let record = record.seal(self.secrets).map_err(|id| {
+            failed(format_args!(
+                "responses are encrypted now, and this server lacks the gateways' secret {id:?}. Add its value to \
+                 LATCHKEY_SECRET or secret_file"
+            ))
+        })?;
+        self.keys += 1;
+        if self.reported.elapsed() > PROGRESS {
+            self.reported = Instant::now();
+            tracing::info!(keys = self.keys, "still migrating the store");
+        }
+        Ok(Some(Entry {
+            collection: Collection::Records,
+            name,
+            kept: kept(&record),
+            value: Value::new(encode_record(record)),
+        }))
+    }
+
+    /// Without it, a store that has only completed keys would look new.
+    pub(crate) fn stamp(&self) -> Entry {
+        stamp_entry(0, &Stamp::new(fastrand::u64(..), self.now))
+    }
+
+    /// The next entry of the audit log. Its time becomes its number.
+    pub(crate) fn audit(&mut self, text: &str) -> Result<Entry, StoreError> {
+        let damaged =
+            || failed(format_args!("entry {} of the audit log is damaged", self.numbers.len() + 1));
+        let mut entry: serde_json::Value = serde_json::from_str(text).map_err(|_| damaged())?;
+        let number = entry["at_us"]
+            .as_u64()
+            .ok_or_else(damaged)?
+            .max(self.numbers.last().map_or(0, |last| last + 1));
+        if let Some(intent) = entry["intent"].as_u64() {
+            entry["intent"] = self.numbers.get((intent as usize).wrapping_sub(1)).copied().into();
+        }
+        self.numbers.push(number);
+        Ok(listed(Collection::Audit, (log_name(number), entry.to_string())))
+    }
+}
+
+/// It stays unsigned. Otherwise anyone who can write to the store could get a token that reads responses.
+pub(crate) fn token(id: &str, text: String) -> Result<Entry, StoreError> {
+    let name = hex::decode(&format!("{id:0<64}")).and_then(|it| it.try_into().ok());
+    let name = name.ok_or_else(|| failed(format_args!("the token {id} is damaged")))?;
+    Ok(listed(Collection::Tokens, (Name(name), text)))
+}
+
+/// The statistics of one minute.
+pub(crate) fn statistics(rows: Vec<Row>) -> Option<Entry> {
+    Some(listed(Collection::Statistics, minute(rows.first()?.start_s, rows)))
+}
+
+fn listed(collection: Collection, (name, text): (Name, String)) -> Entry {
+    Entry { collection, name, value: text_value(&text), kept: Kept::Listed }
+}

@@ -1,0 +1,117 @@
+//! The link to a store on another machine: its time limit, and when its connections are renewed.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use latchkey_core::network::{TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms};
+use tokio::net::lookup_host;
+use tokio::time::{sleep, timeout};
+
+/// How often the store's name is resolved.
+const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a connection is renewed anyway. Behind a proxy, a store moves without a new address.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What to do about a store that is late.
+pub(crate) const IF_FAR: &str =
+    "If it is far away, increase `state.timeout_ms`, or `timeout_ms` in its URL";
+
+/// How long a request to the store may take.
+#[derive(Debug)]
+pub struct TimeLimit {
+    in_url_ms: Option<u64>,
+    gateways_ms: AtomicU32,
+}
+
+impl TimeLimit {
+    pub(crate) const fn new(in_url_ms: Option<u64>) -> Self {
+        Self { in_url_ms, gateways_ms: AtomicU32::new(TIMEOUT_MS) }
+    }
+
+    /// Gateways wait for this long. That counts unless the store's URL has a limit.
+    pub fn follow(&self, gateways_ms: u32) {
+        self.gateways_ms.store(gateways_ms.clamp(TIMEOUT_MS, TIMEOUT_MAX_MS), Ordering::Relaxed);
+    }
+
+    /// The present limit.
+    #[must_use]
+    pub fn get(&self) -> Duration {
+        let followed = store_timeout_ms(self.gateways_ms.load(Ordering::Relaxed).into());
+        Duration::from_millis(self.in_url_ms.unwrap_or(followed))
+    }
+}
+
+/// Where a store listens.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Address {
+    Tcp(String, u16),
+    Unix(PathBuf),
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Tcp(host, port) => write!(f, "{host}:{port}"),
+            Self::Unix(path) => write!(f, "{}", path.display()),
+        }
+    }
+}
+
+/// Calls `renew` from time to time, and at once if `hosts` lead elsewhere, until it returns `None`. Its
+/// argument says that the name has none of its old addresses: then old connections end in any case.
+pub(crate) fn keep_renewing<F>(
+    hosts: Vec<Address>,
+    renew: impl Fn(bool) -> Option<F> + Send + 'static,
+) where
+    F: Future<Output = Result<(), crate::StoreError>> + Send,
+{
+    tokio::spawn(async move {
+        let (mut known, mut last, mut failures) = (resolve(&hosts).await, Instant::now(), 0_u64);
+        loop {
+            sleep(LOOKUP_INTERVAL).await;
+            let found =
+                timeout(RENEWAL_INTERVAL, resolve(&hosts)).await.ok().filter(|it| !it.is_empty());
+            let found = found.unwrap_or_else(|| known.clone());
+            let Some(renewal) = renew(!known.is_empty() && found.is_disjoint(&known)) else {
+                return;
+            };
+            if found == known && last.elapsed() < RENEWAL_INTERVAL {
+                continue;
+            }
+            match renewal.await {
+                Ok(()) => (known, failures) = (found, 0),
+                Err(error) => {
+                    failures += 1;
+                    if failures == 3 {
+                        tracing::warn!(%error, "cannot renew connections to the store. If it has moved, stop the old one");
+                    }
+                }
+            }
+            last = Instant::now();
+        }
+    });
+}
+
+async fn resolve(hosts: &[Address]) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for host in hosts {
+        match host {
+            Address::Tcp(host, port) => {
+                found.extend(
+                    lookup_host((&**host, *port))
+                        .await
+                        .into_iter()
+                        .flatten()
+                        .map(|it| it.to_string()),
+                );
+            }
+            Address::Unix(path) => {
+                found.extend(path.canonicalize().map(|it| it.display().to_string()))
+            }
+        }
+    }
+    found
+}

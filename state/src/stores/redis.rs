@@ -1,0 +1,227 @@
+//! A store in Redis (6.2 or later) or Valkey.
+//!
+//! A batch is one call of a script, `swap.lua`; in a cluster, one for each shard. Nothing is sent twice:
+//! if an answer is missing, the write may have happened, and its `void_after` ends the doubt.
+//!
+//! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
+
+mod connection;
+mod direct;
+mod first_format;
+mod inventory;
+mod keys;
+mod links;
+mod locate;
+mod masters;
+mod policy;
+mod script;
+mod sentinels;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use async_trait::async_trait;
+use futures_util::future::{join_all, try_join_all};
+use latchkey_core::record::counter::{Counter, Counts};
+use redis::{Cmd, Value as Reply};
+
+use self::masters::Masters;
+use self::script::Call;
+use self::settings::Settings;
+use super::network::TimeLimit;
+use crate::{
+    Collection, Name, Space, SpaceLimit, Store, StoreError, StoreUrl, SwapResult, Value, Write,
+};
+
+/// A store in Redis or Valkey.
+pub struct RedisStore {
+    masters: Masters,
+    /// For large writes, so that others do not wait behind them.
+    bulk: Masters,
+}
+
+impl RedisStore {
+    /// Connects to one server, or to the masters that Sentinels or a cluster name.
+    ///
+    /// # Errors
+    /// [`StoreError::Unfit`] if you have to change the URL or the settings of Redis,
+    /// [`StoreError::Unavailable`] if it may help to try again.
+    pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
+        let masters = Masters::new(Settings::read(url)?);
+        masters.connect().await?;
+        let bulk = masters.another(true);
+        masters.supervise();
+        masters.watch_policy();
+        bulk.supervise();
+        Masters::keep_renewing([&masters, &bulk]);
+        Ok(Self { masters, bulk })
+    }
+
+    /// Carries out the writes of one group. Each comes with its place in the batch.
+    async fn swap_in(
+        &self,
+        group: usize,
+        collection: Collection,
+        writes: Vec<(usize, Write)>,
+    ) -> Vec<(usize, Result<SwapResult, StoreError>)> {
+        let call = Call::new(collection, writes.iter().map(|(_, write)| write));
+        let masters =
+            if writes.iter().any(|(_, it)| it.is_large()) { &self.bulk } else { &self.masters };
+        let places = writes.into_iter().map(|(place, _)| place);
+        let reply = masters.ask(group, |redis| async move { call.run(&redis).await }).await;
+        match reply.and_then(script::answers) {
+            Ok(answers) => places.zip(answers).collect(),
+            Err(error) => places.map(|place| (place, Err(error.clone()))).collect(),
+        }
+    }
+
+    /// Sends a command that reads an array from one shard.
+    async fn read(&self, shard: usize, command: Cmd) -> Result<Vec<Reply>, StoreError> {
+        let group = self.masters.group(shard);
+        let answer =
+            self.masters.ask(group, |redis| async move { redis.send(&command).await }).await?;
+        answer.into_sequence().map_err(|_| script::unexpected())
+    }
+
+    /// The keys of up to `limit` listed entries after `after`.
+    async fn listed(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<Vec<u8>>, StoreError> {
+        let from = after.map(|name| [b"(", &keys::entry(collection, &name)[..]].concat());
+        let range = |shard| {
+            let mut command = redis::cmd("ZRANGEBYLEX");
+            command.arg(keys::list(collection, shard)).arg(from.as_deref().unwrap_or(b"-"));
+            self.read(shard, command.arg("+").arg("LIMIT").arg(0).arg(limit).take())
+        };
+        let first = after.map_or(0, |name| name.shard());
+        let mut found = range(first).await?;
+        if found.len() < limit {
+            // Keys are in the order of their shards.
+            let others = try_join_all((first + 1..Name::SHARDS).map(range)).await?;
+            found.extend(others.into_iter().flatten());
+            found.truncate(limit);
+        }
+        Ok(found.into_iter().filter_map(|key| redis::from_redis_value(key).ok()).collect())
+    }
+
+    /// The entries at `keys`, which are in order.
+    async fn entries(&self, keys: &[Vec<u8>]) -> Result<Vec<(Name, Value)>, StoreError> {
+        let shard = |key: &Vec<u8>| keys::name(key).map_or(0, |name| name.shard());
+        let groups = keys.chunk_by(|one, next| {
+            self.masters.group(shard(one)) == self.masters.group(shard(next))
+        });
+        let values =
+            groups.map(|keys| self.read(shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
+        let values = try_join_all(values).await?.into_iter().flatten();
+        // Some may be gone by now. Damaged ones are reported when they are used.
+        let entry =
+            |(key, value): (&Vec<u8>, _)| Some((keys::name(key)?, script::value(value).ok()??));
+        Ok(keys.iter().zip(values).filter_map(entry).collect())
+    }
+}
+
+impl fmt::Debug for RedisStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RedisStore")
+    }
+}
+
+#[async_trait]
+impl Store for RedisStore {
+    async fn swap(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        let mut groups = BTreeMap::<_, Vec<_>>::new();
+        for (place, write) in writes.into_iter().enumerate() {
+            groups.entry(self.masters.group(write.name.shard())).or_default().push((place, write));
+        }
+        let swaps =
+            groups.into_iter().map(|(group, writes)| self.swap_in(group, collection, writes));
+        let mut answers: Vec<_> = join_all(swaps).await.into_iter().flatten().collect();
+        answers.sort_unstable_by_key(|(place, _)| *place);
+        answers.into_iter().map(|(_, answer)| answer).collect()
+    }
+
+    async fn list(
+        &self,
+        collection: Collection,
+        mut after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let mut page = Vec::new();
+        loop {
+            let wanted = limit - page.len();
+            let keys = self.listed(collection, after, wanted).await?;
+            page.extend(self.entries(&keys).await?);
+            // A page is only short if it is the last one.
+            if keys.len() < wanted || page.len() == limit {
+                return Ok(page);
+            }
+            after = keys.last().and_then(|key| keys::name(key));
+        }
+    }
+
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let keys: Vec<_> = names.iter().map(|name| keys::entry(collection, name)).collect();
+        self.entries(&keys).await
+    }
+
+    async fn counts(&self) -> Result<Counts, StoreError> {
+        let read = |shard| {
+            let mut command = redis::cmd("HMGET");
+            command.arg(keys::counts(shard)).arg(&Counter::ALL.map(Counter::name));
+            self.read(shard, command)
+        };
+        let mut counts = Counts::default();
+        for shard in try_join_all((0..Name::SHARDS).map(read)).await? {
+            for (counter, n) in Counter::ALL.into_iter().zip(shard) {
+                counts.add(counter, redis::from_redis_value(n).unwrap_or(0));
+            }
+        }
+        Ok(counts)
+    }
+
+    async fn space(&self) -> Result<Space, StoreError> {
+        let info = redis::cmd("INFO");
+        let ask = |part| self.query::<String>(part, &info);
+        let infos = try_join_all(self.masters.groups().map(ask)).await?;
+        // A node of a cluster has several parts.
+        let nodes: BTreeMap<_, _> =
+            infos.iter().map(|it| (policy::field(it, "run_id"), it)).collect();
+        let mut space = Space::default();
+        for info in nodes.into_values() {
+            let number = |name| policy::field(info, name).and_then(|it| it.parse::<u64>().ok());
+            let used = number("used_memory").ok_or_else(script::unexpected)?;
+            // https://redis.io/docs/latest/develop/reference/eviction/
+            let counted = used.saturating_sub(number("mem_not_counted_for_evict").unwrap_or(0));
+            let limit =
+                |capacity: u64| SpaceLimit { free: capacity.saturating_sub(counted), capacity };
+            space.used += used;
+            space.limit = number("maxmemory")
+                .filter(|it| *it > 0)
+                .map(limit)
+                .into_iter()
+                .chain(space.limit)
+                .min();
+        }
+        Ok(space)
+    }
+
+    fn time_limit(&self) -> Option<&TimeLimit> {
+        Some(self.masters.time_limit())
+    }
+
+    fn parts(&self) -> usize {
+        self.masters.groups().count()
+    }
+}

@@ -1,0 +1,253 @@
+//! One connection to one server.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures_util::future::join_all;
+use redis::aio::MultiplexedConnection;
+use redis::{
+    AsyncConnectionConfig, Cmd, ErrorKind, RedisConnectionInfo, RedisError, RedisResult,
+    ServerErrorKind, Value,
+};
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, UnixStream};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+use tokio_rustls::TlsConnector;
+
+use super::direct::Direct;
+use super::settings::{Address, Settings};
+use crate::StoreError;
+use crate::stores::network::IF_FAR;
+use crate::stores::url::Login;
+
+/// A connection that many callers share. It sends nothing twice and is not made again.
+pub(super) struct Connection {
+    address: Address,
+    settings: Arc<Settings>,
+    redis: MultiplexedConnection,
+    /// The other end is in the task that reads and writes, and ends it when this is dropped.
+    task: oneshot::Sender<()>,
+    failed: AtomicBool,
+    /// Answers on the direct connection do not count, or they would hide that this one is mute.
+    silent_since: Mutex<Instant>,
+    direct: Direct,
+}
+
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+impl Connection {
+    /// Connects and logs in.
+    pub(super) async fn open(
+        settings: &Arc<Settings>,
+        address: &Address,
+        login: &Login,
+        database: i64,
+    ) -> Result<Self, StoreError> {
+        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        // Callers have a time limit of their own.
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let tls = settings.tls()?;
+        let connect = async {
+            let stream = stream(tls, address).await?;
+            MultiplexedConnection::new_with_config(&info, stream, config).await
+        };
+        let (redis, driver) = connect.await.map_err(|error| explain(address, &error))?;
+        let (task, dropped) = oneshot::channel();
+        tokio::spawn(async move {
+            tokio::select! {
+                () = driver => {}
+                _ = dropped => {}
+            }
+        });
+        let this = Self {
+            address: address.clone(),
+            settings: Arc::clone(settings),
+            redis,
+            task,
+            failed: AtomicBool::new(false),
+            silent_since: Mutex::new(Instant::now()),
+            direct: Direct::default(),
+        };
+        // The library takes any error for a wrong login, also that of a server with too many clients.
+        for answer in join_all(greeting(login, database).iter().map(|it| this.send(it))).await {
+            answer.map_err(|error| this.explain(&error))?;
+        }
+        Ok(this)
+    }
+
+    /// Like [`Self::open`], with a second connection for [`Self::send_directly`] if Redis accepts one.
+    pub(super) async fn open_two(
+        settings: &Arc<Settings>,
+        address: &Address,
+        login: &Login,
+    ) -> Result<Self, StoreError> {
+        let direct = async {
+            let direct = Direct::new(stream(settings.tls().ok()?, address).await.ok()?);
+            for command in greeting(login, settings.database) {
+                checked(direct.send(&command).await?).ok()?;
+            }
+            Some(direct)
+        };
+        let (this, direct) =
+            tokio::join!(Self::open(settings, address, login, settings.database), direct);
+        Ok(Self { direct: direct.unwrap_or_default(), ..this? })
+    }
+
+    /// The result of `talk`, if it comes by `deadline`.
+    pub(super) async fn until<T>(
+        &self,
+        deadline: Instant,
+        talk: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        timeout_at(deadline, talk).await.unwrap_or_else(|_| {
+            // A caller that waited for the connection has little time left. If it ended the connection,
+            // the next callers would wait for another one, and end that.
+            if self.silent_since().elapsed() >= self.settings.timeout.get() {
+                self.fail();
+            }
+            Err(late())
+        })
+    }
+
+    /// It has answered, so it does not count as mute for another time limit.
+    pub(super) fn heard(&self) {
+        *self.silent_since() = Instant::now();
+    }
+
+    fn silent_since(&self) -> MutexGuard<'_, Instant> {
+        self.silent_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether it can be used for another request.
+    pub(super) fn works(&self) -> bool {
+        !self.failed.load(Ordering::Relaxed) && !self.task.is_closed()
+    }
+
+    /// Later requests use a new connection. Those that wait for an answer still get it.
+    pub(super) fn fail(&self) {
+        self.failed.store(true, Ordering::Relaxed);
+    }
+
+    /// Fails, and says why.
+    pub(super) fn give_up(&self, error: &RedisError) -> StoreError {
+        self.fail();
+        self.explain(error)
+    }
+
+    /// Sends `command` once.
+    pub(super) async fn send(&self, command: &Cmd) -> RedisResult<Value> {
+        checked(self.redis.clone().send_packed_command(command).await.inspect(|_| self.heard()))
+    }
+
+    /// The same, but over the direct connection if that is free.
+    pub(super) async fn send_directly(&self, command: &Cmd) -> RedisResult<Value> {
+        match self.direct.send(command).await {
+            Some(answer) => checked(answer),
+            None => self.send(command).await,
+        }
+    }
+
+    pub(super) const fn address(&self) -> &Address {
+        &self.address
+    }
+
+    pub(super) fn explain(&self, error: &RedisError) -> StoreError {
+        explain(&self.address, error)
+    }
+}
+
+fn greeting(login: &Login, database: i64) -> Vec<Cmd> {
+    let auth = login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
+    let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
+    auth.into_iter().chain(select).collect()
+}
+
+fn checked(answer: RedisResult<Value>) -> RedisResult<Value> {
+    if let Ok(Value::ServerError(error)) = answer { Err(error.into()) } else { answer }
+}
+
+async fn stream(tls: Option<TlsConnector>, address: &Address) -> RedisResult<Box<dyn Stream>> {
+    let (host, port) = match address {
+        Address::Unix(path) => return Ok(Box::new(UnixStream::connect(path).await?)),
+        Address::Tcp(host, port) => (host, *port),
+    };
+    let tcp = TcpStream::connect((host.as_str(), port)).await?;
+    tcp.set_nodelay(true)?;
+    let Some(tls) = tls else { return Ok(Box::new(tcp)) };
+    Ok(Box::new(
+        tls.connect(ServerName::try_from(host.clone()).map_err(std::io::Error::other)?, tcp)
+            .await?,
+    ))
+}
+
+fn explain(address: &Address, error: &RedisError) -> StoreError {
+    let server = |text| StoreError::Unfit(format!("Redis at {address} {text}"));
+    match (error.kind(), error.code()) {
+        (_, Some("ERR")) if error.to_string().contains("without any password") => {
+            server("has no password. Remove it from the URL")
+        }
+        (_, Some("ERR")) if error.to_string().contains("DB index") => {
+            server("has no such database. Check its number in the URL")
+        }
+        (_, Some("NOAUTH" | "WRONGPASS")) => {
+            server("refused the login. Check the user and the password")
+        }
+        (ErrorKind::Server(ServerErrorKind::CrossSlot), _) => {
+            server("is part of a cluster. Use redis+cluster:// in its URL")
+        }
+        _ => forbidden(&error.to_string())
+            .unwrap_or_else(|| StoreError::Unavailable(format!("Redis at {address}: {error}"))),
+    }
+}
+
+/// The error for a command that is renamed, or that this user may not run. Scripts have no code for it.
+pub(super) fn forbidden(error: &str) -> Option<StoreError> {
+    // What follows is the script's source.
+    let error = error.split(", with args").next().unwrap_or(error);
+    let signs =
+        ["no permissions", "unknown command", "unknown redis command", "user executing the script"];
+    signs.iter().any(|sign| error.to_lowercase().contains(sign)).then(|| {
+        StoreError::Unfit(format!(
+            "Redis: {error}. Allow the commands and keys that docs/stores.md lists"
+        ))
+    })
+}
+
+pub(super) fn late() -> StoreError {
+    StoreError::Unavailable(format!("Redis did not answer in time. {IF_FAR}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use latchkey_harness::redis::RedisServer;
+    use tokio::time::{advance, pause, resume};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_late_answer_ends_a_connection_only_after_a_time_limit_of_silence() {
+        let server = RedisServer::start(&[]).await;
+        let url = server.url("?timeout_ms=3600000").parse().unwrap();
+        let settings = Arc::new(Settings::read(&url).unwrap());
+        let redis =
+            Connection::open_two(&settings, &settings.hosts[0], &Login::default()).await.unwrap();
+        let works_after = async |minutes| {
+            pause();
+            advance(Duration::from_mins(minutes)).await;
+            resume();
+            assert!(redis.until::<()>(Instant::now(), pending()).await.is_err());
+            redis.works()
+        };
+        assert!(works_after(40).await);
+        redis.send(&redis::cmd("TIME")).await.unwrap();
+        assert!(works_after(40).await);
+        redis.send_directly(&redis::cmd("TIME")).await.unwrap();
+        assert!(!works_after(40).await);
+    }
+}

@@ -1,0 +1,108 @@
+//! A record as a hash of words: `state/src/stores/redis/prelude.lua` at `ee00a7c` describes them.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::hex;
+use latchkey_core::wire::record_v1::record::State;
+use latchkey_core::wire::record_v1::{Completed, Held, InProgress, Past, Record, Retryable};
+use latchkey_core::wire::state_v1::{Candidate, Fingerprint, OnAmbiguous, Subject, Terms};
+use latchkey_core::wire::{FirstRecord, Message as _};
+
+pub(super) type Fields = BTreeMap<String, Vec<u8>>;
+
+/// `None` if it is damaged.
+pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
+    let text = |name| str::from_utf8(fields.get(name)?).ok();
+    let ["1", letter, execution, fence, attempt, sent, revision, changed_at, rest] =
+        words(text("head")?, ' ')?
+    else {
+        return None;
+    };
+    let [version, digest, secret] = words(text("fingerprint")?, ':')?;
+    let fingerprint = Fingerprint {
+        version: number(version)?,
+        secret: secret.to_owned(),
+        digest: hex::decode(digest)?,
+    };
+    let past = |text| {
+        let [execution, fence, suspected] = words(text, ':')?;
+        Some(Past {
+            execution: hex::decode(execution)?,
+            fence: number(fence)?,
+            suspected: suspected == "1",
+        })
+    };
+    let record = Record {
+        trail: None,
+        listening: Vec::new(),
+        timed_out_at_us: 0,
+        kept_until_us: 0,
+        subject: Subject::decode(&fields.get("subject")?[..]).ok(),
+        candidate: Some(Candidate {
+            fingerprint: Some(fingerprint),
+            derived_key: text("derived_key")?.to_owned(),
+            recipe: 0,
+        }),
+        terms: terms(words(text("terms")?, ' ')?),
+        execution: hex::decode(execution)?,
+        fence: number(fence)?,
+        attempt: number(attempt)?,
+        sent: number(sent)?,
+        revision: number(revision)?,
+        created_at_us: number(text("created_at")?)?,
+        changed_at_us: number(changed_at)?,
+        history: text("past")
+            .unwrap_or_default()
+            .split_terminator(';')
+            .map(past)
+            .collect::<Option<_>>()?,
+        gateway: text("gateway").unwrap_or_default().to_owned(),
+        state: state(letter, words(rest, ' ')?),
+    };
+    FirstRecord::new(record, fields.get("outcome").map_or(&[], Vec::as_slice))
+}
+
+fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Option<Terms> {
+    Some(Terms {
+        on_ambiguous: if on_ambiguous == "r" { OnAmbiguous::Reexecute } else { OnAmbiguous::Hold }
+            .into(),
+        attempts_max: number(attempts_max)?,
+        lease_us: number(lease)?,
+        ttl_us: number(ttl)?,
+        held_ttl_us: number(held_ttl)?,
+        strangers: None,
+        derives_key: None,
+        second_person: false,
+        label_repeats: false,
+    })
+}
+
+fn state(letter: &str, words: [&str; 3]) -> Option<State> {
+    Some(match (letter, words) {
+        ("p", [claimed_at, lease_until, _]) => State::InProgress(InProgress {
+            claimed_at_us: number(claimed_at)?,
+            lease_until_us: number(lease_until)?,
+            gateway: String::new(),
+        }),
+        ("c", ["operator", ..]) => State::Completed(Completed::default()),
+        ("c", [by, ..]) => State::Completed(Completed { by: hex::decode(by)?, outcome: None }),
+        ("r", [status, not_before, flags]) => State::Retryable(Retryable {
+            last_status: number(status)?,
+            not_before_us: number(not_before)?,
+            unknown: !flags.starts_with('0'),
+            released: flags.ends_with('1'),
+        }),
+        ("h", [status, lost, _]) => {
+            State::Held(Held { last_status: number(status)?, lost_lease: lost == "1" })
+        }
+        _ => return None,
+    })
+}
+
+fn words<const N: usize>(text: &str, separator: char) -> Option<[&str; N]> {
+    text.splitn(N, separator).collect::<Vec<_>>().try_into().ok()
+}
+
+fn number<T: std::str::FromStr>(word: &str) -> Option<T> {
+    word.parse().ok()
+}

@@ -1,0 +1,219 @@
+//! The way to the master of each shard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use redis::{RedisResult, Value};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::connection::{Connection, forbidden, late};
+use super::links::{Connected, Links};
+use super::script::Call;
+use super::sentinels::Sentinels;
+use super::settings::{Address, Settings, Topology};
+use super::{locate, policy};
+use crate::stores::network::{TimeLimit, keep_renewing};
+use crate::{Name, StoreError};
+
+/// The interval and timeout for asking Sentinels. The server leaves an old master within twice this
+/// time.
+const SENTINEL_INTERVAL: Duration = Duration::from_millis(700);
+
+/// How often the eviction policy is read. Administrators can change it at any time.
+const POLICY_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub(super) struct Masters(Arc<Inner>);
+
+struct Inner {
+    settings: Arc<Settings>,
+    sentinels: Arc<Sentinels>,
+    servers: Links<Address>,
+    masters: Links<usize>,
+    is_bulk: bool,
+}
+
+impl Masters {
+    pub(super) fn new(settings: Settings) -> Self {
+        let settings = Arc::new(settings);
+        let sentinels = Arc::new(Sentinels::new(Arc::clone(&settings)));
+        Self::with(settings, sentinels, false)
+    }
+
+    fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>, is_bulk: bool) -> Self {
+        let (servers, masters) = (Links::new(), Links::new());
+        Self(Arc::new(Inner { settings, sentinels, servers, masters, is_bulk }))
+    }
+
+    /// The same masters, over other connections. Those for large writes need no direct one.
+    pub(super) fn another(&self, is_bulk: bool) -> Self {
+        Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels), is_bulk)
+    }
+
+    pub(super) fn time_limit(&self) -> &TimeLimit {
+        &self.0.settings.timeout
+    }
+
+    /// Connects to all masters.
+    pub(super) async fn connect(&self) -> Result<(), StoreError> {
+        try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
+    }
+
+    /// Replaces the connections of `all` at once, when the new ones work. So they lead to one store.
+    pub(super) fn keep_renewing(all: [&Self; 2]) {
+        let weak = all.map(|it| Arc::downgrade(&it.0));
+        keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
+            let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
+            Some(async move {
+                let fresh = all.each_ref().map(|it| it.another(it.0.is_bulk));
+                let connected = try_join_all(fresh.iter().map(Self::connect)).await;
+                for (old, fresh) in
+                    all.iter().zip(&fresh).filter(|_| connected.is_ok() || has_moved)
+                {
+                    old.0.servers.replace(&fresh.0.servers);
+                    old.0.masters.replace(&fresh.0.masters);
+                }
+                connected.map(drop)
+            })
+        });
+    }
+
+    /// Keeps checking what was true when the connections were made, until the store is closed.
+    pub(super) fn supervise(&self) {
+        self.repeat(SENTINEL_INTERVAL, |this, deadline| async move {
+            let Topology::Sentinel(name) = &this.settings.topology else { return };
+            let Ok(master) = this.sentinels.master(name, deadline).await else { return };
+            for old in this.servers.open().iter().filter(|it| *it.address() != master) {
+                tracing::warn!(old = %old.address(), new = %master, "the Sentinels name another master");
+                old.fail();
+            }
+        });
+    }
+
+    pub(super) fn watch_policy(&self) {
+        self.repeat(POLICY_INTERVAL, |this, deadline| async move {
+            for server in this.servers.open() {
+                let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;
+                if let Ok(Err(StoreError::Unfit(why))) = checked {
+                    tracing::error!("{why}. Until then, requests can run twice");
+                }
+            }
+        });
+    }
+
+    fn repeat<F: Future<Output = ()> + Send>(
+        &self,
+        period: Duration,
+        look: impl Fn(Arc<Inner>, Instant) -> F + Send + 'static,
+    ) {
+        let (this, mut due) = (Arc::downgrade(&self.0), Instant::now() + period);
+        tokio::spawn(async move {
+            loop {
+                sleep_until(due).await;
+                let Some(this) = this.upgrade() else { return };
+                due = Instant::now() + period;
+                look(this, due).await;
+            }
+        });
+    }
+
+    /// The first of the shards that one command can use together with `shard`.
+    pub(super) fn group(&self, shard: usize) -> usize {
+        if self.0.settings.topology == Topology::Cluster { shard } else { 0 }
+    }
+
+    /// All groups.
+    pub(super) fn groups(&self) -> impl Iterator<Item = usize> {
+        (0..Name::SHARDS).filter(|shard| self.group(*shard) == *shard)
+    }
+
+    /// Lets `talk` use the master of `group`, within the time limit.
+    pub(super) async fn ask<F: Future<Output = RedisResult<Value>>>(
+        &self,
+        group: usize,
+        talk: impl FnOnce(Arc<Connection>) -> F,
+    ) -> Result<Value, StoreError> {
+        let deadline = Instant::now() + self.0.settings.timeout.get();
+        let answer = async {
+            let master = timeout_at(deadline, self.master(group)).await.map_err(|_| late())??;
+            let talk = async { talk(Arc::clone(&master)).await.map_err(|it| master.give_up(&it)) };
+            master.until(deadline, talk).await
+        };
+        answer.await.map_err(StoreError::while_open)
+    }
+
+    /// A connection to the master of `group`.
+    pub(super) async fn master(&self, group: usize) -> Connected {
+        self.0.masters.get(group, || self.clone().find(group)).await
+    }
+
+    /// Asks all hosts at once. The first way that ends at a master is taken, since some of them may be
+    /// dead, or cut off from the others.
+    async fn find(self, group: usize) -> Connected {
+        let settings = &self.0.settings;
+        let hosts = match &settings.topology {
+            Topology::Server => settings.hosts.clone(),
+            Topology::Sentinel(name) => vec![self.0.sentinels.master(name, self.deadline()).await?],
+            Topology::Cluster => [settings.hosts.clone(), self.0.servers.keys()].concat(),
+        };
+        let ways = hosts.into_iter().map(|host| self.find_by(host, group));
+        let mut ways: FuturesUnordered<_> = ways.collect();
+        let mut why = late();
+        while let Some(way) = ways.next().await {
+            match way {
+                Ok(master) => return Ok(master),
+                // If there is something to change, say that.
+                Err(error) if !matches!(why, StoreError::Unfit(_)) => why = error,
+                Err(_) => {}
+            }
+        }
+        Err(why)
+    }
+
+    async fn find_by(&self, host: Address, group: usize) -> Connected {
+        let mut master = self.server(host).await?;
+        if self.0.settings.topology == Topology::Cluster {
+            let address = master.until(self.deadline(), locate::in_cluster(&master, group)).await?;
+            master = self.server(address).await?;
+        }
+        let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
+        // Replicas refuse this, and clusters refuse it for several shards.
+        let check =
+            async { Call::checks(shards).run(&master).await.map_err(|it| master.give_up(&it)) };
+        let reply = master.until(self.deadline(), check).await?;
+        // Callers have waited until now.
+        master.heard();
+        let forbidden = |result: &Value| {
+            let Value::ServerError(error) = result else { return None };
+            forbidden(&error.to_string())
+        };
+        reply.as_sequence().into_iter().flatten().find_map(forbidden).map_or(Ok(master), Err)
+    }
+
+    /// A connection to the server at `address`.
+    async fn server(&self, address: Address) -> Connected {
+        let (this, key) = (self.clone(), address.clone());
+        let connect = async move {
+            let settings = &this.0.settings;
+            let login = settings.login()?;
+            let open = async {
+                if this.0.is_bulk {
+                    Connection::open(settings, &address, &login, settings.database).await
+                } else {
+                    Connection::open_two(settings, &address, &login).await
+                }
+            };
+            let server = timeout_at(this.deadline(), open).await.map_err(|_| late())??;
+            server.until(this.deadline(), policy::check(&server, settings)).await?;
+            Ok(Arc::new(server))
+        };
+        self.0.servers.get(key, || connect).await
+    }
+
+    /// For one step of connecting.
+    fn deadline(&self) -> Instant {
+        Instant::now() + self.0.settings.connect_timeout()
+    }
+}

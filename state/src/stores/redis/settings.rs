@@ -1,0 +1,100 @@
+//! Where Redis is, as its URL says.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_rustls::TlsConnector;
+
+pub(super) use crate::stores::network::Address;
+use crate::stores::network::TimeLimit;
+use crate::stores::tls;
+use crate::stores::url::Login;
+use crate::{StoreError, StoreUrl};
+
+/// What a URL says.
+pub(super) struct Settings {
+    pub(super) topology: Topology,
+    /// The server, the Sentinels, or some nodes of the cluster.
+    pub(super) hosts: Vec<Address>,
+    url: StoreUrl,
+    pub(super) database: i64,
+    encrypted: bool,
+    /// How long a request may take.
+    pub(super) timeout: TimeLimit,
+}
+
+/// How to find a master.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Topology {
+    /// There is one server.
+    Server,
+    /// Sentinels know the master of this name.
+    Sentinel(String),
+    /// Each node knows the masters of all shards.
+    Cluster,
+}
+
+impl Settings {
+    pub(super) fn read(url: &StoreUrl) -> Result<Self, StoreError> {
+        let unfit = |why: &str| StoreError::Unfit(format!("invalid URL {url}: {why}"));
+        url.allow(&["db", "timeout_ms"])?;
+        let (scheme, kind) = url.scheme.split_once('+').unwrap_or((&url.scheme, ""));
+        let (topology, hosts) = topology(url, kind).map_err(unfit)?;
+        let number = |text: &str, what: &str| {
+            text.parse::<u32>().map_err(|_| unfit(&format!("{what} is not a number")))
+        };
+        let path = Some(&*url.path).filter(|path| kind.is_empty() && !path.is_empty());
+        let database = path.or(url.option("db")).unwrap_or("0");
+        let timeout_ms =
+            url.option("timeout_ms").map(|it| number(it, "`timeout_ms`")).transpose()?;
+        Ok(Self {
+            topology,
+            hosts,
+            url: url.clone(),
+            database: number(database, "the database")?.into(),
+            encrypted: match scheme {
+                "redis" | "valkey" => false,
+                "rediss" | "valkeys" => true,
+                _ => return Err(unfit("use redis:// or rediss://")),
+            },
+            timeout: TimeLimit::new(timeout_ms.map(u64::from)),
+        })
+    }
+
+    /// How long connecting may take. Requests do not wait for all of it.
+    pub(super) fn connect_timeout(&self) -> Duration {
+        self.timeout.get().max(Duration::from_secs(1))
+    }
+
+    /// Read for each connection, since administrators replace the files.
+    pub(super) fn login(&self) -> Result<Login, StoreError> {
+        self.url.login()
+    }
+
+    /// The same for certificates.
+    pub(super) fn tls(&self) -> Result<Option<TlsConnector>, StoreError> {
+        let read = || Ok(Arc::new(tls::client(Some(&self.url.certificates()?))?).into());
+        self.encrypted.then(read).transpose()
+    }
+}
+
+fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'static str> {
+    let tcp = |port: u16| {
+        let hosts = url.hosts.iter();
+        hosts.map(|(host, given)| Address::Tcp(host.clone(), given.unwrap_or(port))).collect()
+    };
+    match (kind, &url.hosts[..], url.path.as_str()) {
+        ("unix", [], path) => {
+            Ok((Topology::Server, vec![Address::Unix(PathBuf::from(format!("/{path}")))]))
+        }
+        (_, [], _) => Err("it names no host"),
+        ("", [_], _) => Ok((Topology::Server, tcp(6379))),
+        ("", ..) => Err("for several hosts, use redis+sentinel:// or redis+cluster://"),
+        ("sentinel", _, "") => Err("the name of the master is missing after the hosts"),
+        ("sentinel", _, master) => Ok((Topology::Sentinel(master.to_owned()), tcp(26379))),
+        ("cluster", _, "") => Ok((Topology::Cluster, tcp(6379))),
+        ("cluster", ..) => Err("clusters have no databases"),
+        _ => Err("use +sentinel, +cluster or +unix after the scheme"),
+    }
+}

@@ -1,0 +1,215 @@
+//! Entries in one SQLite file: the store that needs no setup.
+//!
+//! One thread writes. Waiting swaps share one transaction and one flush to the disk, and get their
+//! results after it. Lists use a second connection, so they do not block writes.
+
+mod damage;
+pub(crate) mod first_format;
+mod schema;
+mod writer;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use async_trait::async_trait;
+use latchkey_core::record::counter::{Counter, Counts};
+use latchkey_core::time::StoreTime;
+use rusqlite::{Connection, OptionalExtension as _, Row, params};
+
+use self::damage::Damage;
+use self::writer::{Job, Writer};
+use crate::{
+    Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit, Store, StoreError,
+    StoreUrl, SwapResult, Value, Version, Write,
+};
+
+/// A store in one file, for servers on one machine.
+#[derive(Debug)]
+pub struct SqliteStore {
+    // The writer closes last, and moves the log into the file.
+    reader: Arc<Mutex<Connection>>,
+    writer: Writer,
+    damage: Damage,
+}
+
+// === impl SqliteStore ===
+
+impl SqliteStore {
+    /// Opens the store in the file that `url` names. Creates the file and its folder, for their owner
+    /// only, if they do not exist. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`StoreError::Unfit`] if the file is not a store of this version.
+    pub fn open(url: &StoreUrl) -> Result<Self, StoreError> {
+        url.allow(&["synchronous"])?;
+        let path = Path::new(&url.path);
+        let synchronous = match url.option("synchronous") {
+            None | Some("full") => "FULL",
+            Some("normal") => "NORMAL",
+            Some(other) => {
+                let why = format!("synchronous={other}: use full or normal");
+                return Err(StoreError::Unfit(why));
+            }
+        };
+        schema::make_private(path)?;
+        schema::warn_if_remote(path);
+        let mut writing = schema::open(path, synchronous)?;
+        schema::create(&mut writing, path)?;
+        Self::start(writing, schema::open(path, synchronous)?, path)
+    }
+
+    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Swaps fail.
+    ///
+    /// # Errors
+    /// [`StoreError::Unfit`] if the file is not a store of this version.
+    pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
+        Self::start(schema::open_to_read(path)?, schema::open_to_read(path)?, path)
+    }
+
+    fn start(writing: Connection, reading: Connection, path: &Path) -> Result<Self, StoreError> {
+        let damage = Damage::new(path);
+        let writer = Writer::start(writing, damage.clone())?;
+        Ok(Self { writer, reader: Arc::new(Mutex::new(reading)), damage })
+    }
+
+    /// Runs `read` on the second connection.
+    async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let reader = Arc::clone(&self.reader);
+        let reading = tokio::task::spawn_blocking(move || {
+            // Reading leaves nothing half done, so a poisoned lock does no harm.
+            read(&reader.lock().unwrap_or_else(PoisonError::into_inner))
+        });
+        let read = reading.await.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        self.damage.none()?;
+        read.map_err(|error| self.damage.explain(&error))
+    }
+}
+
+#[async_trait]
+impl Store for SqliteStore {
+    async fn swap(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        let count = writes.len();
+        match self.writer.ask(|answer| Job::Swap(collection, writes, answer)).await {
+            Ok(answers) => answers.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error); count],
+        }
+    }
+
+    async fn list(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let list = move |connection: &Connection| {
+            // An empty name is before all others.
+            let after = after.as_ref().map_or(&[][..], |after| &after.0);
+            let mut select = connection.prepare_cached(
+                "SELECT name, version, value FROM entries
+                 WHERE collection = ?1 AND name > ?2 AND ends_at_us IS NULL
+                 ORDER BY name LIMIT ?3",
+            )?;
+            let entry = |row: &Row<'_>| Ok((Name(row.get(0)?), value(row, 1)?));
+            select.query_map(params![collection as u8, after, limit], entry)?.collect()
+        };
+        self.read(list).await
+    }
+
+    async fn look_up(
+        &self,
+        collection: Collection,
+        names: Vec<Name>,
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
+        let look_up = move |connection: &Connection| {
+            // One transaction takes the file's lock once for all names.
+            let transaction = connection.unchecked_transaction()?;
+            let mut select = transaction.prepare_cached(
+                "SELECT version, value FROM entries WHERE collection = ?1 AND name = ?2",
+            )?;
+            let mut found = Vec::new();
+            for name in names {
+                let row = select.query_row(params![collection as u8, name.0], |row| value(row, 0));
+                found.extend(row.optional()?.map(|value| (name, value)));
+            }
+            Ok(found)
+        };
+        self.read(look_up).await
+    }
+
+    async fn counts(&self) -> Result<Counts, StoreError> {
+        let read = |connection: &Connection| {
+            let mut counts = Counts::default();
+            let mut select = connection.prepare_cached("SELECT n FROM counts WHERE name = ?1")?;
+            for counter in Counter::ALL {
+                let n = select.query_row([counter.name()], |row| row.get(0)).optional()?;
+                counts.add(counter, n.unwrap_or(0));
+            }
+            Ok(counts)
+        };
+        self.read(read).await
+    }
+
+    async fn drop_expired(&self, limit: usize) -> Result<usize, StoreError> {
+        self.writer.ask(|answer| Job::DropExpired(limit, answer)).await
+    }
+
+    async fn space(&self) -> Result<Space, StoreError> {
+        let measure = |connection: &Connection| {
+            let select = "SELECT page_count * page_size, freelist_count * page_size
+                          FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+            let (used, reusable) = connection.query_row(select, [], |row| row.try_into())?;
+            let disk = connection.path().and_then(|path| rustix::fs::statvfs(path).ok());
+            let limit = disk.map(|disk| SpaceLimit {
+                free: (disk.f_bavail * disk.f_frsize).saturating_add(reusable),
+                capacity: disk.f_blocks * disk.f_frsize,
+            });
+            Ok(Space { used, limit })
+        };
+        self.read(measure).await
+    }
+}
+
+#[async_trait]
+impl Inventory for SqliteStore {
+    async fn scan(&self, from: Cursor, limit: usize) -> Result<Page, StoreError> {
+        let scan = move |connection: &Connection| {
+            let mut select = connection.prepare_cached(
+                "SELECT id, collection, name, ends_at_us, version, value FROM entries
+                 WHERE id > ?1 ORDER BY id LIMIT ?2",
+            )?;
+            let entry = |row: &Row<'_>| {
+                let (kind, end): (u8, Option<u64>) = (row.get(1)?, row.get(3)?);
+                let (name, value) = (Name(row.get(2)?), value(row, 4)?);
+                let kept = end.map(StoreTime).map_or(Kept::Listed, Kept::Until);
+                let collection = Collection::find(|it| *it as u8 == kind);
+                Ok((
+                    row.get(0)?,
+                    collection.map(|collection| Entry { collection, name, value, kept }),
+                ))
+            };
+            select.query_map(params![from.number, limit], entry)?.collect()
+        };
+        let rows: Vec<(u64, _)> = self.read(scan).await?;
+        let last = rows.last().filter(|_| rows.len() == limit);
+        let next = last.map(|(id, _)| Cursor { number: *id, ..Cursor::default() });
+        Ok((rows.into_iter().map(|(_, entry)| entry).collect::<Result<_, _>>()?, next))
+    }
+
+    async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
+        let damage = self.damage.clone();
+        self.read(move |connection| damage.search(connection, thorough)).await
+    }
+}
+
+/// The value in the columns from `at` on: its version and its bytes.
+fn value(row: &Row<'_>, at: usize) -> rusqlite::Result<Value> {
+    let version: i64 = row.get(at)?;
+    Ok(Value { version: Version(version.cast_unsigned()), bytes: row.get(at + 1)? })
+}

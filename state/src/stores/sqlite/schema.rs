@@ -1,0 +1,225 @@
+//! The file: how it is opened, and what is in it.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
+
+use super::damage::Damage;
+use crate::StoreError;
+
+/// Marks a file as Latchkey's: "LKEY". It is in SQLite's header, where `file` shows it.
+const APPLICATION_ID: i32 = 0x4c4b_4559;
+
+/// The version of the schema below.
+pub(super) const SCHEMA_VERSION: i32 = 4;
+
+/// That of the first release.
+pub(super) const FIRST_VERSION: i32 = 3;
+
+/// How long to wait for another server that writes to the file. Longer than any transaction takes, and
+/// no longer than gateways wait.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
+
+const RIGHTS: &str = "This user has to be able to write to the file and to its folder";
+
+/// `entries` is an ordinary table, because its rows may hold a response each: a search walks the small
+/// index of names and not the large rows. Entries without an end are listed.
+pub(super) const SCHEMA: &str = "
+    CREATE TABLE entries (
+        id INTEGER PRIMARY KEY,
+        collection INTEGER NOT NULL,
+        name BLOB NOT NULL,
+        version INTEGER NOT NULL,
+        ends_at_us INTEGER,
+        value BLOB NOT NULL,
+        UNIQUE (collection, name)
+    ) STRICT;
+    CREATE INDEX entries_listed ON entries (collection, name) WHERE ends_at_us IS NULL;
+    CREATE INDEX entries_ending ON entries (ends_at_us) WHERE ends_at_us IS NOT NULL;
+    CREATE TABLE IF NOT EXISTS counts (name TEXT PRIMARY KEY, n INTEGER NOT NULL) STRICT, WITHOUT ROWID;
+";
+
+/// A connection to the file at `path`.
+pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreError> {
+    let unavailable = |error| explain(path, &error);
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    // SQLite would read a name that begins with `file:` as a URI.
+    let connection =
+        Connection::open_with_flags(Path::new(".").join(path), flags).map_err(unavailable)?;
+    // SQLite falls back to reading.
+    if connection.is_readonly("main").map_err(unavailable)? {
+        return Err(StoreError::Unfit(format!("it is read-only. {RIGHTS}")));
+    }
+    keep_log(&connection, true).map_err(unavailable)?;
+    connection.busy_timeout(BUSY_TIMEOUT).map_err(unavailable)?;
+    // Before anything changes another program's file.
+    is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
+    if start_log(&connection).map_err(unavailable)? != "wal" {
+        return Err(StoreError::Unfit(format!(
+            "{} cannot have a write-ahead log. Put it on a local file system",
+            path.display()
+        )));
+    }
+    connection.pragma_update(None, "synchronous", synchronous).map_err(unavailable)?;
+    // What was deleted must not stay in the file.
+    connection.pragma_update(None, "secure_delete", "on").map_err(unavailable)?;
+    Ok(connection)
+}
+
+/// Returns the journal's mode. If two servers change it at once, SQLite fails one without waiting, to avoid
+/// a deadlock (`sqlite3_busy_handler` in its manual).
+fn start_log(connection: &Connection) -> rusqlite::Result<String> {
+    let began = Instant::now();
+    loop {
+        let mode =
+            connection.pragma_update_and_check(None, "journal_mode", "wal", |row| row.get(0));
+        let code = mode.as_ref().err().and_then(rusqlite::Error::sqlite_error_code);
+        if code != Some(ErrorCode::DatabaseBusy) || began.elapsed() > BUSY_TIMEOUT {
+            return mode;
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// A connection that only reads.
+pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
+    let missing =
+        || StoreError::Unfit("the file is missing or unreadable. Check its path".to_owned());
+    let path = &path.canonicalize().map_err(|_| missing())?;
+    // Without `immutable`, SQLite needs to create files next to it. A file with a server has a log.
+    let has_log = Path::new(&format!("{}-wal", path.display())).exists();
+    let file = percent_encode(path.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC);
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
+    let uri = format!("file:{file}?immutable={}", !has_log);
+    let connection = Connection::open_with_flags(uri, flags).map_err(|_| missing())?;
+    match is_empty(&connection, path)? {
+        true => Err(StoreError::Unfit(format!("{} is empty", path.display()))),
+        false => Ok(connection),
+    }
+}
+
+/// Whether the log stays out of the file at the end. Another file's log would ruin a backup.
+pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<()> {
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
+}
+
+/// Empties the write-ahead log, which has old values too. Returns whether a reader prevented that.
+pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
+    connection.busy_timeout(Duration::ZERO)?;
+    let emptied = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    emptied
+}
+
+/// Creates the schema in a new file, or says why the file cannot be used.
+pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), StoreError> {
+    let unavailable = |error| explain(path, &error);
+    // Immediate, so that two servers that start at once create one schema.
+    let transaction = connection
+        .transaction_with_behavior(TransactionBehavior::Immediate)
+        .map_err(unavailable)?;
+    if !is_empty(&transaction, path)? {
+        return Ok(());
+    }
+    transaction.execute_batch(SCHEMA).map_err(unavailable)?;
+    transaction.pragma_update(None, "application_id", APPLICATION_ID).map_err(unavailable)?;
+    transaction.pragma_update(None, "user_version", SCHEMA_VERSION).map_err(unavailable)?;
+    transaction.commit().map_err(unavailable)
+}
+
+/// Whether the file has no schema. Fails if its schema is not Latchkey's.
+fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
+    let number = |select| {
+        connection
+            .query_row(select, [], |row| row.get::<_, i32>(0))
+            .map_err(|error| explain(path, &error))
+    };
+    let tables = number("SELECT count(*) FROM sqlite_schema")?;
+    match (number("PRAGMA application_id")?, number("PRAGMA user_version")?) {
+        (APPLICATION_ID, SCHEMA_VERSION) => Ok(false),
+        (APPLICATION_ID, FIRST_VERSION) => Err(crate::stores::migration::needed()),
+        (0, 0) if tables == 0 => Ok(true),
+        (APPLICATION_ID, version) => Err(StoreError::Unfit(format!(
+            "{} was written by another version of Latchkey (schema {version}, not \
+             {SCHEMA_VERSION}). Use that version. With a new file, all retries would run again",
+            path.display()
+        ))),
+        _ => Err(StoreError::Unfit(format!(
+            "{} is a SQLite file of another program. Use another file",
+            path.display()
+        ))),
+    }
+}
+
+/// Creates the file and its folder for their owner only: responses are other people's payments. SQLite
+/// gives its log the same rights.
+pub(super) fn make_private(path: &Path) -> Result<(), StoreError> {
+    // Closing a file drops all locks of this process on it. The next reader would then delete the log
+    // ("How To Corrupt An SQLite Database File", 2.2). So only SQLite opens one that exists.
+    if path.exists() {
+        return Ok(());
+    }
+    let mut file = std::fs::OpenOptions::new();
+    let mut folder = std::fs::DirBuilder::new();
+    #[cfg(unix)]
+    {
+        std::os::unix::fs::OpenOptionsExt::mode(&mut file, 0o600);
+        std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
+    }
+    let made = path.parent().map_or(Ok(()), |parent| folder.recursive(true).create(parent));
+    made.and_then(|()| file.write(true).create(true).truncate(false).open(path).map(drop)).map_err(
+        |error| {
+            StoreError::Unavailable(format!("cannot create {}: {error}. {RIGHTS}", path.display()))
+        },
+    )
+}
+
+fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
+    match error.sqlite_error_code() {
+        Some(ErrorCode::NotADatabase) => StoreError::Unfit(format!(
+            "{} is not a SQLite file. Check the path, or unpack it. If it was your server's file, \
+             move it away and restore a backup",
+            path.display()
+        )),
+        Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly) => {
+            StoreError::Unfit(format!("{error}. {RIGHTS}"))
+        }
+        _ => Damage::new(path).explain(error),
+    }
+}
+
+/// A write-ahead log needs shared memory (sqlite.org/wal.html), but SQLite does not notice that servers on
+/// two machines have none. One server alone works.
+pub(super) fn warn_if_remote(path: &Path) {
+    if let Some(kind) = rustix::fs::statfs(path).ok().and_then(|it| remote(it.f_type as u32)) {
+        tracing::warn!(
+            kind,
+            "the SQLite file may be on a network. Servers on two machines would run a request twice, \
+             and damage the file. Use a local disk, Postgres or Redis"
+        );
+    }
+}
+
+/// The numbers are those of `linux/magic.h`.
+const fn remote(file_system: u32) -> Option<&'static str> {
+    match file_system {
+        0x6969 => Some("NFS"),
+        0x517b | 0xff53_4d42 | 0xfe53_4d42 => Some("SMB"),
+        0x00c3_6400 => Some("Ceph"),
+        0x0102_1997 => Some("9P"),
+        0x6573_5546 => Some("FUSE"),
+        _ => None,
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    #[test]
+    fn network_file_systems_are_detected() {
+        assert_eq!(super::remote(rustix::fs::NFS_SUPER_MAGIC as u32), Some("NFS"));
+        assert_eq!(super::remote(rustix::fs::statfs("/proc").unwrap().f_type as u32), None);
+    }
+}

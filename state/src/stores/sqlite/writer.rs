@@ -1,0 +1,286 @@
+//! The thread that writes.
+
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use latchkey_core::record::counter::{Counter, Counts};
+use latchkey_core::time::StoreTime;
+use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
+use tokio::sync::{mpsc, oneshot};
+
+use super::damage::{Damage, Overwrites};
+use super::schema::{empty_log, keep_log};
+use super::value;
+use crate::stores::KEPT_LONGER_US;
+use crate::stores::clock::wall_time;
+use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Version, Write};
+
+/// How many jobs may wait. More senders than this wait to get in.
+const QUEUE_JOBS_MAX: usize = 1024;
+
+/// How many jobs share a transaction: enough that all that came during one flush share the next, few
+/// enough that the log stays small.
+const ROUND_JOBS_MAX: usize = 128;
+
+/// How long a reader may keep the log from being emptied before the server warns.
+const READER_PATIENCE: Duration = Duration::from_secs(8);
+
+/// How often the same trouble is logged.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A caller that waits for a result.
+type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
+
+/// A job for the thread.
+pub(super) enum Job {
+    Swap(Collection, Vec<Write>, Waiting<Vec<SwapResult>>),
+    DropExpired(usize, Waiting<usize>),
+}
+
+/// The result of a job, which counts once the transaction is committed.
+enum Done {
+    Swap(Vec<Swapped>),
+    DropExpired(usize),
+}
+
+/// The thread that writes.
+#[derive(Debug)]
+pub(super) struct Writer {
+    jobs: Option<mpsc::Sender<Job>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// What the thread has.
+struct Writing {
+    connection: Connection,
+    damage: Damage,
+    overwrites: Overwrites,
+    /// When to warn if the log still cannot be emptied.
+    reader_due: Option<Instant>,
+    failure_logged: Option<Instant>,
+}
+
+// === impl Writer ===
+
+impl Writer {
+    pub(super) fn start(connection: Connection, damage: Damage) -> Result<Self, StoreError> {
+        let overwrites = Overwrites::new(&connection, &damage);
+        let mut writing =
+            Writing { connection, damage, overwrites, reader_due: None, failure_logged: None };
+        let (jobs, mut waiting) = mpsc::channel(QUEUE_JOBS_MAX);
+        let thread = std::thread::Builder::new()
+            .name("sqlite-writer".to_owned())
+            .spawn(move || {
+                let mut round = Vec::new();
+                while waiting.blocking_recv_many(&mut round, ROUND_JOBS_MAX) > 0 {
+                    writing.run(std::mem::take(&mut round));
+                }
+                writing.overwrites.before_write(&writing.connection, &writing.damage);
+                let _kept = keep_log(&writing.connection, writing.damage.none().is_err());
+            })
+            .map_err(|error| StoreError::Unavailable(format!("no thread to write: {error}")))?;
+        Ok(Self { jobs: Some(jobs), thread: Some(thread) })
+    }
+
+    /// Runs a job, and returns its result once it is on the disk.
+    pub(super) async fn ask<T>(
+        &self,
+        job: impl FnOnce(Waiting<T>) -> Job,
+    ) -> Result<T, StoreError> {
+        let gone = || StoreError::Unavailable("SQLite: the writing thread has ended".to_owned());
+        let (answer, answered) = oneshot::channel();
+        let jobs = self.jobs.as_ref().ok_or_else(gone)?;
+        jobs.send(job(answer)).await.map_err(|_| gone())?;
+        answered.await.map_err(|_| gone())?
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        // The thread ends with the last sender. What was accepted is written first.
+        drop(self.jobs.take());
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the SQLite writing thread has panicked");
+        }
+    }
+}
+
+// === impl Writing ===
+
+impl Writing {
+    /// Does `jobs` in one transaction, and then answers those who wait. If anything fails, nothing is done.
+    fn run(&mut self, mut jobs: Vec<Job>) {
+        self.overwrites.before_write(&self.connection, &self.damage);
+        let done = self.damage.none().and_then(|()| {
+            write(&mut self.connection, &mut jobs).map_err(|error| self.damage.explain(&error))
+        });
+        if done.iter().flatten().any(|result| matches!(result, Done::DropExpired(_))) {
+            self.empty_log();
+        }
+        self.overwrites.after_write(&self.damage);
+        match done {
+            Ok(results) => answer(jobs, results),
+            Err(error) => {
+                if self.failure_logged.is_none_or(|at| at.elapsed() > WARNING_INTERVAL) {
+                    self.failure_logged = Some(Instant::now());
+                    tracing::warn!(%error, "transaction rolled back");
+                }
+                jobs.into_iter().for_each(|job| job.fail(&error));
+            }
+        }
+    }
+
+    fn empty_log(&mut self) {
+        let now = Instant::now();
+        match empty_log(&self.connection) {
+            Ok(false) => self.reader_due = None,
+            Ok(true) => {
+                if now >= *self.reader_due.get_or_insert(now + READER_PATIENCE) {
+                    self.reader_due = Some(now + WARNING_INTERVAL);
+                    tracing::warn!(
+                        "another program keeps a transaction open in the SQLite file, so its -wal \
+                         file grows until the disk is full. Close that program: `fuser` finds it"
+                    );
+                }
+            }
+            Err(error) => tracing::warn!(%error, "cannot empty the write-ahead log"),
+        }
+    }
+}
+
+fn answer(jobs: Vec<Job>, results: Vec<Done>) {
+    // A flush can take long. What the answers say is true now, too.
+    let now = wall_time();
+    for (job, result) in jobs.into_iter().zip(results) {
+        // Callers that do not wait any more need no answer.
+        match (job, result) {
+            (Job::Swap(_, _, waiting), Done::Swap(results)) => {
+                let answer = |result| SwapResult { now, result };
+                drop(waiting.send(Ok(results.into_iter().map(answer).collect())));
+            }
+            (Job::DropExpired(_, waiting), Done::DropExpired(n)) => drop(waiting.send(Ok(n))),
+            (Job::Swap(..) | Job::DropExpired(..), _) => {}
+        }
+    }
+}
+
+fn write(connection: &mut Connection, jobs: &mut [Job]) -> rusqlite::Result<Vec<Done>> {
+    // Immediate: another server may write to the file, and what is read must still be so when it is
+    // written.
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    let (now, mut counts) = (wall_time(), Counts::default());
+    let done = jobs.iter_mut().map(|job| job.run(&transaction, now, &mut counts));
+    let done = done.collect::<Result<_, _>>()?;
+    count(&transaction, &counts)?;
+    transaction.commit()?;
+    Ok(done)
+}
+
+// === impl Job ===
+
+impl Job {
+    fn run(
+        &mut self,
+        transaction: &Transaction<'_>,
+        now: StoreTime,
+        counts: &mut Counts,
+    ) -> rusqlite::Result<Done> {
+        match self {
+            Self::Swap(collection, writes, _) => {
+                let writes = std::mem::take(writes).into_iter();
+                let results =
+                    writes.map(|write| swap(transaction, *collection, write, now, counts));
+                Ok(Done::Swap(results.collect::<Result<_, _>>()?))
+            }
+            Self::DropExpired(limit, _) => {
+                let ended_us = now.0.saturating_sub(KEPT_LONGER_US);
+                let dropped = transaction
+                    .prepare_cached(
+                        "DELETE FROM entries WHERE id IN
+                         (SELECT id FROM entries WHERE ends_at_us < ?1 LIMIT ?2)",
+                    )?
+                    .execute(params![ended_us, *limit])?;
+                Ok(Done::DropExpired(dropped))
+            }
+        }
+    }
+
+    fn fail(self, error: &StoreError) {
+        match self {
+            Self::Swap(_, _, waiting) => drop(waiting.send(Err(error.clone()))),
+            Self::DropExpired(_, waiting) => drop(waiting.send(Err(error.clone()))),
+        }
+    }
+}
+
+fn swap(
+    transaction: &Transaction<'_>,
+    collection: Collection,
+    write: Write,
+    now: StoreTime,
+    counts: &mut Counts,
+) -> rusqlite::Result<Swapped> {
+    let Write { name, expected, change, void_after, counts: counted } = write;
+    if now > void_after {
+        return Ok(Swapped::Void);
+    }
+    let present: Option<(i64, i64)> = transaction
+        .prepare_cached("SELECT id, version FROM entries WHERE collection = ?1 AND name = ?2")?
+        .query_row(params![collection as u8, name.0], |row| Ok((row.get(0)?, row.get(1)?)))
+        .optional()?;
+    let version = present.map(|(_, version)| Version(version.cast_unsigned()));
+    match (present, change) {
+        (None, _) if expected.is_some() => return Ok(Swapped::Changed(None)),
+        (Some((id, _)), _) if version != expected => {
+            let mut select =
+                transaction.prepare_cached("SELECT version, value FROM entries WHERE id = ?1")?;
+            return Ok(Swapped::Changed(Some(select.query_row([id], |row| value(row, 0))?)));
+        }
+        (_, Change::Nothing | Change::Read) | (None, Change::Delete) => {}
+        (Some((id, _)), Change::Delete) => {
+            transaction.prepare_cached("DELETE FROM entries WHERE id = ?1")?.execute([id])?;
+        }
+        (present, Change::Put(value, kept)) => {
+            let ends_at_us = match kept {
+                Kept::Listed => None,
+                Kept::Until(end) => Some(i64::try_from(end.0).unwrap_or(i64::MAX)),
+            };
+            let version = value.version.0.cast_signed();
+            match present {
+                None => transaction
+                    .prepare_cached(
+                        "INSERT INTO entries (collection, name, version, ends_at_us, value)
+                         VALUES (?1, ?2, ?3, ?4, ?5)",
+                    )?
+                    .execute(params![
+                        collection as u8,
+                        name.0,
+                        version,
+                        ends_at_us,
+                        value.bytes
+                    ])?,
+                Some((id, _)) => transaction
+                    .prepare_cached(
+                        "UPDATE entries SET version = ?2, ends_at_us = ?3, value = ?4 WHERE id = ?1",
+                    )?
+                    .execute(params![id, version, ends_at_us, value.bytes])?,
+            };
+        }
+    }
+    counts.add_all(&counted);
+    Ok(Swapped::Done)
+}
+
+/// Adds what the writes of a transaction have counted.
+fn count(transaction: &Transaction<'_>, counts: &Counts) -> rusqlite::Result<()> {
+    for counter in Counter::ALL.into_iter().filter(|counter| counts.get(*counter) > 0) {
+        transaction
+            .prepare_cached(
+                "INSERT INTO counts VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET n = n + ?2",
+            )?
+            .execute(params![counter.name(), counts.get(counter)])?;
+    }
+    Ok(())
+}

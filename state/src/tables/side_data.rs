@@ -1,0 +1,306 @@
+//! Single entries of any collection.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use latchkey_core::network::WRITE_LIVES_US;
+use latchkey_core::record::counter::Counts;
+use latchkey_core::time::StoreTime;
+
+use crate::clocks::{Clocks, Moment};
+use crate::{Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Write};
+
+/// The first byte of every text. A server that meets another one changes nothing.
+const FORMAT: u8 = 1;
+
+/// How often a swap is tried before the entry is reported as busy. Other servers have succeeded each
+/// time.
+pub(crate) const ROUNDS_MAX: usize = 8;
+
+/// A store with what this server knows of its clocks. A clone is cheap, and shares both.
+#[derive(Clone, Debug)]
+pub struct SideData {
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) clocks: Arc<Clocks>,
+}
+
+pub(crate) fn busy() -> StoreError {
+    StoreError::Unavailable("other servers keep changing the entry. Try again".to_owned())
+}
+
+impl SideData {
+    /// The store's time, as far as this server knows.
+    #[must_use]
+    pub fn moment(&self) -> Moment {
+        self.clocks.latest()
+    }
+
+    /// One swap.
+    pub(crate) async fn ask(
+        &self,
+        collection: Collection,
+        write: Write,
+    ) -> Result<(Moment, Swapped), StoreError> {
+        let name = write.name;
+        let answer = self.store.swap(collection, vec![write]).await.pop();
+        let answer = answer.unwrap_or_else(|| Err(busy()))?;
+        Ok((self.clocks.heard(&name, answer.now), answer.result))
+    }
+
+    /// Changes one text. `decide` gets the current text, and returns an optional change and a
+    /// result. It may be called several times.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.
+    pub async fn update<T>(
+        &self,
+        collection: Collection,
+        name: Name,
+        mut decide: impl FnMut(Option<&str>, Moment) -> (Option<Text>, T),
+    ) -> Result<T, StoreError> {
+        let decide = |_, text: Option<&str>, moment| decide(text, moment);
+        self.update_all(collection, &[name], decide).await.pop().unwrap_or_else(|| Err(busy()))
+    }
+
+    /// The same for several entries at once. `decide` also gets the place of the name in `names`.
+    pub async fn update_all<T>(
+        &self,
+        collection: Collection,
+        names: &[Name],
+        decide: impl FnMut(usize, Option<&str>, Moment) -> (Option<Text>, T),
+    ) -> Vec<Result<T, StoreError>> {
+        self.update_known(collection, names, &mut HashMap::new(), decide).await
+    }
+
+    /// The same in one round trip, if the entries are still as they are `known`. That is kept up to date.
+    pub(crate) async fn update_known<T>(
+        &self,
+        collection: Collection,
+        names: &[Name],
+        known: &mut HashMap<Name, Value>,
+        mut decide: impl FnMut(usize, Option<&str>, Moment) -> (Option<Text>, T),
+    ) -> Vec<Result<T, StoreError>> {
+        let mut turns = Vec::new();
+        for (at, name) in names.iter().enumerate() {
+            let mut turn = Turn { write: Write::read(*name, None), decided: None, ended: None };
+            let moment = self.clocks.estimate(name);
+            if let Some(value) = known.get(name)
+                && let (Some(change), answer) = decide(at, read(value).ok(), moment)
+            {
+                turn.write =
+                    Write { expected: Some(value.version), ..change.write(*name, moment.now) };
+                turn.decided = Some(answer);
+            }
+            turns.push(turn);
+        }
+        for _ in 0..ROUNDS_MAX {
+            let open = turns.iter_mut().enumerate().filter(|(_, turn)| turn.ended.is_none());
+            let open: Vec<_> = open.collect();
+            if open.is_empty() {
+                break;
+            }
+            let writes = open.iter().map(|(_, turn)| turn.write.clone()).collect();
+            let answers = self.store.swap(collection, writes).await;
+            for ((at, turn), answer) in open.into_iter().zip(answers) {
+                let decide = |text: Option<&str>, moment| decide(at, text, moment);
+                if let Err(error) = turn.answered(answer, &self.clocks, decide) {
+                    turn.ended = Some(Err(error));
+                }
+            }
+        }
+        let result = |turn: Turn<T>| {
+            // If the write has failed, the next one shows that.
+            if let Change::Put(value, _) = turn.write.change {
+                known.insert(turn.write.name, value);
+            }
+            turn.ended.unwrap_or_else(|| Err(busy()))
+        };
+        turns.into_iter().map(result).collect()
+    }
+
+    /// Adds a text unless the name is taken. Returns whether it did.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. Whether the text was added is unknown then.
+    pub async fn add(
+        &self,
+        collection: Collection,
+        name: Name,
+        text: String,
+        kept: Kept,
+    ) -> Result<bool, StoreError> {
+        let taken = self.add_all(collection, vec![(name, text, kept)]).await.pop();
+        Ok(taken.unwrap_or_else(|| Err(busy()))?.is_none())
+    }
+
+    /// The same for several names, none of them twice. Returns the texts that have taken them before.
+    pub(crate) async fn add_all(
+        &self,
+        collection: Collection,
+        entries: Vec<(Name, String, Kept)>,
+    ) -> Vec<Result<Option<String>, StoreError>> {
+        let write =
+            |(name, text, kept)| Text::Put(text, kept).write(name, self.clocks.estimate(&name).now);
+        let writes = entries.into_iter().map(write).collect();
+        let taken = |answer: Result<SwapResult, StoreError>| match answer?.result {
+            Swapped::Done | Swapped::Changed(None) => Ok(None),
+            Swapped::Changed(Some(value)) => Ok(Some(read(&value)?.to_owned())),
+            Swapped::Void => Err(StoreError::Unavailable("it answered too late".to_owned())),
+        };
+        self.store.swap(collection, writes).await.into_iter().map(taken).collect()
+    }
+
+    /// The text of this name.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, or the entry is unreadable.
+    pub async fn text(
+        &self,
+        collection: Collection,
+        name: Name,
+    ) -> Result<Option<String>, StoreError> {
+        self.update(collection, name, |text, _| (None, text.map(str::to_owned))).await
+    }
+
+    /// Deletes an entry, also an unreadable one. Returns whether there was one.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn delete(&self, collection: Collection, name: Name) -> Result<bool, StoreError> {
+        let mut write = Write::read(name, None);
+        for _ in 0..ROUNDS_MAX {
+            let existed = write.expected.is_some();
+            match self.ask(collection, write).await? {
+                (_, Swapped::Done) => return Ok(existed),
+                (_, Swapped::Changed(None)) => return Ok(false),
+                (Moment { now, .. }, Swapped::Changed(Some(value))) => {
+                    write =
+                        Write { expected: Some(value.version), ..Text::Delete.write(name, now) };
+                }
+                (_, Swapped::Void) => write = Write::read(name, None),
+            }
+        }
+        Err(busy())
+    }
+
+    /// Up to `limit` listed entries after `after`, by name.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn listed_texts(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<ListedText>, StoreError> {
+        let mut texts = Vec::new();
+        for (name, value) in self.store.list(collection, after, limit).await? {
+            let text = read(&value).map(str::to_owned);
+            if let Err(error) = &text {
+                tracing::error!(collection = collection.name(), ?name, %error, "unreadable entry");
+            }
+            texts.push(ListedText { name, text });
+        }
+        Ok(texts)
+    }
+
+    /// Like [`Self::listed_texts`], but an unreadable entry has an empty text. Never delete or replace an
+    /// entry because of what this returns: a newer server may need it.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn texts(
+        &self,
+        collection: Collection,
+        after: Option<Name>,
+        limit: usize,
+    ) -> Result<Vec<(Name, String)>, StoreError> {
+        let listed = self.listed_texts(collection, after, limit).await?;
+        Ok(listed.into_iter().map(|entry| (entry.name, entry.text.unwrap_or_default())).collect())
+    }
+}
+
+/// An entry in a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedText {
+    /// Its name.
+    pub name: Name,
+    /// Its text, or why this version cannot read it.
+    pub text: Result<String, StoreError>,
+}
+
+/// One of several entries that change at once.
+struct Turn<T> {
+    write: Write,
+    /// The answer if the write is done.
+    decided: Option<T>,
+    ended: Option<Result<T, StoreError>>,
+}
+
+impl<T> Turn<T> {
+    fn answered(
+        &mut self,
+        answer: Result<SwapResult, StoreError>,
+        clocks: &Clocks,
+        decide: impl FnOnce(Option<&str>, Moment) -> (Option<Text>, T),
+    ) -> Result<(), StoreError> {
+        let SwapResult { now, result } = answer?;
+        let name = self.write.name;
+        let moment = clocks.heard(&name, now);
+        let present = match (result, self.decided.take()) {
+            (Swapped::Done, Some(answer)) => {
+                self.ended = Some(Ok(answer));
+                return Ok(());
+            }
+            (Swapped::Done, None) => None,
+            (Swapped::Changed(present), _) => present,
+            (Swapped::Void, _) => {
+                self.write = Write::read(name, None);
+                return Ok(());
+            }
+        };
+        match decide(present.as_ref().map(read).transpose()?, moment) {
+            (Some(change), answer) => {
+                let expected = present.as_ref().map(|value| value.version);
+                self.write = Write { expected, ..change.write(name, moment.now) };
+                self.decided = Some(answer);
+            }
+            (None, answer) => self.ended = Some(Ok(answer)),
+        }
+        Ok(())
+    }
+}
+
+/// A change to a text.
+#[derive(Debug)]
+pub enum Text {
+    /// Writes this text.
+    Put(String, Kept),
+    /// Deletes the text.
+    Delete,
+}
+
+impl Text {
+    /// A write that creates the entry. Decided at `now`.
+    pub(crate) fn write(self, name: Name, now: StoreTime) -> Write {
+        let change = match self {
+            Self::Put(text, kept) => Change::Put(value(&text), kept),
+            Self::Delete => Change::Delete,
+        };
+        let (void_after, counts) = (now.plus(WRITE_LIVES_US), Counts::default());
+        Write { name, expected: None, change, void_after, counts }
+    }
+}
+
+pub(crate) fn value(text: &str) -> Value {
+    Value::new([&[FORMAT], text.as_bytes()].concat())
+}
+
+pub(crate) fn read(value: &Value) -> Result<&str, StoreError> {
+    let text = value.bytes.strip_prefix(&[FORMAT]).map(std::str::from_utf8);
+    match text {
+        Some(Ok(text)) => Ok(text),
+        Some(Err(_)) => Err(StoreError::Unreadable("it is not text".to_owned())),
+        None => Err(StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned())),
+    }
+}
