@@ -133,8 +133,13 @@ async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
     loop {
         let why = match attempt().await {
             Ok(opened) => return Ok(opened),
-            Err(StoreError::Unavailable(why)) if url.file().is_none() => why,
-            Err(StoreError::Unavailable(why) | StoreError::Unfit(why)) => {
+            Err(error) if error.is_temporary() && url.file().is_none() => error.reason().to_owned(),
+            Err(
+                StoreError::Down(why)
+                | StoreError::Late(why)
+                | StoreError::Busy(why)
+                | StoreError::Unfit(why),
+            ) => {
                 return Err(OpenError::Unfit { location, why });
             }
             Err(other) => return Err(OpenError::Unfit { location, why: other.to_string() }),

@@ -304,5 +304,5 @@ impl Budgets {
 }
 
 fn no_answer() -> StoreError {
-    StoreError::Unavailable("the store gave no result".to_owned())
+    StoreError::Down("the store gave no result".to_owned())
 }

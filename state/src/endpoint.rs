@@ -39,11 +39,11 @@ use crate::{Driver, StoreError};
 mod batch;
 mod body;
 mod caller;
+mod error;
 mod gateways;
 mod last_ping;
 mod meters;
 mod problem;
-mod refusal;
 mod reports;
 mod stream;
 #[cfg(test)]
@@ -58,8 +58,8 @@ pub use problem::problem;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
 use batch::Batch;
+use error::CallError;
 use last_ping::LastPing;
-use refusal::Refusal;
 use tokens::Access;
 
 pub use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH};
@@ -243,7 +243,7 @@ impl Endpoint {
         &self,
         request: Request,
         tokens: &'a Tokens,
-    ) -> Result<(Option<&'a Access>, (Bytes, Room)), Refusal> {
+    ) -> Result<(Option<&'a Access>, (Bytes, Room)), CallError> {
         let (head, body) = request.into_parts();
         let access = check(&head, tokens, PROTOBUF)?;
         let request = Request::from_parts(head, body);
@@ -253,16 +253,16 @@ impl Endpoint {
         ))
     }
 
-    async fn observe(&self, request: Request) -> Result<(), Refusal> {
+    async fn observe(&self, request: Request) -> Result<(), CallError> {
         let tokens = self.tokens();
         let (access, (body, _room)) = self.read(request, &tokens).await?;
         self.note(body, access).await
     }
 
-    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<(), Refusal> {
+    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<(), CallError> {
         let mut reported = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
-            return Err(Refusal::Namespace(reported.namespace));
+            return Err(CallError::Namespace(reported.namespace));
         }
         let Inner { driver, statistics, observations, .. } = &*self.0;
         let (namespace, refusals) =
@@ -273,8 +273,8 @@ impl Endpoint {
             Refusals::note(driver, &namespace, &refusals).await
         };
         match timeout(STORE_TIMEOUT, noted).await {
-            Ok(noted) => noted.map_err(|error| Refusal::Unavailable(error.to_string())),
-            Err(_) => Err(Refusal::Unavailable("the store did not respond in time".to_owned())),
+            Ok(noted) => noted.map_err(|error| CallError::Unavailable(error.to_string())),
+            Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
         }
     }
 
@@ -289,19 +289,19 @@ impl Endpoint {
         self.0.driver.sighted(gateway.sighting, only)
     }
 
-    async fn reply(&self, request: Request) -> Result<Vec<u8>, Refusal> {
+    async fn reply(&self, request: Request) -> Result<Vec<u8>, CallError> {
         let tokens = self.tokens();
         let (access, (body, _room)) = self.read(request, &tokens).await?;
         self.apply(body, access).await
     }
 
-    fn count(&self, result: &Result<Vec<u8>, Refusal>) {
+    fn count(&self, result: &Result<Vec<u8>, CallError>) {
         self.0
             .meters
-            .batch(result.as_ref().map_or_else(Refusal::result, |_| BatchResult::Answered));
+            .batch(result.as_ref().map_or_else(CallError::result, |_| BatchResult::Answered));
     }
 
-    async fn apply(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, Refusal> {
+    async fn apply(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
         let (batch, gateway) = Batch::decode(body)?;
         if let Some(access) = access {
             batch.check(access)?;
@@ -315,7 +315,7 @@ impl Endpoint {
         if let Some(gateway) = gateway {
             self.0.gateways.note(gateway, Instant::now());
         }
-        self.refuse_while_store_is_lost().await?;
+        self.reject_while_store_is_lost().await?;
         let (pending, operations) = batch.split();
         let heartbeat = operations.is_empty().then(|| self.heartbeat_from_last_ping()).flatten();
         let (applied, took) = if let Some(heartbeat) = heartbeat {
@@ -346,14 +346,15 @@ impl Endpoint {
                 Ok(reply)
             }
             Ok(Err(error)) => {
-                if matches!(error, StoreError::Unavailable(_)) {
+                if error.is_temporary() {
                     self.note_failed_batch(&error.to_string());
                 }
-                Err(Refusal::Unavailable(error.to_string()))
+                Err(CallError::Unavailable(error.to_string()))
             }
-            Err(_) => {
-                Err(Refusal::Unavailable(format!("no answer within {} s", STORE_TIMEOUT.as_secs())))
-            }
+            Err(_) => Err(CallError::Unavailable(format!(
+                "no answer within {} s",
+                STORE_TIMEOUT.as_secs()
+            ))),
         }
     }
 }
@@ -376,10 +377,10 @@ fn check<'a>(
     head: &Parts,
     tokens: &'a Tokens,
     media_type: &str,
-) -> Result<Option<&'a Access>, Refusal> {
+) -> Result<Option<&'a Access>, CallError> {
     let headers = &head.headers;
     if headers.contains_key(ORIGIN) {
-        return Err(Refusal::Browser);
+        return Err(CallError::Browser);
     }
     let caller = head.extensions.get::<Arc<Caller>>();
     let names = caller.map_or(&[][..], |it| it.names());
@@ -393,7 +394,7 @@ fn check<'a>(
         caller.accept();
     }
     if headers.get(CONTENT_TYPE).is_none_or(|value| value != media_type) {
-        return Err(Refusal::WrongMediaType);
+        return Err(CallError::WrongMediaType);
     }
     Ok(access)
 }
@@ -403,7 +404,7 @@ async fn answer(State(endpoint): State<Endpoint>, request: Request) -> Response 
     endpoint.count(&result);
     match result {
         Ok(reply) => ([(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF))], reply).into_response(),
-        Err(refusal) => refusal.into_response(),
+        Err(error) => error.into_response(),
     }
 }
 

@@ -13,6 +13,9 @@ pub mod budgets;
 pub mod clocks;
 pub mod driver;
 pub mod endpoint;
+#[cfg(feature = "faulty")]
+pub mod faulty;
+mod migration;
 pub mod open;
 pub mod reports;
 pub mod statistics;

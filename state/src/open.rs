@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::stores::migration;
 #[cfg(feature = "remote")]
 use crate::stores::postgres::PostgresStore;
 #[cfg(feature = "remote")]
 use crate::stores::redis::RedisStore;
-use crate::stores::sqlite::{SqliteStore, first_format};
-use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl};
+use crate::stores::sqlite::SqliteStore;
+use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migration};
 
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or redis://<host>:<port>";
@@ -47,7 +46,7 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
 /// Opens the store at `url`, and returns a connected driver.
 ///
 /// # Errors
-/// [`StoreError::Unavailable`] if it may help to try again, else [`StoreError::Unfit`].
+/// A [temporary](StoreError::is_temporary) error if it may help to try again, else [`StoreError::Unfit`].
 pub async fn open(url: &StoreUrl) -> Result<Arc<Driver>, StoreError> {
     drive(connect(url).await?).await
 }
@@ -61,7 +60,7 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
         "sqlite" => {
             let url = url.clone();
             let opened = tokio::task::spawn_blocking(move || SqliteStore::open(&url)).await;
-            Arc::new(opened.map_err(|error| StoreError::Unavailable(error.to_string()))??)
+            Arc::new(opened.map_err(|error| StoreError::Down(error.to_string()))??)
         }
         #[cfg(feature = "remote")]
         "postgres" | "postgresql" => Arc::new(PostgresStore::connect(url).await?),
@@ -75,7 +74,7 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
         _ => {
             let store = RedisStore::connect(url).await?;
             if store.has_first_format().await? && !store.is_in_use().await? {
-                return Err(migration::needed());
+                return Err(StoreError::needs_migration());
             }
             Arc::new(store)
         }
@@ -105,9 +104,10 @@ pub async fn connect_migrated(
         return Ok(Arc::new(store));
     }
     match (connect(url).await, url.file().map(std::path::Path::to_owned)) {
-        (Err(error), Some(path)) if error == migration::needed() => {
+        (Err(error), Some(path)) if error == StoreError::needs_migration() => {
             let migrated =
-                tokio::task::spawn_blocking(move || first_format::migrate(&path, &secrets)).await;
+                tokio::task::spawn_blocking(move || migration::sqlite::migrate(&path, &secrets))
+                    .await;
             let failure = migrated.map_err(migration::failed)?.err();
             // Another server may have migrated it meanwhile.
             connect(url).await.map_err(|error| failure.unwrap_or(error))

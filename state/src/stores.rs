@@ -13,10 +13,8 @@
 //! 6. The clock runs at normal speed.
 
 pub mod clock;
-#[cfg(feature = "faulty")]
-pub mod faulty;
+mod error;
 pub mod memory;
-pub(crate) mod migration;
 pub mod network;
 #[cfg(feature = "remote")]
 pub mod postgres;
@@ -34,6 +32,8 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
 use network::TimeLimit;
+
+pub use error::StoreError;
 
 /// How long an entry stays after its end, in µs. Servers' clocks differ by less.
 pub const KEPT_LONGER_US: u64 = 60_000_000;
@@ -305,33 +305,6 @@ pub enum Swapped {
     Changed(Option<Value>),
     /// The write came too late. Nothing was changed.
     Void,
-}
-
-/// Why a store did not answer.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StoreError {
-    /// The store is not reachable, or did not answer in time. Whether it made the change is unknown.
-    #[error("the store is unavailable: {0}")]
-    Unavailable(String),
-    /// An entry is damaged, or a newer version of Latchkey wrote it. Nothing was changed, and it will
-    /// not help to ask again.
-    #[error("the entry is unreadable: {0}")]
-    Unreadable(String),
-    /// The store cannot be used with its present settings. Only opening a store returns this.
-    #[error("the store cannot be used: {0}")]
-    Unfit(String),
-    /// Any answer of the store may be wrong, so it gives none until it is opened again.
-    #[error("the store is damaged: {0}")]
-    Damaged(String),
-}
-
-// === impl StoreError ===
-
-impl StoreError {
-    /// The error of a store that was fit when it was opened, and may be so again.
-    pub(crate) fn while_open(self) -> Self {
-        if let Self::Unfit(why) = self { Self::Unavailable(why) } else { self }
-    }
 }
 
 // === impl Collection ===

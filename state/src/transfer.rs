@@ -94,7 +94,7 @@ impl<'a> Filling<'a> {
     /// If the store cannot be written, or was emptied meanwhile.
     pub async fn finish(self, whole: &Stamp) -> Result<(), StoreError> {
         if stamps_of(self.store).await? != vec![self.mark; self.store.parts()] {
-            return Err(StoreError::Unavailable("another program has changed it meanwhile".into()));
+            return Err(StoreError::Busy("another program has changed it meanwhile".into()));
         }
         stamp(self.store, whole).await
     }

@@ -94,9 +94,7 @@ impl AuditLog {
                 return Ok(digest);
             }
         }
-        Err(StoreError::Unavailable(
-            "other servers keep writing the audit log. Try again".to_owned(),
-        ))
+        Err(StoreError::Busy("other servers keep writing the audit log. Try again".to_owned()))
     }
 
     pub(super) async fn latest_link(

@@ -74,7 +74,10 @@ impl From<StoreError> for Refusal {
             StoreError::Damaged(why) => {
                 Self::new(Code::StoreUnavailable, format!("The store is damaged: {why}."))
             }
-            StoreError::Unavailable(why) | StoreError::Unfit(why) => Self::new(
+            StoreError::Down(why)
+            | StoreError::Late(why)
+            | StoreError::Busy(why)
+            | StoreError::Unfit(why) => Self::new(
                 Code::StoreUnavailable,
                 format!(
                     "The store is unavailable: {why}. Nothing was changed. Try again when it is back."

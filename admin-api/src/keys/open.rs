@@ -134,7 +134,7 @@ impl Admin {
             (Err(_), Some(open)) => return Ok(open),
             (Err(_), None) => reading.await,
         };
-        read.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string()).into()))
+        read.unwrap_or_else(|error| Err(StoreError::Down(error.to_string()).into()))
     }
 
     /// How many keys are open now, or were a moment ago.

@@ -90,7 +90,7 @@ impl What {
 }
 
 fn late() -> StoreError {
-    StoreError::Unavailable(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
+    StoreError::Late(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
 }
 
 /// Release a key: let the next retry run

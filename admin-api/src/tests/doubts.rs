@@ -5,7 +5,7 @@ use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_state::driver::Text;
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 
@@ -183,7 +183,7 @@ async fn a_key_without_a_history_is_not_released_unchecked_whichever_read_fails(
         let history = Name(history_name(&for_order("first").subject).unwrap());
         assert!(world.driver.side_data().delete(Collection::Labels, history).await.unwrap());
         let body = json!({ "seen": world.seen("first").await, "reason": "a test" });
-        let store = super::failures::fail(&mut world, Fault::Refuses, failing, failing).await;
+        let store = super::failures::fail(&mut world, Fault::IsDown, failing, failing).await;
         world.post(&format!("/keys/{}/release", identity("first").to_hex()), &body).await;
         store.recover();
         assert_eq!(page(&world).await["state"], "held", "call {failing} has failed");

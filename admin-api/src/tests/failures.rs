@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::world::{Response, World, defaults, identity};
 use crate::AdminPlane;
-use latchkey_state::stores::faulty::{Fault, Faulty};
+use latchkey_state::faulty::{Fault, Faulty};
 
 const KEYS: [&str; 3] = ["a", "b", "c"];
 
@@ -80,11 +80,11 @@ async fn check(world: &World, response: &Response, place: &str) {
 #[tokio::test(start_paused = true)]
 async fn responses_are_true_whichever_store_call_fails() {
     let (mut world, body) = held().await;
-    let sound = fail(&mut world, Fault::Refuses, 0, 0).await;
+    let sound = fail(&mut world, Fault::IsDown, 0, 0).await;
     world.post("/keys/release", &body).await;
     let calls = sound.swaps.load(Ordering::SeqCst);
     assert!(calls > 2 * KEYS.len(), "{calls}");
-    for fault in [Fault::Refuses, Fault::LosesAnswer, Fault::Hangs] {
+    for fault in [Fault::IsDown, Fault::LosesAnswer, Fault::Hangs] {
         for first in 1..=calls {
             for last in [first, usize::MAX] {
                 let (mut world, body) = held().await;
@@ -106,7 +106,7 @@ async fn changing_swap() -> usize {
     for swap in 1..100 {
         let (mut world, body) = held().await;
         // With `usize::MAX`, the store would be down from the start.
-        fail(&mut world, Fault::Refuses, swap + 1, usize::MAX - 1).await;
+        fail(&mut world, Fault::IsDown, swap + 1, usize::MAX - 1).await;
         release_one(&world, &body).await;
         if is_released(&world, "a").await {
             return swap;
@@ -118,7 +118,7 @@ async fn changing_swap() -> usize {
 #[tokio::test(start_paused = true)]
 async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {
     let swap = changing_swap().await;
-    for fault in [Fault::Refuses, Fault::LosesAnswer, Fault::Hangs] {
+    for fault in [Fault::IsDown, Fault::LosesAnswer, Fault::Hangs] {
         let (mut world, body) = held().await;
         fail(&mut world, fault, swap, swap).await;
         let response = release_one(&world, &body).await;
@@ -127,7 +127,7 @@ async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {
         assert_eq!(response["outcome"], "unknown");
         let detail = response["detail"].as_str().unwrap();
         assert!(detail.contains("We don't know whether the key was changed"), "{detail}");
-        let state = if fault == Fault::Refuses { "held" } else { "retryable" };
+        let state = if fault == Fault::IsDown { "held" } else { "retryable" };
         assert_eq!(response["key"]["state"], state, "the key as it is now");
         let last = world.audit().await.pop().unwrap();
         assert_eq!((last.phase, last.outcome), (Phase::Outcome, Some(OperationOutcome::Unknown)));

@@ -16,7 +16,7 @@ use tower::ServiceExt as _;
 use super::world::{Response, SECOND_US, World, defaults};
 use crate::auth::tokens::create;
 use crate::{AdminPlane, AdminSettings, Peer, Signer, remove_token, token_texts};
-use latchkey_state::stores::faulty::{Fault, Faulty};
+use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 fn plain(method: &str, path: &str) -> axum::http::request::Builder {
@@ -358,7 +358,7 @@ async fn made_up_sessions_cost_few_reads_from_the_store() {
     let world = World::start().await;
     let cookie = cookie(&sign_in(&world, &world.viewer).await);
     let (faulty, driver) =
-        Faulty::start(world.store.clone(), world.clock.clone(), Fault::Refuses).await;
+        Faulty::start(world.store.clone(), world.clock.clone(), Fault::IsDown).await;
     let plane = AdminPlane::new(driver, world.endpoint.clone(), defaults());
     let world = World { plane, ..world };
     assert_eq!(me(&world, &cookie).await.status, 200);

@@ -137,7 +137,12 @@ async fn note_an_expiry(history: &History) {
         "noted_at_us": history.clock.now().0,
     });
     let name = Name([1; 32]);
-    history.driver.side_data().add(Collection::Expired, name, note.to_string(), Kept::Listed).await.unwrap();
+    history
+        .driver
+        .side_data()
+        .add(Collection::Expired, name, note.to_string(), Kept::Listed)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

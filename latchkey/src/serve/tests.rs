@@ -15,13 +15,13 @@ use std::sync::atomic::Ordering;
 use tower::ServiceExt as _;
 
 use super::*;
-use latchkey_state::stores::faulty::{Fault, Faulty};
+use latchkey_state::faulty::{Fault, Faulty};
 
 const START: StoreTime = StoreTime(1_800_000_000_000_000);
 
 async fn start() -> (Arc<Faulty>, Arc<Driver>) {
     let clock = StoreClock::manual(START);
-    Faulty::start(Arc::new(MemoryStore::new(clock.clone())), clock, Fault::Refuses).await
+    Faulty::start(Arc::new(MemoryStore::new(clock.clone())), clock, Fault::IsDown).await
 }
 
 async fn get(routes: Router, path: &str) -> (StatusCode, String) {

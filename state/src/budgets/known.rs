@@ -95,7 +95,7 @@ impl Known {
                 )
             });
         let result = written.await.into_iter().collect::<Result<(), _>>();
-        if let Err(StoreError::Unavailable(_)) = result {
+        if result.as_ref().is_err_and(StoreError::is_temporary) {
             lock(&self.unwritten).extend(due);
         }
         result

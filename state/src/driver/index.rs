@@ -343,7 +343,7 @@ impl Driver {
             let writes = chunk.iter().map(write).collect();
             for answer in self.store.swap(Collection::Index, writes).await {
                 if answer?.result == Swapped::Void {
-                    return Err(StoreError::Unavailable("it answered too late".to_owned()));
+                    return Err(StoreError::void_write());
                 }
             }
         }

@@ -71,7 +71,7 @@ impl Driver {
                     // Another server has an entry of this number.
                     Swapped::Changed(_) => taken.push(entry),
                     Swapped::Void => {
-                        return Err(StoreError::Unavailable("it answered too late".to_owned()));
+                        return Err(StoreError::void_write());
                     }
                 }
             }

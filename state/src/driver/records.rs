@@ -146,7 +146,7 @@ impl Driver {
             }
             let answers = self.store.swap(Collection::Records, writes).await;
             for (turn, answer) in open.into_iter().zip(answers) {
-                if let Err(StoreError::Unavailable(_)) = answer {
+                if answer.as_ref().is_err_and(StoreError::is_temporary) {
                     self.proven.doubt();
                 }
                 turn.answered(answer, self);

@@ -66,7 +66,7 @@ impl Driver {
             }
         }
         if result.is_ok() && self.space().await.is_ok_and(is_used_up) {
-            result = Err(StoreError::Unavailable("its disk or memory is full".to_owned()));
+            result = Err(StoreError::Down("its disk or memory is full".to_owned()));
         }
         result.inspect_err(|_| self.proven.doubt())
     }

@@ -60,7 +60,7 @@ impl Driver {
         let parts: Vec<_> = (0..self.store.parts()).collect();
         let stamps = self.inspect(&parts, true).await;
         let is_unavailable =
-            |part: &usize| matches!(stamps[*part], Err(StoreError::Unavailable(_)));
+            |part: &usize| stamps[*part].as_ref().is_err_and(StoreError::is_temporary);
         self.stamps.known().is_failing = parts.iter().all(is_unavailable);
         for part in parts.into_iter().filter(is_unavailable) {
             self.note_failed_stamp(part);
@@ -158,7 +158,7 @@ impl Driver {
                 let found = text.and_then(parse);
                 let mut stamp = found.clone().unwrap_or_else(|| new(moment));
                 if stamp.incomplete {
-                    return (None, Err(StoreError::Unavailable(INCOMPLETE.to_owned())));
+                    return (None, Err(StoreError::Down(INCOMPLETE.to_owned())));
                 }
                 let ours = self.clocks.ours.now();
                 if last[at].is_none()

@@ -4,13 +4,13 @@ use axum::body::Bytes;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
-    Alone, BatchReply, Failed, Gateway, Sighting, Unreadable, result,
+    Alone, BatchReply, Failed, Gateway, Operation as OperationMessage, Result as ResultMessage,
+    Sighting, Unreadable, result,
 };
-use latchkey_core::wire::state_v1::{Operation as OperationMessage, Result as ResultMessage};
 use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply};
 
 use super::tokens::Access;
-use super::{Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, Refusal, ResultKind};
+use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, ResultKind};
 use crate::statistics::{CountedOperation, Note};
 use crate::{Applied, StoreError};
 
@@ -41,18 +41,18 @@ const FRAME_BYTES: usize = 5;
 
 impl Batch {
     /// Reads a request.
-    pub(super) fn decode(body: Bytes) -> Result<(Self, Option<Gateway>), Refusal> {
+    pub(super) fn decode(body: Bytes) -> Result<(Self, Option<Gateway>), CallError> {
         let envelope =
-            Envelope::decode(body).map_err(|error| Refusal::Undecodable(error.to_string()))?;
+            Envelope::decode(body).map_err(|error| CallError::Undecodable(error.to_string()))?;
         if envelope.operations.len() > OPERATIONS_MAX {
-            return Err(Refusal::TooMany);
+            return Err(CallError::TooMany);
         }
         let operations = envelope.operations.into_iter().map(decode_one).collect();
         Ok((Self { operations }, envelope.gateway))
     }
 
     /// Checks that all keys are in the caller's namespaces.
-    pub(super) fn check(&self, access: &Access) -> Result<(), Refusal> {
+    pub(super) fn check(&self, access: &Access) -> Result<(), CallError> {
         if !access.is_limited() {
             return Ok(());
         }
@@ -60,9 +60,9 @@ impl Batch {
         let Some(other) = namespaces.find(|it| !access.allows(&it.namespace)) else {
             return Ok(());
         };
-        let refusal = Refusal::Namespace(other.namespace.clone());
-        access.log_once(&refusal.detail());
-        Err(refusal)
+        let error = CallError::Namespace(other.namespace.clone());
+        access.log_once(&error.detail());
+        Err(error)
     }
 
     /// The operations for the store, and what is kept meanwhile.
@@ -113,7 +113,7 @@ impl Pending {
             let (kind, note, (result_kind, message)) = match pending {
                 Ok((kind, counted)) => {
                     let mut result = applied_results.next();
-                    // A renewal has no use for the response, which may be too large for the link.
+                    // A renewal has no use for the response, which may be too large for a slow network.
                     if let (OperationKind::Renew, Some(Ok(Reply::Fenced(Verdict::Completed(it))))) =
                         (kind, &mut result)
                     {
@@ -151,9 +151,7 @@ fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, Resu
             ResultKind::Unreadable,
             message_of(result::Kind::Unreadable(Unreadable { why, verdict: None })),
         ),
-        Some(Err(
-            StoreError::Unavailable(why) | StoreError::Unfit(why) | StoreError::Damaged(why),
-        )) => failed(why),
+        Some(Err(error)) => failed(error.reason().to_owned()),
         None => failed("the store gave no result".to_owned()),
     }
 }

@@ -21,7 +21,9 @@ pub struct BodyReader {
 
 /// The part of a listener's memory that a request takes up, until this is dropped.
 #[derive(Debug)]
-pub struct Room(#[expect(dead_code, reason = "held, not read")] [Option<OwnedSemaphorePermit>; 2]);
+pub struct Room(
+    #[expect(dead_code, reason = "only dropped, never read")] [Option<OwnedSemaphorePermit>; 2],
+);
 
 /// Why a body was not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

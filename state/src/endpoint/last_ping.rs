@@ -13,7 +13,7 @@ use latchkey_core::time::StoreTime;
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 
-use super::{Endpoint, Refusal, STORE_TIMEOUT};
+use super::{CallError, Endpoint, STORE_TIMEOUT};
 use crate::driver::PING_INTERVAL;
 use crate::{Applied, Driver};
 
@@ -29,7 +29,7 @@ const EXTRA_PING_WAIT: Duration = Duration::from_millis(50);
 #[derive(Debug, Default)]
 pub(super) struct LastPing {
     result: watch::Sender<Ping>,
-    /// Held during the extra ping. All batches share one, so a slow store gets no more work.
+    /// Locked during the extra ping. All batches share one, so a slow store gets no more work.
     extra_ping: Arc<Mutex<()>>,
 }
 
@@ -83,7 +83,7 @@ impl Endpoint {
     }
 
     /// Fails if the last ping has failed, and the store still does not answer.
-    pub(super) async fn refuse_while_store_is_lost(&self) -> Result<(), Refusal> {
+    pub(super) async fn reject_while_store_is_lost(&self) -> Result<(), CallError> {
         let has_failed = matches!(*self.0.last_ping.result.borrow(), Ping::Failed { .. });
         // All servers of a store on this machine share its fate, so waiting is the gateway's best chance.
         if !has_failed || self.0.driver.time_limit().is_none() {
@@ -95,7 +95,7 @@ impl Endpoint {
         let _may_be_late = timeout(wait, results.changed()).await;
         let result = results.borrow().clone();
         match result {
-            Ping::Failed { why } => Err(Refusal::StoreLost(why)),
+            Ping::Failed { why } => Err(CallError::StoreLost(why)),
             Ping::None | Ping::Answered { .. } => Ok(()),
         }
     }

@@ -4,7 +4,7 @@ use axum::body::Bytes;
 use latchkey_core::wire::state_v1::Observation;
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX};
 
-use super::refusal::Refusal;
+use super::error::CallError;
 use crate::reports::observations::Reported;
 
 /// The most reports in a call: more than a filter sends.
@@ -21,25 +21,25 @@ struct Envelope {
     refusals: Vec<Bytes>,
 }
 
-pub(super) fn decode(body: Bytes) -> Result<Reported, Refusal> {
+pub(super) fn decode(body: Bytes) -> Result<Reported, CallError> {
     let Envelope { namespace, observations, refusals } = Envelope::decode(body).map_err(invalid)?;
     Ok(Reported { namespace, observations: reports(observations)?, refusals: reports(refusals)? })
 }
 
-fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, Refusal> {
+fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
     if encoded.len() > REPORTS_MAX {
-        return Err(Refusal::TooMany);
+        return Err(CallError::TooMany);
     }
     let reports = encoded.into_iter().map(Observation::decode);
     let reports = reports.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
     if !reports.iter().all(is_short) {
-        return Err(Refusal::Undecodable("a text is too long".to_owned()));
+        return Err(CallError::Undecodable("a text is too long".to_owned()));
     }
     Ok(reports)
 }
 
-fn invalid(error: impl std::fmt::Display) -> Refusal {
-    Refusal::Undecodable(error.to_string())
+fn invalid(error: impl std::fmt::Display) -> CallError {
+    CallError::Undecodable(error.to_string())
 }
 
 fn is_short(it: &Observation) -> bool {

@@ -1,7 +1,7 @@
 //! Calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
 //!
 //! The framing is gRPC's (`PROTOCOL-HTTP2.md` in its sources). Envoy also sends it over
-//! HTTP/1.1, so the cluster needs no setting. HTTP/2 is slower, and plain TCP saves only 1 % of a request's time.
+//! HTTP/1.1, so the cluster needs no setting.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use latchkey_core::wire::stream::{BATCH, GO_AWAY, OBSERVATIONS, PING};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, Refusal, check};
+use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, check};
 
 const GRPC: &str = "application/grpc";
 
@@ -43,11 +43,11 @@ struct Calls {
 
 pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> Response {
     let (head, body) = request.into_parts();
-    if let Err(refusal) = check(&head, &endpoint.tokens(), GRPC) {
-        return refusal.into_response();
+    if let Err(error) = check(&head, &endpoint.tokens(), GRPC) {
+        return error.into_response();
     }
-    if let Err(refusal) = endpoint.refuse_while_store_is_lost().await {
-        return refusal.into_response();
+    if let Err(error) = endpoint.reject_while_store_is_lost().await {
+        return error.into_response();
     }
     let mut going_away = endpoint.0.going_away.subscribe();
     if *going_away.borrow() {
@@ -90,20 +90,20 @@ impl Calls {
         }
         Some(match result {
             Ok(reply) => message(200, &reply),
-            Err(refusal) => {
+            Err(error) => {
                 // The rest of the request may be unread. Filters end a stream after a failure anyway.
                 self.ends_at = Some(Instant::now());
-                message(refusal.status().as_u16(), refusal.detail().as_bytes())
+                message(error.status().as_u16(), error.detail().as_bytes())
             }
         })
     }
 
-    async fn call(&mut self, kind: u8, length: u32, until: Instant) -> Result<Vec<u8>, Refusal> {
+    async fn call(&mut self, kind: u8, length: u32, until: Instant) -> Result<Vec<u8>, CallError> {
         // The token may have ended since the last message.
         let tokens = self.endpoint.tokens();
         let access = check(&self.head, &tokens, GRPC)?;
         if length > REQUEST_BYTES_MAX {
-            return Err(Refusal::TooLarge);
+            return Err(CallError::TooLarge);
         }
         let _room = self.endpoint.0.bodies.room(Endpoint::share(access), length, until).await?;
         let body = self.read(length as usize, until).await?;
@@ -111,11 +111,11 @@ impl Calls {
             PING => Ok(Vec::new()),
             BATCH => self.endpoint.apply(body, access).await,
             OBSERVATIONS => self.endpoint.note(body, access).await.map(|()| Vec::new()),
-            _ => Err(Refusal::Undecodable(format!("unknown kind {kind}"))),
+            _ => Err(CallError::Undecodable(format!("unknown kind {kind}"))),
         }
     }
 
-    async fn read(&mut self, length: usize, until: Instant) -> Result<Bytes, Refusal> {
+    async fn read(&mut self, length: usize, until: Instant) -> Result<Bytes, CallError> {
         if length <= self.rest.len() {
             return Ok(self.rest.split_to(length));
         }
@@ -125,8 +125,8 @@ impl Calls {
             if bytes.len() == length {
                 return Ok(bytes.into());
             }
-            let more = timeout_at(until, self.body.next()).await.map_err(|_| Refusal::TooSlow)?;
-            self.rest = more.and_then(Result::ok).ok_or(Refusal::BrokenOff)?;
+            let more = timeout_at(until, self.body.next()).await.map_err(|_| CallError::TooSlow)?;
+            self.rest = more.and_then(Result::ok).ok_or(CallError::BrokenOff)?;
         }
     }
 }

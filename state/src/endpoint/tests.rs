@@ -18,8 +18,8 @@ use latchkey_statistics::latency::BUCKETS;
 use tower::ServiceExt as _;
 
 use super::*;
+use crate::faulty::{Fault, Faulty};
 use crate::statistics::{Statistic, Width, read};
-use crate::stores::faulty::{Fault, Faulty};
 use crate::{Driver, StoreClock};
 
 mod side_data;
@@ -323,7 +323,7 @@ async fn a_single_result_is_sent_whatever_its_length() {
 #[tokio::test]
 async fn batches_fail_while_the_store_is_down_and_succeed_afterwards() {
     let bench = Bench::new().await;
-    bench.store.fail_all(Fault::Refuses);
+    bench.store.fail_all(Fault::IsDown);
     let (status, headers, body) = bench.send(request(batch(&[claim(1, 1)]))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(headers["retry-after"], "1");

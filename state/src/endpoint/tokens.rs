@@ -34,7 +34,7 @@ pub(super) struct Access {
     expires: Option<SystemTime>,
     /// In the file, from 1.
     line: usize,
-    /// Whether a refusal was logged.
+    /// Whether a rejection was logged.
     logged: AtomicBool,
     /// Its share of the room for bodies, in bytes.
     pub(super) bodies: Arc<Semaphore>,
@@ -173,7 +173,7 @@ impl Access {
         !self.namespaces.is_empty()
     }
 
-    /// Logs the first refusal.
+    /// Logs the first rejection.
     pub(super) fn log_once(&self, why: &str) {
         if !self.logged.swap(true, Ordering::Relaxed) {
             warn!(line = self.line, why, "refused a gateway of the token file");

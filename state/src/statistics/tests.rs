@@ -12,7 +12,7 @@ use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 
 use super::*;
-use crate::stores::faulty::{Fault, Faulty};
+use crate::faulty::{Fault, Faulty};
 use crate::{Collection, Driver, Store, StoreClock};
 
 /// The start of a minute, in s.
@@ -289,7 +289,7 @@ async fn clients_that_are_too_many_count_among_the_others() {
 #[tokio::test]
 async fn failed_writes_are_retried_and_memory_is_bounded() {
     let (statistics, world) = (Statistics::default(), World::start().await);
-    world.store.fail_all(Fault::Refuses);
+    world.store.fail_all(Fault::IsDown);
     for minute in 0..20 {
         replay(&statistics, START + 60 * minute, &[("r", "c")]);
         statistics.flush(&world.driver).await.unwrap_err();

@@ -1,4 +1,4 @@
-//! The link to a store on another machine: its time limit, and when its connections are renewed.
+//! The network to a store on another machine: its time limit, and when its connections are renewed.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -6,11 +6,10 @@
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 
 mod connection;
+mod connections;
 mod direct;
-mod first_format;
 mod inventory;
 mod keys;
-mod links;
 mod locate;
 mod masters;
 mod policy;
@@ -46,7 +45,7 @@ impl RedisStore {
     ///
     /// # Errors
     /// [`StoreError::Unfit`] if you have to change the URL or the settings of Redis,
-    /// [`StoreError::Unavailable`] if it may help to try again.
+    /// or a [temporary](StoreError::is_temporary) error if it may help to try again.
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let masters = Masters::new(Settings::read(url)?);
         masters.connect().await?;

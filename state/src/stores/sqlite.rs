@@ -4,8 +4,7 @@
 //! results after it. Lists use a second connection, so they do not block writes.
 
 mod damage;
-pub(crate) mod first_format;
-mod schema;
+pub(crate) mod schema;
 mod writer;
 
 use std::path::Path;
@@ -82,7 +81,7 @@ impl SqliteStore {
             // Reading leaves nothing half done, so a poisoned lock does no harm.
             read(&reader.lock().unwrap_or_else(PoisonError::into_inner))
         });
-        let read = reading.await.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        let read = reading.await.map_err(|error| StoreError::Down(error.to_string()))?;
         self.damage.none()?;
         read.map_err(|error| self.damage.explain(&error))
     }

@@ -84,7 +84,7 @@ impl StoreUrl {
         self
     }
 
-    /// Refuses options other than the common ones and `known`.
+    /// Rejects options other than the common ones and `known`.
     ///
     /// # Errors
     /// If there is another.

@@ -85,7 +85,9 @@ impl<T: Evidence> Pending<T> {
             );
             let mut result = Ok(());
             for (written, (subject, (since, earlier))) in written.await.into_iter().zip(&due) {
-                if let Err(error @ StoreError::Unavailable(_)) = written.clone() {
+                if let Err(error) = written.clone()
+                    && error.is_temporary()
+                {
                     self.add(subject, *since, |later| {
                         let later_ones = std::mem::replace(later, earlier.clone());
                         later.merge(&later_ones, *since);

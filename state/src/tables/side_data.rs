@@ -25,7 +25,7 @@ pub struct SideData {
 }
 
 pub(crate) fn busy() -> StoreError {
-    StoreError::Unavailable("other servers keep changing the entry. Try again".to_owned())
+    StoreError::Busy("other servers keep changing the entry. Try again".to_owned())
 }
 
 impl SideData {
@@ -145,7 +145,7 @@ impl SideData {
         let taken = |answer: Result<SwapResult, StoreError>| match answer?.result {
             Swapped::Done | Swapped::Changed(None) => Ok(None),
             Swapped::Changed(Some(value)) => Ok(Some(read(&value)?.to_owned())),
-            Swapped::Void => Err(StoreError::Unavailable("it answered too late".to_owned())),
+            Swapped::Void => Err(StoreError::void_write()),
         };
         self.store.swap(collection, writes).await.into_iter().map(taken).collect()
     }

@@ -7,7 +7,7 @@ use latchkey_core::operation::{
     Claim, Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply,
 };
 use latchkey_core::record::{OnAmbiguous, Subject};
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 
 use crate::support::{
     HELD_TTL_US, SECOND_US, World, claim, claim_under, claiming, fail, identity, in_time, subject,
@@ -58,7 +58,7 @@ async fn a_retry_under_a_new_name_leaves_a_note_for_the_old_name() {
 async fn a_record_never_goes_without_its_note_whichever_swap_fails() {
     for failing in 1..=4 {
         let world = world_with_expired_key().await;
-        world.store.fail_all(Fault::Refuses);
+        world.store.fail_all(Fault::IsDown);
         let next = world.store.swaps.load(Ordering::SeqCst) + failing;
         world.store.fail(next, next);
         let retry = world.attempt(1, in_time(FilterEvent::Claim(claim(2)))).await;

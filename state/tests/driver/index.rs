@@ -2,7 +2,7 @@
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{OperatorEvent, Reply};
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{
@@ -46,7 +46,7 @@ async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_name
 async fn names_outlast_an_outage_of_the_store() {
     let world = World::start().await;
     complete(&world, 1).await;
-    world.store.fail_all(Fault::Refuses);
+    world.store.fail_all(Fault::IsDown);
     world.driver().flush_index().await.unwrap_err();
     world.store.recover();
     world.driver().flush_index().await.unwrap();

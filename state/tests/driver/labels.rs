@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Subject};
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{TTL_US, World, claim_under, claiming, in_time, response, scattered, subject};
@@ -34,7 +34,7 @@ async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
     world.complete(1, &ticket, response(1)).await;
     assert_eq!(standings(&world).await, [Standing::Running]);
 
-    world.store.fail_all(Fault::Refuses);
+    world.store.fail_all(Fault::IsDown);
     world.driver().flush_labels().await.unwrap_err();
     world.store.recover();
     world.driver().flush_labels().await.unwrap();
@@ -43,7 +43,7 @@ async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
 
 #[tokio::test]
 async fn whichever_write_fails_no_claim_is_granted_without_its_note() {
-    for fault in [Fault::Refuses, Fault::LosesAnswer] {
+    for fault in [Fault::IsDown, Fault::LosesAnswer] {
         let mut refusals = 0;
         for failing in 1..=4 {
             let world = World::start().await;

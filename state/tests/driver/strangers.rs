@@ -11,7 +11,7 @@ use latchkey_core::record::{OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US, Strangers};
 use latchkey_state::Collection;
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 
 use crate::support::{
     SECOND_US, World, candidate, claim, claiming, fail, in_time, response, subject,

@@ -15,7 +15,7 @@ use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::REST_US;
 use latchkey_state::driver::SILENCE_US;
-use latchkey_state::stores::faulty::{Fault, Faulty};
+use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Driver, StoreClock, StoreError};
 
 pub(crate) const SECOND_US: u64 = 1_000_000;

@@ -9,7 +9,7 @@ use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Re
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::record::retention::Waiting;
 use latchkey_state::driver::ReadLimits;
-use latchkey_state::stores::faulty::Fault;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
 use crate::support::{SECOND_US, TTL_US, World, claim, claim_under, claiming, fail, in_time};
@@ -104,7 +104,7 @@ async fn no_key_is_missing_or_read_twice_whichever_swap_of_a_sweep_fails() {
         let world = World::start().await;
         fail_keys(&world, 0..30, OnAmbiguous::Hold, FailKind::Retryable).await;
         fail_keys(&world, 30..60, OnAmbiguous::Reexecute, FailKind::Ambiguous).await;
-        world.store.fail_all(Fault::Refuses);
+        world.store.fail_all(Fault::IsDown);
         let next = world.store.swaps.load(Ordering::SeqCst) + failing;
         world.store.fail(next, next);
         assert!(world.driver().sweep(None, STEP).await.is_err());

@@ -18,9 +18,19 @@ pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the
     be working on the earlier request. If its late answer comes before that retry, the answer is kept. \
     Otherwise the operation may run twice.";
 
+/// Why a change has no reply.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ChangeError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The server could not read what it needs for a proposal, such as its `secret_file`.
+    #[error("{0}")]
+    Unprepared(String),
+}
+
 /// The outcome of a key with this result of the store, in a word and in a sentence.
 pub(super) fn of(
-    result: Option<&Result<Reply, StoreError>>,
+    result: Option<&Result<Reply, ChangeError>>,
     force: bool,
 ) -> (OperationOutcome, &'static str) {
     match result {
@@ -28,13 +38,14 @@ pub(super) fn of(
             let outcome = of_reply(reply);
             (outcome, detail(outcome, force))
         }
-        Some(Err(StoreError::Unreadable(_))) => {
+        Some(Err(ChangeError::Store(StoreError::Unreadable(_)))) => {
             let detail = "The stored record is damaged, or of a newer version. Nothing was \
                           changed. The server's log has more.";
             (OperationOutcome::Refused, detail)
         }
-        Some(Err(StoreError::Unavailable(_) | StoreError::Unfit(_) | StoreError::Damaged(_)))
-        | None => (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force)),
+        Some(Err(_)) | None => {
+            (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force))
+        }
     }
 }
 

@@ -11,10 +11,11 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 use latchkey_state::driver::Text;
-use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
+use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use super::outcome::ChangeError;
 use crate::Admin;
 use crate::auth::author::Author;
 use crate::auth::{Proof, names};
@@ -134,12 +135,12 @@ pub(super) async fn write(
     identity: Identity,
     proposal: &Proposal,
     proof: Option<&Proof>,
-) -> Result<(), StoreError> {
+) -> Result<(), ChangeError> {
     let name = Name(identity.0);
-    let unavailable = |it: Refusal| StoreError::Unavailable(it.detail);
-    let cipher = Cipher::new(admin, name).await.map_err(unavailable)?;
+    let unprepared = |problem: Refusal| ChangeError::Unprepared(problem.detail);
+    let cipher = Cipher::new(admin, name).await.map_err(unprepared)?;
     let tokens =
-        admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unavailable)?;
+        admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
     let put = |earlier: Option<&str>, moment: Moment| {
         // To repeat a proposal does not call back an approval that is on its way.
         let earlier = earlier.and_then(|text| decode(&cipher, text));
@@ -151,7 +152,7 @@ pub(super) async fn write(
         };
         (Some(encode(&cipher, &(moment.now.plus(WAITS_US).0, tokens.clone(), stored))), ())
     };
-    admin.driver.side_data().update(Collection::Proposals, name, put).await
+    Ok(admin.driver.side_data().update(Collection::Proposals, name, put).await?)
 }
 
 /// Notes that an operator approves `proposal`, and returns whether it still waits.

@@ -21,6 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::doubts::{Search, other_keys};
+use super::outcome::ChangeError;
 use super::prepare::{READ_TIMEOUT, Step, prepare_with};
 use super::{Change, Command, READ_AT_ONCE, late, outcome, proposal};
 use crate::auth::Actor;
@@ -146,10 +147,12 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     let mut done = Vec::with_capacity(intents.len());
     for Intent { change, number, entry } in intents {
         let result = match &change.step {
-            Step::Apply(_) => results.next(),
+            Step::Apply(_) => results.next().map(|result| result.map_err(ChangeError::Store)),
             Step::Doubted { .. } => None,
-            Step::Skip(result) => Some(result.clone()),
-            Step::Propose(..) => proposed.next().unwrap_or_else(|| Err(late())).err().map(Err),
+            Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
+            Step::Propose(..) => {
+                proposed.next().unwrap_or_else(|| Err(late().into())).err().map(Err)
+            }
         };
         if let Some(Err(error)) = &result {
             warn!(intent = number, %error, "the store failed to change a key");

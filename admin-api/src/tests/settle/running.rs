@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use latchkey_api::access::Role;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_state::stores::faulty::{Fault, Faulty};
+use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -34,7 +34,7 @@ async fn faulty_server(world: &World, fault: Fault) -> (std::sync::Arc<Faulty>, 
 async fn another_server_finishes_wherever_the_first_one_ends() {
     for last in 1.. {
         let (world, _) = started(4).await;
-        let (faulty, plane) = faulty_server(&world, Fault::Refuses).await;
+        let (faulty, plane) = faulty_server(&world, Fault::IsDown).await;
         faulty.fail(last, 1_000);
         let _ended = tokio::time::timeout(Duration::from_secs(1), plane.settle()).await;
         world.clock.advance(6 * SECOND_US);

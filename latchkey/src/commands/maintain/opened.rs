@@ -106,6 +106,8 @@ pub(super) fn failure(store: &dyn Display, error: &StoreError) -> Failure {
     let text = format!("{store}: {error}.");
     match error {
         StoreError::Damaged(_) | StoreError::Unreadable(_) => Failure::NotDone(text),
-        StoreError::Unavailable(_) | StoreError::Unfit(_) => Failure::Unreachable(text),
+        StoreError::Down(_) | StoreError::Late(_) | StoreError::Busy(_) | StoreError::Unfit(_) => {
+            Failure::Unreachable(text)
+        }
     }
 }

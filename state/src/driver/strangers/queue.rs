@@ -201,5 +201,5 @@ impl Driver {
 }
 
 pub(super) fn too_late() -> StoreError {
-    StoreError::Unavailable("it answered too late".to_owned())
+    StoreError::void_write()
 }

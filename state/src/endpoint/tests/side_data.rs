@@ -71,7 +71,7 @@ async fn a_heartbeat_asks_the_store_only_after_a_failed_ping() {
     let Bench { endpoint, store, driver } = Bench::new().await;
     let heartbeat = async || endpoint.router().oneshot(request(batch(&[]))).await.unwrap();
     endpoint.note_ping(Ok(driver.ping().await.unwrap()));
-    store.fail_all(Fault::Refuses);
+    store.fail_all(Fault::IsDown);
     assert_eq!(heartbeat().await.status(), StatusCode::OK);
     endpoint.note_ping(Err("connection reset".to_owned()));
     let refused = heartbeat().await;

@@ -7,7 +7,7 @@ use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::{Client, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::error::{reason, refused};
+use super::error::{cannot_connect, reason};
 use super::settings::Settings;
 use crate::StoreError;
 
@@ -31,7 +31,7 @@ impl Connection {
     ) -> Result<Self, StoreError> {
         let (config, tls) = settings.current(hosts, kind)?;
         let (client, connection) =
-            config.connect(tls.clone()).await.map_err(|error| refused(&error))?;
+            config.connect(tls.clone()).await.map_err(|error| cannot_connect(&error))?;
         let (alive, dropped) = oneshot::channel();
         let closed = async {
             let _dropped = dropped.await;

@@ -145,7 +145,7 @@ impl Connections {
                 inner.changed.notify_waiters();
                 rows
             });
-            running.await.unwrap_or_else(|error| Err(StoreError::Unavailable(error.to_string())))
+            running.await.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
         };
         tokio::time::timeout(limit, answer).await.unwrap_or_else(|_| {
             let locked =
@@ -304,5 +304,5 @@ async fn within<T>(
 }
 
 fn late(limit: Duration) -> StoreError {
-    StoreError::Unavailable(format!("Postgres did not answer within {limit:?}. {IF_FAR}"))
+    StoreError::Late(format!("Postgres did not answer within {limit:?}. {IF_FAR}"))
 }

@@ -10,7 +10,7 @@ use crate::StoreError;
 
 /// A request failed.
 pub(super) fn unavailable(error: &Error) -> StoreError {
-    StoreError::Unavailable(reason(error))
+    StoreError::Down(reason(error))
 }
 
 /// A request waited too long for a lock. Names the session that has one on a whole table.
@@ -24,7 +24,7 @@ pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
     );
     let holder = client.query_typed_one(&select, &[]).await.map(|row| row.get(0));
     let holder: String = holder.unwrap_or_else(|_| "another transaction holds it".to_owned());
-    StoreError::Unavailable(format!("Postgres waits for a lock: {holder}. End that transaction"))
+    StoreError::Late(format!("Postgres waits for a lock: {holder}. End that transaction"))
 }
 
 /// Fails while Postgres still works on many swaps that were given up. New ones would wait for the same,
@@ -40,11 +40,11 @@ pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), 
     let rows = client.query_typed(&select, &[]).await.unwrap_or_default();
     let Some(event) = rows.first().map(|row| row.get::<_, &str>(0)) else { return Ok(()) };
     let what = if event == "SyncRep" { "a synchronous standby" } else { event };
-    Err(StoreError::Unavailable(format!("Postgres waits for {what}")))
+    Err(StoreError::Late(format!("Postgres waits for {what}")))
 }
 
 /// Connecting failed.
-pub(super) fn refused(error: &Error) -> StoreError {
+pub(super) fn cannot_connect(error: &Error) -> StoreError {
     let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     match (error.code(), source) {
         // Connection errors, too many clients, and a server that starts or stops.

@@ -1,4 +1,4 @@
-//! Which connection a request takes. Next to Postgres, each has one request at a time. On a long link
+//! Which connection a request takes. Next to Postgres, each has one request at a time. On a slow network,
 //! requests follow each other, since they spend their time on the way.
 
 use std::collections::VecDeque;

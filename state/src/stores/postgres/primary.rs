@@ -31,8 +31,8 @@ const PASSING_ERROR_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
 
 pub(super) struct Primary {
     hosts: Vec<Host>,
-    /// Whether Postgres has refused to tell its timeline. Then no host is asked again.
-    is_refused: AtomicBool,
+    /// Whether Postgres does not tell its timeline. Then no host is asked again.
+    hides_timeline: AtomicBool,
 }
 
 /// A host's last answer, with 0 for what is unknown.
@@ -48,14 +48,14 @@ impl Primary {
     /// Polls all hosts until it is dropped.
     pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
         let hosts = settings.url.hosts.iter().map(|_| Host::default()).collect();
-        let this = Arc::new(Self { hosts, is_refused: AtomicBool::new(false) });
+        let this = Arc::new(Self { hosts, hides_timeline: AtomicBool::new(false) });
         if this.hosts.len() < 2 {
             return this;
         }
         let first =
             join_all((0..this.hosts.len()).map(|host| this.ask(settings, host, None))).await;
-        for (host, mut link) in first.into_iter().enumerate() {
-            if link.is_none() {
+        for (host, mut connection) in first.into_iter().enumerate() {
+            if connection.is_none() {
                 let (host, port) = &settings.url.hosts[host];
                 tracing::warn!(
                     host,
@@ -68,11 +68,11 @@ impl Primary {
                 loop {
                     sleep(INTERVAL).await;
                     let Some(this) = this.upgrade() else { return };
-                    if this.is_refused.load(Ordering::Relaxed) {
+                    if this.hides_timeline.load(Ordering::Relaxed) {
                         return;
                     }
                     let before = this.timeline();
-                    link = this.ask(&settings, host, link).await;
+                    connection = this.ask(&settings, host, connection).await;
                     let timeline = this.hosts[host].timeline.load(Ordering::Relaxed);
                     if timeline > before && timeline == this.timeline() {
                         tracing::warn!(
@@ -90,7 +90,7 @@ impl Primary {
     /// The latest one, or 0 if the hosts have no common history, as with logical replication, or
     /// do not tell it.
     pub(super) fn timeline(&self) -> u32 {
-        if self.is_refused.load(Ordering::Relaxed) {
+        if self.hides_timeline.load(Ordering::Relaxed) {
             return 0;
         }
         let mut systems =
@@ -121,14 +121,14 @@ impl Primary {
         &self,
         settings: &Settings,
         host: usize,
-        link: Option<Connection>,
+        connection: Option<Connection>,
     ) -> Option<Connection> {
         let ask = async {
-            let link = match link {
-                Some(link) => link,
+            let connection = match connection {
+                Some(connection) => connection,
                 None => Connection::open(settings, &[host], TargetSessionAttrs::Any).await.ok()?,
             };
-            match link.client.query_typed_one(TIMELINE, &[]).await {
+            match connection.client.query_typed_one(TIMELINE, &[]).await {
                 Ok(row) => {
                     let Host { timeline, system } = &self.hosts[host];
                     system.store(row.get(1), Ordering::Relaxed);
@@ -136,18 +136,18 @@ impl Primary {
                 }
                 Err(error) => {
                     error.as_db_error()?;
-                    if is_lasting(&link.client, &error).await {
+                    if is_lasting(&connection.client, &error).await {
                         self.stop_asking(&error);
                     }
                 }
             }
-            Some(link)
+            Some(connection)
         };
         timeout(PATIENCE, ask).await.ok()?
     }
 
     fn stop_asking(&self, error: &Error) {
-        if !self.is_refused.swap(true, Ordering::Relaxed) {
+        if !self.hides_timeline.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 why = reason(error),
                 "Postgres does not tell its timeline, so this server cannot tell an old primary from \
@@ -158,12 +158,12 @@ impl Primary {
     }
 }
 
-/// Whether a host will always refuse [`TIMELINE`]. Users may lack the right, and services with a storage
+/// Whether a host will always reject [`TIMELINE`]. Users may lack the right, and services with a storage
 /// of their own may lack the functions.
 async fn is_lasting(client: &Client, error: &Error) -> bool {
     let code = error.code().map_or("", |code| code.code());
     let passes = PASSING_ERROR_CLASSES.iter().any(|class| code.starts_with(class));
-    // With `serializable` as the default, a standby refuses every query, but only until its promotion.
+    // With `serializable` as the default, a standby rejects every query, but only until its promotion.
     !passes && client.query_typed_one("SELECT 1", &[]).await.is_ok()
 }
 

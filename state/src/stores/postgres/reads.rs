@@ -61,8 +61,7 @@ pub(super) fn answers(
     reads: &[Write],
     rows: &[SimpleQueryRow],
 ) -> Result<Vec<SwapResult>, StoreError> {
-    parse(reads, rows)
-        .ok_or_else(|| StoreError::Unavailable("Postgres gave an invalid answer".to_owned()))
+    parse(reads, rows).ok_or_else(|| StoreError::Down("Postgres gave an invalid answer".to_owned()))
 }
 
 fn parse(reads: &[Write], rows: &[SimpleQueryRow]) -> Option<Vec<SwapResult>> {

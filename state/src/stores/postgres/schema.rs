@@ -3,7 +3,7 @@
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use super::error::{reason, refused};
+use super::error::{cannot_connect, reason};
 use crate::StoreError;
 
 const SCHEMA: &str = include_str!("schema.sql");
@@ -17,7 +17,7 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
             let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
             // Another server may have created it at the same time.
             client.query_typed_one(&select, &[]).await.map_err(|error| match created {
-                Ok(()) => refused(&error),
+                Ok(()) => cannot_connect(&error),
                 Err(error) if error.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
                     StoreError::Unfit(format!(
                         "cannot create the schema `{schema}`: {}. Ask an administrator to run \
@@ -25,10 +25,10 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
                         reason(&error)
                     ))
                 }
-                Err(error) => refused(&error),
+                Err(error) => cannot_connect(&error),
             })
         }
-        version => version.map_err(|error| refused(&error)),
+        version => version.map_err(|error| cannot_connect(&error)),
     }?;
     match version.get(0) {
         VERSION => check_rights(client, schema).await,
@@ -44,7 +44,7 @@ async fn check_rights(client: &Client, schema: &str) -> Result<(), StoreError> {
         "SELECT bool_and(has_table_privilege('{schema}.entries', it))
          FROM unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) AS it"
     );
-    let row = client.query_typed_one(&select, &[]).await.map_err(|error| refused(&error))?;
+    let row = client.query_typed_one(&select, &[]).await.map_err(|error| cannot_connect(&error))?;
     row.get::<_, bool>(0).then_some(()).ok_or_else(|| {
         StoreError::Unfit(format!(
             "this user may not change its tables. Ask an administrator to run `GRANT SELECT, INSERT, \

@@ -199,7 +199,7 @@ fn explain(address: &Address, error: &RedisError) -> StoreError {
             server("is part of a cluster. Use redis+cluster:// in its URL")
         }
         _ => forbidden(&error.to_string())
-            .unwrap_or_else(|| StoreError::Unavailable(format!("Redis at {address}: {error}"))),
+            .unwrap_or_else(|| StoreError::Down(format!("Redis at {address}: {error}"))),
     }
 }
 
@@ -217,7 +217,7 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
 }
 
 pub(super) fn late() -> StoreError {
-    StoreError::Unavailable(format!("Redis did not answer in time. {IF_FAR}"))
+    StoreError::Late(format!("Redis did not answer in time. {IF_FAR}"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A connection for one command at a time, without a task of its own.
 //!
-//! A caller that finds it free saves two changes of task and the library's general parser.
+//! A caller that finds the connection free saves two changes of task and the library's general parser.
 
 use std::sync::Mutex;
 
@@ -12,13 +12,16 @@ use super::connection::Stream;
 
 type Wire = BufReader<Box<dyn Stream>>;
 
-/// A caller that gives up closes it, so its reply cannot answer another command. The next renewal brings a new one.
+/// A caller that gives up closes the connection, so that the late reply cannot answer another command. The next
+/// renewal opens a new connection.
 #[derive(Default)]
 pub(super) struct Direct(Mutex<Option<Wire>>);
 
-/// What a line of a reply begins.
+/// The next part of a reply from Redis.
 enum Part {
+    /// A whole value, such as a number, a text or an error.
     Value(Value),
+    /// The start of an array. The next `length` parts are its values.
     Array { length: u32 },
 }
 

@@ -19,7 +19,7 @@ const READ: &str = "
     return found";
 
 impl RedisStore {
-    pub(super) async fn query<T: FromRedisValue>(
+    pub(crate) async fn query<T: FromRedisValue>(
         &self,
         part: usize,
         command: &Cmd,

@@ -27,7 +27,7 @@ pub(super) async fn in_cluster(node: &Connection, shard: usize) -> Result<Addres
         _ => None,
     };
     answer.as_sequence().and_then(|ranges| ranges.iter().find_map(master)).ok_or_else(|| {
-        StoreError::Unavailable(format!("no node of the Redis cluster serves the slot {slot}"))
+        StoreError::Down(format!("no node of the Redis cluster serves the slot {slot}"))
     })
 }
 

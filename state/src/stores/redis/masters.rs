@@ -9,7 +9,7 @@ use redis::{RedisResult, Value};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::connection::{Connection, forbidden, late};
-use super::links::{Connected, Links};
+use super::connections::{Connected, Connections};
 use super::script::Call;
 use super::sentinels::Sentinels;
 use super::settings::{Address, Settings, Topology};
@@ -30,8 +30,8 @@ pub(super) struct Masters(Arc<Inner>);
 struct Inner {
     settings: Arc<Settings>,
     sentinels: Arc<Sentinels>,
-    servers: Links<Address>,
-    masters: Links<usize>,
+    servers: Connections<Address>,
+    masters: Connections<usize>,
     is_bulk: bool,
 }
 
@@ -43,7 +43,7 @@ impl Masters {
     }
 
     fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>, is_bulk: bool) -> Self {
-        let (servers, masters) = (Links::new(), Links::new());
+        let (servers, masters) = (Connections::new(), Connections::new());
         Self(Arc::new(Inner { settings, sentinels, servers, masters, is_bulk }))
     }
 
@@ -179,7 +179,7 @@ impl Masters {
             master = self.server(address).await?;
         }
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
-        // Replicas refuse this, and clusters refuse it for several shards.
+        // Replicas reject this call, and clusters reject it for several shards.
         let check =
             async { Call::checks(shards).run(&master).await.map_err(|it| master.give_up(&it)) };
         let reply = master.until(self.deadline(), check).await?;

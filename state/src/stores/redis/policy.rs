@@ -8,7 +8,7 @@ use crate::StoreError;
 
 const NEEDED: &str = "noeviction";
 
-/// Refuses a server with another eviction policy.
+/// Rejects a server with another eviction policy.
 pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {
     // Managed services that forbid CONFIG allow INFO.
     let answer = server.send(&redis::cmd("INFO")).await;

@@ -109,7 +109,7 @@ pub(super) fn answers(reply: Reply) -> Result<Vec<Result<SwapResult, StoreError>
 }
 
 pub(super) fn unexpected() -> StoreError {
-    StoreError::Unavailable("unexpected answer from Redis".to_owned())
+    StoreError::Down("unexpected answer from Redis".to_owned())
 }
 
 fn swapped(result: Reply) -> Result<Swapped, StoreError> {
@@ -119,7 +119,7 @@ fn swapped(result: Reply) -> Result<Swapped, StoreError> {
     if let Reply::ServerError(error) = &result
         && !error.to_string().contains("WRONGTYPE")
     {
-        return Err(StoreError::Unavailable(format!("Redis: {error}")));
+        return Err(StoreError::Down(format!("Redis: {error}")));
     }
     Ok(Swapped::Changed(value(result)?))
 }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::connection::{Connection, late};
-use super::links::{Connected, Links};
+use super::connections::{Connected, Connections};
 use super::locate;
 use super::settings::{Address, Settings};
 use crate::StoreError;
@@ -18,14 +18,14 @@ use crate::stores::url::Login;
 
 pub(super) struct Sentinels {
     settings: Arc<Settings>,
-    links: Links<Address>,
+    connections: Connections<Address>,
     /// The latest epoch, and its master.
     latest: Mutex<Option<(u64, Address)>>,
 }
 
 impl Sentinels {
     pub(super) fn new(settings: Arc<Settings>) -> Self {
-        Self { settings, links: Links::new(), latest: Mutex::default() }
+        Self { settings, connections: Connections::new(), latest: Mutex::default() }
     }
 
     /// Asks all of them, and waits for each until `deadline`.
@@ -43,7 +43,9 @@ impl Sentinels {
             let errors = answers.into_iter().filter_map(Result::err);
             let error = errors.max_by_key(|it| matches!(it, StoreError::Unfit(_)));
             let mut error = error.unwrap_or_else(late);
-            if let StoreError::Unavailable(why) | StoreError::Unfit(why) = &mut error {
+            if let StoreError::Down(why) | StoreError::Late(why) | StoreError::Unfit(why) =
+                &mut error
+            {
                 why.insert_str(0, "no Sentinel names a master: ");
             }
             return Err(error);
@@ -60,8 +62,9 @@ impl Sentinels {
         name: &str,
         deadline: Instant,
     ) -> Result<(u64, Address), StoreError> {
-        let link = self.links.get(at.clone(), || connect(Arc::clone(&self.settings), at.clone()));
-        let sentinel = timeout_at(deadline, link).await.map_err(|_| late())??;
+        let connecting =
+            self.connections.get(at.clone(), || connect(Arc::clone(&self.settings), at.clone()));
+        let sentinel = timeout_at(deadline, connecting).await.map_err(|_| late())??;
         let talk = async {
             // During a failover, only the second one has the new address.
             let commands = ["MASTER", "GET-MASTER-ADDR-BY-NAME"]

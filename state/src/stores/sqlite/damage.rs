@@ -53,7 +53,8 @@ impl Damage {
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
                 self.note(&error.to_string())
             }
-            _ => StoreError::Unavailable(format!("SQLite: {error}")),
+            Some(ErrorCode::DatabaseBusy) => StoreError::Busy(format!("SQLite: {error}")),
+            _ => StoreError::Down(format!("SQLite: {error}")),
         }
     }
 

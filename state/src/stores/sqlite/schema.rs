@@ -14,10 +14,10 @@ use crate::StoreError;
 const APPLICATION_ID: i32 = 0x4c4b_4559;
 
 /// The version of the schema below.
-pub(super) const SCHEMA_VERSION: i32 = 4;
+pub(crate) const SCHEMA_VERSION: i32 = 4;
 
 /// That of the first release.
-pub(super) const FIRST_VERSION: i32 = 3;
+pub(crate) const FIRST_VERSION: i32 = 3;
 
 /// How long to wait for another server that writes to the file. Longer than any transaction takes, and
 /// no longer than gateways wait.
@@ -27,7 +27,7 @@ const RIGHTS: &str = "This user has to be able to write to the file and to its f
 
 /// `entries` is an ordinary table, because its rows may hold a response each: a search walks the small
 /// index of names and not the large rows. Entries without an end are listed.
-pub(super) const SCHEMA: &str = "
+pub(crate) const SCHEMA: &str = "
     CREATE TABLE entries (
         id INTEGER PRIMARY KEY,
         collection INTEGER NOT NULL,
@@ -140,7 +140,7 @@ fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
     let tables = number("SELECT count(*) FROM sqlite_schema")?;
     match (number("PRAGMA application_id")?, number("PRAGMA user_version")?) {
         (APPLICATION_ID, SCHEMA_VERSION) => Ok(false),
-        (APPLICATION_ID, FIRST_VERSION) => Err(crate::stores::migration::needed()),
+        (APPLICATION_ID, FIRST_VERSION) => Err(StoreError::needs_migration()),
         (0, 0) if tables == 0 => Ok(true),
         (APPLICATION_ID, version) => Err(StoreError::Unfit(format!(
             "{} was written by another version of Latchkey (schema {version}, not \
@@ -156,7 +156,7 @@ fn is_empty(connection: &Connection, path: &Path) -> Result<bool, StoreError> {
 
 /// Creates the file and its folder for their owner only: responses are other people's payments. SQLite
 /// gives its log the same rights.
-pub(super) fn make_private(path: &Path) -> Result<(), StoreError> {
+pub(crate) fn make_private(path: &Path) -> Result<(), StoreError> {
     // Closing a file drops all locks of this process on it. The next reader would then delete the log
     // ("How To Corrupt An SQLite Database File", 2.2). So only SQLite opens one that exists.
     if path.exists() {
@@ -171,9 +171,7 @@ pub(super) fn make_private(path: &Path) -> Result<(), StoreError> {
     }
     let made = path.parent().map_or(Ok(()), |parent| folder.recursive(true).create(parent));
     made.and_then(|()| file.write(true).create(true).truncate(false).open(path).map(drop)).map_err(
-        |error| {
-            StoreError::Unavailable(format!("cannot create {}: {error}. {RIGHTS}", path.display()))
-        },
+        |error| StoreError::Down(format!("cannot create {}: {error}. {RIGHTS}", path.display())),
     )
 }
 

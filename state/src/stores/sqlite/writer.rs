@@ -78,7 +78,7 @@ impl Writer {
                 writing.overwrites.before_write(&writing.connection, &writing.damage);
                 let _kept = keep_log(&writing.connection, writing.damage.none().is_err());
             })
-            .map_err(|error| StoreError::Unavailable(format!("no thread to write: {error}")))?;
+            .map_err(|error| StoreError::Down(format!("no thread to write: {error}")))?;
         Ok(Self { jobs: Some(jobs), thread: Some(thread) })
     }
 
@@ -87,7 +87,7 @@ impl Writer {
         &self,
         job: impl FnOnce(Waiting<T>) -> Job,
     ) -> Result<T, StoreError> {
-        let gone = || StoreError::Unavailable("SQLite: the writing thread has ended".to_owned());
+        let gone = || StoreError::Down("SQLite: the writing thread has ended".to_owned());
         let (answer, answered) = oneshot::channel();
         let jobs = self.jobs.as_ref().ok_or_else(gone)?;
         jobs.send(job(answer)).await.map_err(|_| gone())?;

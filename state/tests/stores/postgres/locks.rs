@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
-use latchkey_state::{Collection, Kept, Store, StoreError, Swapped, Value, Version, Write};
+use latchkey_state::{Collection, Kept, Store, Swapped, Value, Version, Write};
 use tokio_postgres::{Client, NoTls};
 
 use crate::support::postgres::{SHARED, connect, eventually, new_schema};
@@ -86,7 +86,7 @@ async fn an_entry_that_is_locked_for_long_does_not_stop_the_others() {
     for _ in 0..4 {
         let writes = vec![put(1, Some(old.version), &value("new"), Kept::Listed)];
         let answer = store.swap(Collection::Records, writes).await.remove(0);
-        assert!(matches!(answer, Err(StoreError::Unavailable(_))), "{answer:?}");
+        assert!(matches!(&answer, Err(error) if error.is_temporary()), "{answer:?}");
     }
     eventually(async || {
         let writes = vec![Write::check(name(2), None)];

@@ -76,7 +76,7 @@ async fn a_full_server_is_an_error_and_a_lost_connection_is_replaced() {
     let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'crowded'";
     SHARED.run(end).await;
     eventually(async || match put_one(&store, name(2)).await {
-        Err(StoreError::Unavailable(why)) => why.contains("too many connections"),
+        Err(StoreError::Down(why)) => why.contains("too many connections"),
         other => panic!("{other:?}"),
     })
     .await;
@@ -99,7 +99,7 @@ async fn a_replica_is_used_after_its_promotion_only() {
     eventually(async || !primary.run(copied).await.is_empty()).await;
     drop(primary);
     let lost = put_one(&store, name(2)).await;
-    assert!(matches!(lost, Err(StoreError::Unavailable(_))), "{lost:?}");
+    assert!(matches!(&lost, Err(error) if error.is_temporary()), "{lost:?}");
     replica.run("SELECT pg_promote()").await;
     eventually(async || put_one(&store, name(2)).await.is_ok()).await;
     assert_eq!(get(&store, 1).await, Some(first));

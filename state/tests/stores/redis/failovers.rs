@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use latchkey_core::time::StoreTime;
 use latchkey_harness::redis::{Cluster, RedisServer};
 use latchkey_harness::wait::until_some;
-use latchkey_state::{Kept, Name, Store, StoreError, Swapped, Write};
+use latchkey_state::{Kept, Name, Store, Swapped, Write};
 use tokio::task::JoinSet;
 
 use super::outages::{attempt, recovered};
@@ -22,7 +22,7 @@ async fn load(store: Arc<dyn Store>, mut clock: StoreTime, stop: Arc<AtomicBool>
         let write = Write { name, void_after, ..put(0, None, &value("load"), Kept::Listed) };
         match attempt(&*store, write.clone()).await {
             Ok(answer) => clock = answer.now,
-            Err(StoreError::Unavailable(_)) => unknown.push(write),
+            Err(error) if error.is_temporary() => unknown.push(write),
             Err(error) => panic!("{error}"),
         }
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
@@ -141,14 +141,14 @@ async fn a_replica_does_not_answer() {
     swap(&*store, put(1, None, &value("1"), Kept::Listed)).await;
     let replica = replica_of(&master).await;
     let refused = connect(&replica.url("")).await;
-    assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(error) if error.is_temporary()), "{refused:?}");
 
     // The connection stays, and the server becomes a replica.
     let port = replica.port.to_string();
     let () = replica.ask(redis::cmd("REPLICAOF").arg("NO").arg("ONE")).await;
     let () = master.ask(redis::cmd("REPLICAOF").arg("127.0.0.1").arg(port)).await;
     let stale = attempt(&*store, Write::check(name(1), None)).await;
-    assert!(matches!(stale, Err(StoreError::Unavailable(_))), "{stale:?}");
+    assert!(matches!(&stale, Err(error) if error.is_temporary()), "{stale:?}");
     let () = master.ask(redis::cmd("REPLICAOF").arg("NO").arg("ONE")).await;
     recovered(&*store).await;
 }

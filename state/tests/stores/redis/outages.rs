@@ -51,9 +51,9 @@ async fn a_dead_server_is_an_error_and_its_return_is_noticed() {
     server.kill();
     for _ in 0..3 {
         let dead = attempt(&*store, put(3, None, &first, Kept::Listed)).await;
-        assert!(matches!(dead, Err(StoreError::Unavailable(_))), "{dead:?}");
+        assert!(matches!(&dead, Err(error) if error.is_temporary()), "{dead:?}");
     }
-    assert!(matches!(store.counts().await, Err(StoreError::Unavailable(_))));
+    assert!(matches!(&store.counts().await, Err(error) if error.is_temporary()));
     server.restart().await;
     recovered(&*store).await;
     assert_eq!(get(&*store, 1).await, Some(first));
@@ -91,7 +91,7 @@ async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
     let void_after = StoreTime(start.0 + 100_000);
     let late = Write { void_after, ..put(1, None, &value("late"), Kept::Listed) };
     let frozen = attempt(&*store, late).await;
-    assert!(matches!(frozen, Err(StoreError::Unavailable(_))), "{frozen:?}");
+    assert!(matches!(&frozen, Err(error) if error.is_temporary()), "{frozen:?}");
     server.thaw();
     until_some("Redis runs the late write", async || (calls().await >= before + 2).then_some(()))
         .await;
@@ -118,7 +118,7 @@ async fn a_full_server_refuses_new_entries_and_lets_others_end() {
     let answers = store.swap(Collection::Records, batch).await;
     for refused in &answers[..2] {
         assert!(
-            matches!(refused, Err(StoreError::Unavailable(why)) if why.contains("OOM")),
+            matches!(refused, Err(StoreError::Down(why)) if why.contains("OOM")),
             "{refused:?}"
         );
     }

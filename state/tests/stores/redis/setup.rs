@@ -88,7 +88,7 @@ async fn invalid_urls_are_rejected_and_a_dead_port_is_unavailable() {
     let sentinel = connect(&server.url("master").replace("redis:", "redis+sentinel:")).await;
     assert!(sentinel.unwrap_err().to_string().contains("no Sentinel"));
     let refused = connect(&server.url("")).await;
-    assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+    assert!(matches!(&refused, Err(error) if error.is_temporary()), "{refused:?}");
 }
 
 #[tokio::test]
@@ -112,6 +112,6 @@ async fn too_many_clients_is_not_reported_as_a_wrong_login() {
     // Redis says so before or after it has got the password.
     for _ in 0..20 {
         let refused = connect(&server.url("").replace("//", "//:right@")).await;
-        assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+        assert!(matches!(&refused, Err(error) if error.is_temporary()), "{refused:?}");
     }
 }

@@ -87,7 +87,7 @@ async fn private_authorities_and_client_certificates_work() {
     assert!(now(&*store).await.0 > 0);
     for options in [own.clone(), format!("ca={other}&{own}"), format!("ca={ours}")] {
         let refused = connect(&format!("{url}?{options}")).await;
-        assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{options}: {refused:?}");
+        assert!(matches!(&refused, Err(error) if error.is_temporary()), "{options}: {refused:?}");
     }
 
     // Each new connection trusts what the file has then.

@@ -95,7 +95,7 @@ async fn fill(path: &Path) {
         let write = put(n, None, &large, Kept::Listed);
         let answer = store.swap(Collection::Records, vec![write]).await.remove(0);
         if let Err(error) = answer {
-            assert!(matches!(error, StoreError::Unavailable(_)), "{error}");
+            assert!(error.is_temporary(), "{error}");
             assert!(n > 0 && get(&store, n - 1).await == Some(large));
             return println!("refused {n}");
         }
@@ -164,7 +164,7 @@ fn a_directory_that_cannot_be_made_is_an_error_that_names_it() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("file");
     std::fs::write(&file, "").unwrap();
-    let Err(StoreError::Unavailable(why)) = open(&file.join("latchkey.db")) else {
+    let Err(StoreError::Down(why)) = open(&file.join("latchkey.db")) else {
         panic!("opened");
     };
     assert!(why.contains("file/latchkey.db"), "{why}");

@@ -1,4 +1,4 @@
-//! Why a whole batch is rejected.
+//! Why a gateway's call fails as a whole.
 
 use axum::http::header::{CONNECTION, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
@@ -10,10 +10,10 @@ use super::{
     BatchResult, BodyError, OPERATIONS_MAX, PROTOBUF, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, problem,
 };
 
-/// The reason. Nothing was applied, except with [`Refusal::Unavailable`]: then the result is
+/// Why a call has failed. Nothing was applied, except with [`CallError::Unavailable`]: then the result is
 /// unknown.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum CallError {
     /// It came from a web page.
     Browser,
     /// Its token is missing or invalid.
@@ -38,15 +38,15 @@ pub(crate) enum Refusal {
     StoreLost(String),
 }
 
-// === impl Refusal ===
+// === impl CallError ===
 
-impl From<Denied> for Refusal {
+impl From<Denied> for CallError {
     fn from(_: Denied) -> Self {
         Self::Unauthorised
     }
 }
 
-impl From<BodyError> for Refusal {
+impl From<BodyError> for CallError {
     fn from(error: BodyError) -> Self {
         match error {
             BodyError::NoRoom | BodyError::TooSlow => Self::TooSlow,
@@ -56,7 +56,7 @@ impl From<BodyError> for Refusal {
     }
 }
 
-impl Refusal {
+impl CallError {
     /// What it counts as.
     pub(super) fn result(&self) -> BatchResult {
         match self {
@@ -114,7 +114,7 @@ impl Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for CallError {
     fn into_response(self) -> Response {
         let mut response = problem(self.status(), &self.detail());
         let header = match self {

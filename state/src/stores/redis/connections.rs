@@ -18,40 +18,42 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub(super) type Connected = Result<Arc<Connection>, StoreError>;
 
 /// One connection for each `K`. Concurrent callers wait for the same attempt to connect.
-pub(super) struct Links<K> {
-    links: Mutex<HashMap<K, Link>>,
+pub(super) struct Connections<K> {
+    attempts: Mutex<HashMap<K, Attempt>>,
     /// The runtime that opened the store. All connections run on it.
     runtime: Handle,
 }
 
-struct Link {
+/// An attempt to connect, and then its connection or its error.
+struct Attempt {
     since: Instant,
     connected: Shared<BoxFuture<'static, Connected>>,
 }
 
-// === impl Links ===
+// === impl Connections ===
 
-impl<K: Clone + Eq + Hash> Links<K> {
+impl<K: Clone + Eq + Hash> Connections<K> {
     pub(super) fn new() -> Self {
-        Self { links: Mutex::default(), runtime: Handle::current() }
+        Self { attempts: Mutex::default(), runtime: Handle::current() }
     }
 
     /// The keys that have connections.
     pub(super) fn keys(&self) -> Vec<K> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+        self.attempts.lock().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
     /// Takes over the connections of `fresh`. Requests under way end on the old ones.
     pub(super) fn replace(&self, fresh: &Self) {
         let fresh =
-            std::mem::take(&mut *fresh.links.lock().unwrap_or_else(PoisonError::into_inner));
-        *self.links.lock().unwrap_or_else(PoisonError::into_inner) = fresh;
+            std::mem::take(&mut *fresh.attempts.lock().unwrap_or_else(PoisonError::into_inner));
+        *self.attempts.lock().unwrap_or_else(PoisonError::into_inner) = fresh;
     }
 
     /// The connections that work.
     pub(super) fn open(&self) -> Vec<Arc<Connection>> {
-        let links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-        let made = links.values().filter_map(|link| link.connected.clone().now_or_never()?.ok());
+        let attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        let made =
+            attempts.values().filter_map(|attempt| attempt.connected.clone().now_or_never()?.ok());
         made.filter(|connection| connection.works()).collect()
     }
 
@@ -63,11 +65,11 @@ impl<K: Clone + Eq + Hash> Links<K> {
     ) -> Connected {
         let connected = {
             // Nothing panics while it is locked.
-            let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
-            links.retain(|_, link| !link.is_over());
-            links
+            let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+            attempts.retain(|_, attempt| !attempt.is_over());
+            attempts
                 .entry(key)
-                .or_insert_with(|| Link::new(connect(), &self.runtime))
+                .or_insert_with(|| Attempt::new(connect(), &self.runtime))
                 .connected
                 .clone()
         };
@@ -75,13 +77,13 @@ impl<K: Clone + Eq + Hash> Links<K> {
     }
 }
 
-// === impl Link ===
+// === impl Attempt ===
 
-impl Link {
+impl Attempt {
     fn new(connect: impl Future<Output = Connected> + Send + 'static, runtime: &Handle) -> Self {
         // A separate task, because callers may give up.
         let task = runtime.spawn(connect);
-        let broken = |error: JoinError| Err(StoreError::Unavailable(error.to_string()));
+        let broken = |error: JoinError| Err(StoreError::Down(error.to_string()));
         let connected = async move { task.await.unwrap_or_else(broken) };
         Self { since: Instant::now(), connected: connected.boxed().shared() }
     }

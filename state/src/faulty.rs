@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::memory::MemoryStore;
+use crate::stores::memory::MemoryStore;
 use crate::{
     Change, Collection, Driver, Name, Space, Store, StoreClock, StoreError, SwapResult, Value,
     Write,
@@ -16,7 +16,7 @@ use latchkey_core::record::counter::Counts;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Nothing is done, and the store says that it is unavailable.
-    Refuses,
+    IsDown,
     /// The swap is done, and its answer lost.
     LosesAnswer,
     /// The swap is done, and there is never an answer.
@@ -78,7 +78,7 @@ impl Faulty {
 
     /// Like [`Self::start`], with an empty store.
     pub async fn empty(clock: &StoreClock) -> (Arc<Self>, Arc<Driver>) {
-        Self::start(Arc::new(MemoryStore::new(clock.clone())), clock.clone(), Fault::Refuses).await
+        Self::start(Arc::new(MemoryStore::new(clock.clone())), clock.clone(), Fault::IsDown).await
     }
 
     /// Lets these swaps fail. The first one has the number 1.
@@ -108,7 +108,7 @@ impl Faulty {
     }
 
     fn is_down(&self) -> Result<(), StoreError> {
-        let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::Refuses;
+        let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::IsDown;
         if down { Err(reset()) } else { Ok(()) }
     }
 }
@@ -120,7 +120,7 @@ async fn pause() {
 }
 
 fn reset() -> StoreError {
-    StoreError::Unavailable("connection reset".to_owned())
+    StoreError::Down("connection reset".to_owned())
 }
 
 #[async_trait]
@@ -139,7 +139,7 @@ impl Store for Faulty {
         let names: Vec<_> = writes.iter().map(|write| write.name).collect();
         let lost = || names.iter().map(|_| Err(reset())).collect();
         match fault {
-            Fault::Refuses => return lost(),
+            Fault::IsDown => return lost(),
             Fault::IsSlow => tokio::time::sleep(Duration::from_secs(1)).await,
             Fault::Yields => pause().await,
             Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {
@@ -158,7 +158,7 @@ impl Store for Faulty {
                 answers[1] = Err(StoreError::Unreadable("no lease".to_owned()));
             }
             Fault::Yields => pause().await,
-            Fault::Refuses | Fault::IsSlow => {}
+            Fault::IsDown | Fault::IsSlow => {}
         }
         answers
     }

@@ -7,12 +7,11 @@ use latchkey_core::wire::FirstRecord;
 use rusqlite::{Connection, ErrorCode, params};
 use rustix::fs::{FlockOperation, fcntl_lock};
 
-use super::schema::{FIRST_VERSION, SCHEMA, SCHEMA_VERSION, make_private};
+use crate::migration::{Migration, failed};
 use crate::statistics::{Row, Statistic};
 use crate::stores::clock::wall_time;
-use crate::stores::migration;
-use crate::stores::migration::{Migration, failed};
-use crate::{Entry, Kept, StoreError};
+use crate::stores::sqlite::schema::{FIRST_VERSION, SCHEMA, SCHEMA_VERSION, make_private};
+use crate::{Entry, Kept, StoreError, migration};
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 

@@ -1,6 +1,10 @@
 //! From what the first release (`ee00a7c`) stored to entries. SQLite and Redis each read their own layout.
 //! The same data always give the same entries, so a migration can be repeated.
 
+#[cfg(feature = "remote")]
+mod redis;
+pub(crate) mod sqlite;
+
 use std::time::{Duration, Instant};
 
 use latchkey_core::data_loss::Stamp;
@@ -14,13 +18,6 @@ use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 
 /// How often a long migration says how far it is.
 const PROGRESS: Duration = Duration::from_secs(5);
-
-/// The error of a store that has to be migrated first.
-pub(crate) fn needed() -> StoreError {
-    let why = "it has the first format of Latchkey. Stop the old servers, and start `latchkey serve` with the \
-               gateways' secret in LATCHKEY_SECRET. That migrates it";
-    StoreError::Unfit(why.to_owned())
-}
 
 pub(crate) fn failed(why: impl std::fmt::Display) -> StoreError {
     StoreError::Unfit(format!(

@@ -10,12 +10,11 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use redis::{FromRedisValue, cmd};
 
-use super::RedisStore;
+use crate::migration::Migration;
 use crate::statistics::{Row, Statistic};
-use crate::stores::migration;
-use crate::stores::migration::Migration;
+use crate::stores::redis::RedisStore;
 use crate::transfer::{put, raise_counts};
-use crate::{Collection, Entry, Name, Store as _, StoreError, Value};
+use crate::{Collection, Entry, Name, Store as _, StoreError, Value, migration};
 
 /// How many keys, or entries of the audit log, are read at once.
 const PAGE: usize = 256;

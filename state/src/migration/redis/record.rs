@@ -1,4 +1,4 @@
-//! A record as a hash of words: `state/src/stores/redis/prelude.lua` at `ee00a7c` describes them.
+//! A record as a hash of words: `state/src/redis/prelude.lua` at `ee00a7c` describes them.
 
 use std::collections::BTreeMap;
 

@@ -1,0 +1,68 @@
+//! Why a store did not answer, and whether it can help to ask again.
+
+/// Why a store did not answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The store cannot be reached, or takes no requests now, for example because it is full or fails over.
+    /// Whether it made the change is unknown.
+    #[error("the store is unavailable: {0}")]
+    Down(String),
+    /// The store did not answer in time, or got a write after its deadline. Whether it made the change is
+    /// unknown.
+    #[error("the store is unavailable: {0}")]
+    Late(String),
+    /// The store works, but other servers or programs keep changing the same entries.
+    #[error("the store is unavailable: {0}")]
+    Busy(String),
+    /// An entry is damaged, or a newer version of Latchkey wrote it. Nothing was changed, and it will
+    /// not help to ask again.
+    #[error("the entry is unreadable: {0}")]
+    Unreadable(String),
+    /// The store cannot be used with its present settings. Only opening a store returns this.
+    #[error("the store cannot be used: {0}")]
+    Unfit(String),
+    /// Any answer of the store may be wrong, so it gives none until it is opened again.
+    #[error("the store is damaged: {0}")]
+    Damaged(String),
+}
+
+impl StoreError {
+    /// Whether the store is down, late or busy. The same request may then work if you ask again.
+    #[must_use]
+    pub const fn is_temporary(&self) -> bool {
+        match self {
+            Self::Down(_) | Self::Late(_) | Self::Busy(_) => true,
+            Self::Unreadable(_) | Self::Unfit(_) | Self::Damaged(_) => false,
+        }
+    }
+
+    /// What went wrong, without the words that name the kind of error.
+    #[must_use]
+    pub fn reason(&self) -> &str {
+        match self {
+            Self::Down(why)
+            | Self::Late(why)
+            | Self::Busy(why)
+            | Self::Unreadable(why)
+            | Self::Unfit(why)
+            | Self::Damaged(why) => why,
+        }
+    }
+
+    /// The error for a write that the store has answered with [`Swapped::Void`](super::Swapped::Void).
+    pub(crate) fn void_write() -> Self {
+        Self::Late("it answered too late".to_owned())
+    }
+
+    /// The error of a store that has to be migrated first.
+    pub(crate) fn needs_migration() -> Self {
+        let why = "it has the first format of Latchkey. Stop the old servers, and start `latchkey serve` with the \
+                   gateways' secret in LATCHKEY_SECRET. That migrates it";
+        Self::Unfit(why.to_owned())
+    }
+
+    /// The error of a store that was fit when it was opened, and may be so again.
+    pub(crate) fn while_open(self) -> Self {
+        if let Self::Unfit(why) = self { Self::Down(why) } else { self }
+    }
+}
