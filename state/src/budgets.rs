@@ -25,10 +25,12 @@ use known::Known;
 use priced::Priced;
 use raises::LastRaises;
 
+mod accounts;
 mod known;
 mod priced;
 mod raises;
 
+pub use accounts::Accounts;
 pub use known::{KNOWN_MAX, sweep};
 pub use raises::{Raise, Raises};
 
@@ -46,6 +48,7 @@ const FAR_US: u64 = 10_000;
 #[derive(Debug)]
 pub struct Budgets {
     driver: Arc<Driver>,
+    accounts: Accounts,
     /// First executions that the store does not know of yet.
     pending: Mutex<BTreeMap<AccountId, (Limits, u64)>>,
     known: Known,
@@ -65,6 +68,7 @@ impl Budgets {
     #[must_use]
     pub fn new(driver: Arc<Driver>) -> Self {
         Self {
+            accounts: Accounts::new(driver.side_data().clone()),
             driver,
             pending: Mutex::default(),
             known: Known::default(),
@@ -98,6 +102,12 @@ impl Budgets {
         Ok(applied)
     }
 
+    /// What re-executions are paid from.
+    #[must_use]
+    pub const fn accounts(&self) -> &Accounts {
+        &self.accounts
+    }
+
     /// Writes the deposits to the store. Those that fail are lost.
     ///
     /// # Errors
@@ -116,7 +126,7 @@ impl Budgets {
         let deposits: Vec<_> = pending.into_iter().map(deposit).collect();
         let mut result = Ok(());
         for chunk in deposits.chunks(DEPOSITS_AT_ONCE) {
-            let posted = self.driver.post(chunk.to_vec()).await;
+            let posted = self.accounts.post(chunk.to_vec()).await;
             let is_store_away = posted.iter().all(Result::is_err);
             result = result.and(posted.into_iter().try_for_each(|posted| posted.map(drop)));
             if is_store_away {
@@ -227,7 +237,7 @@ impl Budgets {
         for (id, posting) in &mut postings {
             posting.limits = self.raises.applied(id, posting.limits, now);
         }
-        let mut posted = self.driver.post(postings).await.into_iter();
+        let mut posted = self.accounts.post(postings).await.into_iter();
         let (mut granted, mut denied, mut refunds) = (Vec::new(), BTreeMap::new(), Vec::new());
         for (at, priced) in payers {
             let (mut paid, mut verdict) = (Vec::new(), Ok(None));
@@ -281,12 +291,12 @@ impl Budgets {
             }
             Err(error) => vec![Err(error); count],
         };
-        let settled = |answered| match answered {
+        let without_unpaid = |answered| match answered {
             // The payment for this key was not used.
             Ok(Reply::Unpaid(_)) => Ok(Reply::Refused(Verdict::RetryLater { after_us: 0 })),
             other => other,
         };
-        places.zip(results.into_iter().map(settled)).collect()
+        places.zip(results.into_iter().map(without_unpaid)).collect()
     }
 
     /// Refunds unused withdrawals. If that fails, the budget is smaller until its window ends.
@@ -295,7 +305,7 @@ impl Budgets {
             return;
         }
         let refund = |(id, limits)| (id, Posting { limits, firsts: 0, entry: Entry::Refund });
-        for posted in self.driver.post(accounts.into_iter().map(refund).collect()).await {
+        for posted in self.accounts.post(accounts.into_iter().map(refund).collect()).await {
             if let Err(error) = posted {
                 tracing::debug!(%error, "a withdrawal that came to nothing stays withdrawn");
             }

@@ -8,57 +8,57 @@
 //! * Replies follow [`latchkey_core::transition::swap`].
 //! * Records are remembered only for the execution that owns them, or if they have no lease ([`owned`]).
 //! * Only the store says that an operation came too late.
-//! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`clocks`]).
-//! * Every write is void [`WRITE_LIVES_US`] after the time by which it was decided.
+//! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`crate::clocks`]).
+//! * Every write is void [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time by which
+//!   it was decided.
+//!
+//! | files | job |
+//! |---|---|
+//! | `apply`, `turn`, `decision`, `owned` | The way of a batch. Begin with [`Driver::apply`]. |
+//! | `homes`, `marks` | Keys with several names. |
+//! | `records`, `open_keys` | Reads for operators. |
+//! | `sweep`, `waiting` | Deletes expired records, and unlists those that wait for a retry. |
+//! | `stamps`, `recent`, `lost_writes`, `repeated` | Finds losses of data, and the requests that ran again. |
+//! | `space` | Finds out whether the store is full. |
 
-mod accounts;
-mod aliases;
-mod expiries;
-mod index;
-mod labels;
+mod apply;
+mod decision;
+mod homes;
 mod log;
+mod lost_writes;
 mod marks;
 mod open_keys;
 mod owned;
 mod recent;
 mod records;
+mod repeated;
 mod revoked;
 mod space;
 mod stamps;
-mod stored;
-mod strangers;
-mod successes;
 mod sweep;
+mod turn;
 mod waiting;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_core::key::identity::Identity;
-use latchkey_core::network::WRITE_LIVES_US;
-use latchkey_core::operation::Reply;
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
-use crate::tables::dropped::Dropped;
-use crate::{Collection, Name, Store, StoreClock, StoreError, Write};
+use crate::bookkeeping::Bookkeeping;
+use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
 pub use crate::clocks::{Moment, SILENCE_US};
 pub(crate) use crate::tables::side_data::value as text_value;
 pub use crate::tables::side_data::{ListedText, Text};
-pub use expiries::Expiry;
-pub use index::Indexed;
+pub use apply::Applied;
 pub use log::LogRow;
 pub(crate) use log::{name as log_name, number as log_number};
 pub use open_keys::{OpenRecords, ReadLimits};
-pub(crate) use stamps::{INCOMPLETE, stamp_entry, stamps_of};
-pub(crate) use stored::kept;
-pub use strangers::DroppedKeys;
-pub use successes::PastSuccess;
 pub use sweep::Swept;
 
 use crate::clocks::Clocks;
-use crate::tables::side_data::{ROUNDS_MAX, SideData, busy};
+use crate::tables::side_data::{SideData, busy};
 use log::LastEntry;
 use owned::Owned;
 use recent::Recent;
@@ -67,7 +67,7 @@ use stamps::Stamps;
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The one way to a store.
+/// Keeps a store's records, clocks and stamps. It tells its [`Bookkeeping`] what happens to records.
 #[derive(Debug)]
 pub struct Driver {
     store: Arc<dyn Store>,
@@ -77,72 +77,26 @@ pub struct Driver {
     recent: Recent,
     stamps: Stamps,
     last_entry: LastEntry,
-    accounts: accounts::Accounts,
-    index: index::Index,
-    label_notes: labels::UnwrittenNotes,
-    leftovers: strangers::Leftovers,
+    bookkeeping: Bookkeeping,
     proven: space::Proven,
     revoked: revoked::Revoked,
 }
-
-/// The results of a batch.
-#[derive(Debug)]
-pub struct Applied {
-    /// The earliest clock that any part of the store returned.
-    pub now: StoreTime,
-    /// One for each operation, in their order.
-    pub results: Vec<Result<Reply, StoreError>>,
-    /// What went wrong with requests meanwhile.
-    pub incidents: Vec<Incident>,
-}
-
-/// Something that went wrong with a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Incident {
-    /// The request's key.
-    pub identity: Identity,
-    /// Its namespace.
-    pub namespace: String,
-    /// Its rule.
-    pub rule: String,
-    /// Its client.
-    pub client: String,
-    /// The id of its latest execution in the gateway's log.
-    pub request_id: String,
-    /// Its label.
-    pub label: String,
-    /// What went wrong.
-    pub kind: IncidentKind,
-}
-
-/// What can go wrong with a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IncidentKind {
-    /// It ended without a known result.
-    UnknownResult,
-    /// It may have run twice.
-    SuspectedDuplicate,
-}
-
-// === impl Driver ===
 
 impl Driver {
     /// A driver of `store`, which measures time by `clock`. Call [`Self::ping`] before anything else.
     #[must_use]
     pub fn new(store: Arc<dyn Store>, clock: StoreClock) -> Self {
         let clocks = Arc::new(Clocks::new(clock));
+        let side_data = SideData { store: store.clone(), clocks: clocks.clone() };
         Self {
-            side_data: SideData { store: store.clone(), clocks: clocks.clone() },
+            bookkeeping: Bookkeeping::new(&side_data),
+            side_data,
             store,
             clocks,
             owned: Owned::default(),
             recent: Recent::default(),
             stamps: Stamps::default(),
             last_entry: LastEntry::default(),
-            accounts: accounts::Accounts::default(),
-            index: index::Index::default(),
-            label_notes: labels::UnwrittenNotes::default(),
-            leftovers: strangers::Leftovers::default(),
             proven: space::Proven::default(),
             revoked: revoked::Revoked::default(),
         }
@@ -156,19 +110,22 @@ impl Driver {
     pub async fn ping(&self) -> Result<StoreTime, StoreError> {
         let names: Vec<_> = (0..Name::SHARDS).map(Name::first_in).collect();
         let questions = names.iter().map(|name| self.ping_question(*name)).collect();
-        let mut earliest = Err(busy());
         let began = self.clocks.ours.now();
-        for (name, answer) in
-            names.iter().zip(self.store.swap(Collection::Records, questions).await)
-        {
-            let now = answer.map(|answer| self.clocks.heard(name, answer.now).now);
-            earliest = match (earliest, now) {
-                (Ok(earliest), Ok(now)) => Ok(now.min(earliest)),
-                (Ok(now), Err(_)) | (Err(_), Ok(now)) => Ok(now),
-                (Err(_), Err(error)) => Err(error),
-            };
+        let answers = self.store.swap(Collection::Records, questions).await;
+        let mut earliest: Option<StoreTime> = None;
+        let mut last_error = None;
+        for (name, answer) in names.iter().zip(answers) {
+            match answer {
+                Ok(SwapResult { now, .. }) => {
+                    self.clocks.heard(name, now);
+                    earliest = Some(earliest.map_or(now, |earliest| earliest.min(now)));
+                }
+                Err(error) => last_error = Some(error),
+            }
         }
-        earliest.inspect(|_| self.clocks.round_trip().observe(self.clocks.ours.now().since(began)))
+        let Some(earliest) = earliest else { return Err(last_error.unwrap_or_else(busy)) };
+        self.clocks.round_trip().observe(self.clocks.ours.now().since(began));
+        Ok(earliest)
     }
 
     /// A read. But a Postgres that waits for its standby still answers reads. So while the stamp cannot
@@ -182,19 +139,29 @@ impl Driver {
         Write::check(name, None)
     }
 
-    /// What the driver's buffers have dropped instead of writing it.
-    pub(crate) fn buffer_drops(&self) -> [Dropped; 3] {
-        [
-            self.index.dropped.named("search_index"),
-            self.label_notes.dropped.named("label_results"),
-            self.leftovers.overflow(),
-        ]
+    /// What this server writes about keys besides their records.
+    #[must_use]
+    pub const fn bookkeeping(&self) -> &Bookkeeping {
+        &self.bookkeeping
     }
 
     /// Everything else in the same store.
     #[must_use]
     pub fn side_data(&self) -> &SideData {
         &self.side_data
+    }
+
+    /// The part of the store that has `name`.
+    fn part(&self, name: &Name) -> usize {
+        name.shard() % self.store.parts()
+    }
+
+    /// Without writes, it does not ask the store.
+    async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
+        if writes.is_empty() {
+            return Vec::new();
+        }
+        self.store.swap(Collection::Records, writes).await
     }
 
     /// How many parts of the store can fail on their own.

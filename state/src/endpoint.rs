@@ -209,15 +209,13 @@ impl Endpoint {
     pub async fn flush(&self, is_last: bool) -> Result<(), StoreError> {
         let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
         let flushed = tokio::join!(
-            driver.flush_index(),
-            driver.flush_labels(),
-            driver.flush_strangers(),
+            driver.bookkeeping().flush(),
             statistics.flush(driver),
             statistics.rejections().flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.exchange(),
         );
-        <[_; 7]>::from(flushed).into_iter().collect()
+        <[_; 5]>::from(flushed).into_iter().collect()
     }
 
     /// What each buffer has dropped instead of writing it.
@@ -226,7 +224,7 @@ impl Endpoint {
         let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
         let mut dropped = statistics.rejections().dropped().to_vec();
         dropped.extend([statistics.dropped(), observations.dropped(), budgets.dropped()]);
-        dropped.extend(driver.buffer_drops());
+        dropped.extend(driver.bookkeeping().dropped());
         dropped
     }
 
@@ -279,14 +277,14 @@ impl Endpoint {
     }
 
     /// What `gateway` should remember about the store.
-    fn sighted(&self, gateway: &Gateway, access: Option<&Access>) -> Option<Sighting> {
+    fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<Sighting> {
         let only = match access.filter(|it| it.is_limited()) {
             Some(access) => {
                 Some(access.allows(&gateway.namespace).then(|| gateway.namespace.clone())?)
             }
             None => None,
         };
-        self.0.driver.sighted(gateway.sighting, only)
+        self.0.driver.exchange_seen_stamp(gateway.sighting, only)
     }
 
     async fn reply(&self, request: Request) -> Result<Vec<u8>, CallError> {
@@ -311,7 +309,8 @@ impl Endpoint {
         let namespace = namespace.filter(|it| {
             it.len() <= TEXT_BYTES_MAX && access.is_none_or(|access| access.allows(it))
         });
-        let sighting = gateway.as_ref().and_then(|gateway| self.sighted(gateway, access));
+        let sighting =
+            gateway.as_ref().and_then(|gateway| self.exchange_seen_stamp(gateway, access));
         if let Some(gateway) = gateway {
             self.0.gateways.note(gateway, Instant::now());
         }

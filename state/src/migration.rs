@@ -12,7 +12,9 @@ use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{FirstRecord, encode_record};
 
-use crate::driver::{kept, log_name, stamp_entry, text_value};
+use crate::driver::{log_name, text_value};
+use crate::formats::records::kept;
+use crate::formats::stamps::stamp_entry;
 use crate::statistics::{Row, minute};
 use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 

@@ -27,7 +27,7 @@ pub mod url;
 use std::fmt::Debug;
 
 use async_trait::async_trait;
-use latchkey_core::network::LARGE_BYTES;
+use latchkey_core::network::{LARGE_BYTES, WRITE_LIVES_US};
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
@@ -444,6 +444,16 @@ impl Write {
         matches!(self.change, Change::Read)
             && self.counts == Counts::default()
             && self.void_after == StoreTime(u64::MAX)
+    }
+
+    /// A change that was decided at `now`. It is void [`WRITE_LIVES_US`] later.
+    pub(crate) fn decided_at(
+        now: StoreTime,
+        name: Name,
+        expected: Option<Version>,
+        change: Change,
+    ) -> Self {
+        Self { change, void_after: now.plus(WRITE_LIVES_US), ..Self::check(name, expected) }
     }
 
     /// Reads an entry, unless it has the `known` version. No store writes anything for this.

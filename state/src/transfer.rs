@@ -6,7 +6,8 @@ use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 
-use crate::driver::{INCOMPLETE, log_number, stamp_entry, stamps_of};
+use crate::driver::log_number;
+use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamps_of};
 use crate::stores::clock::wall_time;
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,

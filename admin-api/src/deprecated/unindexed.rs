@@ -32,7 +32,7 @@ pub(crate) async fn identities(
             Identity::of(&Subject { namespace, client, key, ..Subject::default() })
         }));
         for namespace in &namespaces {
-            identities.extend(admin.driver.aliased(namespace, key).await?);
+            identities.extend(admin.driver.bookkeeping().search.aliased(namespace, key).await?);
         }
     }
     Ok(identities)

@@ -2,7 +2,7 @@
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::retention::ExpiredKey;
-use latchkey_state::driver::Expiry;
+use latchkey_state::expiries::Expiry;
 use latchkey_state::{Driver, StoreError};
 
 use crate::{Actor, AuditLog, COMMAND_ADDRESS, audit};
@@ -23,10 +23,10 @@ const REASON: &str =
 /// If the store cannot be reached. The keys' notes stay, so a later call writes their entries.
 pub async fn audit_expiries(driver: &Driver, log: &AuditLog) -> Result<usize, StoreError> {
     let age_us = if log.lacks_secret().await? { UNSIGNED_DELAY_US } else { 0 };
-    let expiries = driver.take_expiries_of_age(age_us, CHUNK).await?;
+    let expiries = driver.bookkeeping().expiries.take_of_age(age_us, CHUNK).await?;
     let entries: Vec<_> = expiries.iter().map(|expiry| entry(driver, expiry.clone())).collect();
     log.append(&entries).await?;
-    driver.finish_expiries(&expiries).await?;
+    driver.bookkeeping().expiries.finish(&expiries).await?;
     Ok(expiries.len())
 }
 

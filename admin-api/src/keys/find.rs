@@ -85,7 +85,8 @@ async fn search_among(
     let open = admin.open_keys(waiting).await?;
     let within: Vec<_> = open.within(&wanted.scope).collect();
     let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
-    let indexed = admin.driver.indexed(&names, admin.driver.moment().now, READ_MAX).await?;
+    let indexed =
+        admin.driver.bookkeeping().search.find(&names, admin.driver.moment().now, READ_MAX).await?;
     let identities = indexed.identities.into_iter().chain(Identity::from_hex(text)).collect();
     let mut more = open.more || indexed.more;
     let mut read = summaries(admin, wanted, identities).await?;

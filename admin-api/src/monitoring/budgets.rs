@@ -62,7 +62,7 @@ pub(crate) async fn list(
     let (total, rejecting) = (known.len(), known.iter().filter(|(id, _)| shed(id) > 0).count());
     let known: Vec<_> = known.into_iter().skip((page - 1) * limit).take(limit).collect();
     let ids: Vec<_> = known.iter().map(|(id, _)| id.clone()).collect();
-    let accounts = admin.driver.accounts(&ids).await?;
+    let accounts = budgets.accounts().read(&ids).await?;
     let (raises, now) = (budgets.raises().await?, admin.driver.moment().now);
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);

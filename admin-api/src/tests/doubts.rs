@@ -48,8 +48,8 @@ async fn paid_with_another_key() -> World {
 
 /// The servers write what they have buffered.
 async fn flush(world: &World) {
-    world.driver.flush_labels().await.unwrap();
-    world.driver.flush_index().await.unwrap();
+    world.driver.bookkeeping().labels.flush().await.unwrap();
+    world.driver.bookkeeping().search.flush().await.unwrap();
 }
 
 async fn pass(world: &World, seconds: u64) {

@@ -234,7 +234,7 @@ impl Metrics {
             text.sample(&DUPLICATES, &[("rule", rule)], counts.duplicates);
         }
         text.family(&DROPPED_KEYS);
-        for dropped in self.driver.dropped_stranger_keys() {
+        for dropped in self.driver.bookkeeping().strangers.dropped_keys() {
             let labels = [("rule", dropped.rule.as_str()), ("kind", dropped.leftover.name())];
             text.sample(&DROPPED_KEYS, &labels, dropped.count);
         }

@@ -20,9 +20,9 @@ pub(super) async fn trim(driver: Arc<Driver>) {
     for number in 0_u64.. {
         due.tick().await;
         let trimmed = if number.is_multiple_of(TRIMS_PER_ROUND) {
-            driver.trim_all_strangers().await
+            driver.bookkeeping().strangers.trim_all().await
         } else {
-            driver.trim_grown_strangers().await
+            driver.bookkeeping().strangers.trim_grown().await
         };
         // Pings already warn if the store does not answer.
         if let Err(error) = trimmed {

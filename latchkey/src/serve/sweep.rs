@@ -116,7 +116,11 @@ async fn other_collections(driver: &Driver) -> Result<(), StoreError> {
     budgets::sweep(driver).await?;
     // Operators find resolved keys through the index.
     if !driver.moment().is_clock_in_doubt {
-        driver.sweep_index((0..SWEPT_PAGES).map(|_| getrandom::u32().unwrap_or(0) as u8)).await?;
+        driver
+            .bookkeeping()
+            .search
+            .sweep((0..SWEPT_PAGES).map(|_| getrandom::u32().unwrap_or(0) as u8))
+            .await?;
     }
     Ok(())
 }

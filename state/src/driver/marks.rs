@@ -1,163 +1,199 @@
-//! Marks under the names of keys, and claims with several names.
+//! Writes marks. A mark takes the place of a record under a key's name, and says that the record is under
+//! another name, or that a request with this key was observed.
 
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::record::counter::Counter;
-use latchkey_core::record::mark::{Mark, MarkKind, Stored};
+use latchkey_core::record::mark::{Mark, Stored};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
 use latchkey_core::wire::encode_mark;
 
-use super::{Driver, Expiry, Moment, ROUNDS_MAX, WRITE_LIVES_US, busy, stored};
+use super::Driver;
+use crate::clocks::Moment;
+use crate::expiries::Expiry;
+use crate::formats::records;
+use crate::tables::side_data::{ROUNDS_MAX, busy};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
 /// What a name held, and the mark that it holds now instead.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
-    after: Option<Stored>,
-    /// The version of the new mark.
+    /// `None` if the name stays as it was.
+    pub(super) new_mark: Option<NewMark>,
+    /// The store's clock in its answer.
+    pub(super) now: StoreTime,
+}
+
+/// A mark that this server writes.
+#[derive(Clone, Debug)]
+pub(super) struct NewMark {
+    pub(super) version: Version,
+    /// Always a [`Stored::Mark`].
+    pub(super) stored: Stored,
+}
+
+impl Marked {
+    /// What the name holds now.
+    pub(super) fn current(&self) -> Option<&Stored> {
+        match &self.new_mark {
+            Some(mark) => Some(&mark.stored),
+            None => self.before.as_ref(),
+        }
+    }
+}
+
+/// What a name holds, by a guess or by an answer of the store.
+struct Found {
+    identity: Identity,
+    /// Both are `None` if the name is free.
     version: Option<Version>,
+    stored: Option<Stored>,
     now: StoreTime,
-    /// The undecided record that the mark replaces, because it has expired.
-    expiry: Option<Expiry>,
+}
+
+impl Found {
+    const fn nothing(identity: Identity, now: StoreTime) -> Self {
+        Self { identity, version: None, stored: None, now }
+    }
+}
+
+/// One name in a request to the store.
+struct Attempt {
+    identity: Identity,
+    /// The result, if the store has what the write expects.
+    marked: Marked,
+    /// The note of the record that the mark replaces, if that record has expired undecided.
+    replaced_expiry: Option<Expiry>,
+}
+
+/// What follows from the store's answer to an attempt.
+enum Answered {
+    Finished(Marked),
+    DecideAgain(Found),
 }
 
 impl Driver {
-    /// Writes the marks that `decide` asks for. That takes one round trip if a name is free, or stays.
+    /// Writes the marks that `decide` asks for. It gets the value of a name in `names`, what the store has
+    /// under that name, and the time. That takes one round trip if a name is free, or stays as it is.
     pub(crate) async fn mark<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
         decide: impl Fn(&T, Option<&Stored>, StoreTime) -> Option<Mark>,
     ) -> BTreeMap<Identity, Result<Marked, StoreError>> {
-        let next = |identity: Identity, expected, before: Option<Stored>, now: StoreTime| {
-            let mut write = Write::check(Name(identity.0), expected);
-            let mut mark = decide(&names[&identity], before.as_ref(), now);
-            let mut expiry = None;
-            if let Some(Stored::Record(record)) = &before
-                && now > record.expires_at()
-            {
-                let moment = Moment { now, ..self.moment() };
-                mark.take_if(|_| !record.has_expired(now, moment.is_clock_in_doubt));
-                expiry = Expiry::of(write.name, record, moment).filter(|_| mark.is_some());
-                write.counts.add(Counter::ExpiredUnresolved, expiry.is_some().into());
-            }
-            let mut version = None;
-            if let Some(mark) = &mark {
-                let value = Value::new(encode_mark(mark.clone()));
-                version = Some(value.version);
-                write.change = Change::Put(value, Kept::Until(mark.until));
-                write.void_after = now.plus(WRITE_LIVES_US);
-            }
-            (
-                (identity, Marked { before, after: mark.map(Stored::Mark), version, now, expiry }),
-                write,
-            )
+        let plan = |found: Found| {
+            let mark = decide(&names[&found.identity], found.stored.as_ref(), found.now);
+            self.plan_mark(found, mark)
         };
-        let first = |it: &Identity| next(*it, None, None, self.clocks.estimate(&Name(it.0)).now);
-        let mut open: Vec<_> = names.keys().map(first).collect();
-        let mut ended = BTreeMap::new();
+        // The first round guesses that all names are free.
+        let mut next_round = Vec::new();
+        for identity in names.keys() {
+            let now = self.clocks.estimate(&Name(identity.0)).now;
+            next_round.push(plan(Found::nothing(*identity, now)));
+        }
+        let mut results = BTreeMap::new();
         for _ in 0..ROUNDS_MAX {
-            let (asked, writes): (Vec<_>, Vec<_>) = open.drain(..).unzip();
-            if writes.is_empty() {
+            if next_round.is_empty() {
                 break;
             }
-            let expiries: Vec<_> =
-                asked.iter().filter_map(|(_, marked)| marked.expiry.clone()).collect();
-            if !expiries.is_empty()
-                && let Err(error) = Box::pin(self.note_expiries(&expiries)).await
-            {
-                ended.extend(asked.into_iter().map(|(identity, _)| (identity, Err(error.clone()))));
+            let (attempts, writes): (Vec<Attempt>, Vec<Write>) = next_round.drain(..).unzip();
+            if let Err(error) = self.note_replaced_keys(&attempts).await {
+                for attempt in attempts {
+                    results.insert(attempt.identity, Err(error.clone()));
+                }
                 break;
             }
             let answers = self.store.swap(Collection::Records, writes).await;
-            for ((identity, marked), answer) in asked.into_iter().zip(answers) {
-                let name = Name(identity.0);
-                let result = answer.and_then(|SwapResult { now, result }| {
-                    self.clocks.heard(&name, now);
-                    let (expected, found) = match result {
-                        Swapped::Done => return Ok(Marked { now, ..marked }),
-                        Swapped::Changed(Some(it)) => {
-                            (Some(it.version), Some(stored::read(&name, &it)?))
+            for (attempt, answer) in attempts.into_iter().zip(answers) {
+                let identity = attempt.identity;
+                let result = match self.read_mark_answer(attempt, answer) {
+                    Err(error) => Err(error),
+                    Ok(Answered::Finished(marked)) => Ok(marked),
+                    Ok(Answered::DecideAgain(found)) => {
+                        let is_taken = found.version.is_some();
+                        let (attempt, write) = plan(found);
+                        if is_taken && attempt.marked.new_mark.is_none() {
+                            // The name stays as the store has just returned it.
+                            Ok(attempt.marked)
+                        } else {
+                            next_round.push((attempt, write));
+                            continue;
                         }
-                        Swapped::Changed(None) | Swapped::Void => (None, None),
-                    };
-                    let ((_, marked), write) = next(identity, expected, found, now);
-                    if expected.is_some() && marked.after.is_none() {
-                        return Ok(marked);
                     }
-                    open.push(((identity, marked), write));
-                    Err(busy())
-                });
-                ended.insert(identity, result);
+                };
+                results.insert(identity, result);
             }
         }
-        ended
+        for (attempt, _) in next_round {
+            results.insert(attempt.identity, Err(busy()));
+        }
+        results
     }
 
-    /// Where the claims with previous names belong, by their places in `operations`, and the store's clock.
-    pub(super) async fn locate(
+    /// The write that puts `mark` in the place of what was `found`. Without a mark, it only compares.
+    fn plan_mark(&self, found: Found, mut mark: Option<Mark>) -> (Attempt, Write) {
+        let Found { identity, version, stored, now } = found;
+        let mut write = Write::check(Name(identity.0), version);
+        let mut replaced_expiry = None;
+        if let Some(Stored::Record(record)) = &stored
+            && now > record.expires_at()
+        {
+            let moment = Moment { now, ..self.moment() };
+            // While the store's clock is in doubt, some records outlast their time. No mark replaces those.
+            if !record.has_expired(now, moment.is_clock_in_doubt) {
+                mark = None;
+            }
+            if mark.is_some() {
+                replaced_expiry = Expiry::of(write.name, record, moment);
+            }
+            if replaced_expiry.is_some() {
+                write.counts.add(Counter::ExpiredUnresolved, 1);
+            }
+        }
+        let mut new_mark = None;
+        if let Some(mark) = mark {
+            let value = Value::new(encode_mark(mark.clone()));
+            let kept = Kept::Until(mark.until);
+            new_mark = Some(NewMark { version: value.version, stored: Stored::Mark(mark) });
+            write.change = Change::Put(value, kept);
+            write.void_after = now.plus(WRITE_LIVES_US);
+        }
+        let marked = Marked { before: stored, new_mark, now };
+        (Attempt { identity, marked, replaced_expiry }, write)
+    }
+
+    /// A record that has expired undecided must not be replaced before the store has a note of it.
+    async fn note_replaced_keys(&self, attempts: &[Attempt]) -> Result<(), StoreError> {
+        let expiries: Vec<_> =
+            attempts.iter().filter_map(|attempt| attempt.replaced_expiry.clone()).collect();
+        if expiries.is_empty() {
+            return Ok(());
+        }
+        Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await
+    }
+
+    fn read_mark_answer(
         &self,
-        operations: &[Operation],
-    ) -> (BTreeMap<usize, Result<Home, StoreError>>, Option<StoreTime>) {
-        let claims = operations
-            .iter()
-            .enumerate()
-            .filter_map(|(at, it)| Some((at, it.identity, renamed(it)?)));
-        let (claims, mut names) = (claims.collect::<Vec<_>>(), BTreeMap::new());
-        for (_, home, claim) in &claims {
-            names.entry(*home).or_insert(None);
-            for it in &claim.previous {
-                names.insert(Identity::of(it), Some((*home, *claim, it.namespace.clone())));
+        attempt: Attempt,
+        answer: Result<SwapResult, StoreError>,
+    ) -> Result<Answered, StoreError> {
+        let SwapResult { now, result } = answer?;
+        let identity = attempt.identity;
+        let name = Name(identity.0);
+        self.clocks.heard(&name, now);
+        Ok(match result {
+            Swapped::Done => Answered::Finished(Marked { now, ..attempt.marked }),
+            Swapped::Changed(Some(value)) => {
+                let stored = Some(records::read(&name, &value)?);
+                Answered::DecideAgain(Found { identity, version: Some(value.version), stored, now })
             }
-        }
-        // The answers of the store can bring a jump to light.
-        let is_clock_in_doubt = || self.moment().is_clock_in_doubt;
-        let marking = self.mark(&names, |reserved, found, now| {
-            let (home, claim, namespace) = reserved.as_ref()?;
-            let found = found.filter(|it| it.counts(namespace, now, is_clock_in_doubt()));
-            match claim.terms.strangers {
-                Some(_) => reserve_for_stranger(found, *home, claim.terms.ttl_us, now),
-                None => reserve(found, *home, claim.terms.ttl_us, now),
+            Swapped::Changed(None) | Swapped::Void => {
+                Answered::DecideAgain(Found::nothing(identity, now))
             }
-        });
-        let marked = marking.await;
-        for (identity, reserved) in &names {
-            if let Some((_, claim, _)) = reserved
-                && let Some(Ok(Marked { after, version: Some(version), now, .. })) =
-                    marked.get(identity)
-                && let Some(Stored::Mark(Mark { kind: MarkKind::Moved(to), .. })) = after
-            {
-                self.leftovers.note_mark(claim, Name(identity.0), *version, *to, *now);
-            }
-        }
-        let home = |claim: &Claim| {
-            let mut found = Vec::new();
-            for subject in [&claim.subject].into_iter().chain(&claim.previous) {
-                let name = Identity::of(subject);
-                let it = marked.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
-                let stored = it.after.as_ref().or(it.before.as_ref());
-                found.push((
-                    name,
-                    stored.filter(|stored| {
-                        stored.counts(&subject.namespace, it.now, is_clock_in_doubt())
-                    }),
-                ));
-            }
-            Ok(locate(&found))
-        };
-        let homes = claims.into_iter().map(|(at, _, claim)| (at, home(claim))).collect();
-        (homes, marked.values().flatten().map(|it| it.now).min())
+        })
     }
-}
-
-fn renamed(operation: &Operation) -> Option<&Claim> {
-    let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event else {
-        return None;
-    };
-    Some(claim).filter(|it| !it.previous.is_empty())
 }

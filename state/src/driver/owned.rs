@@ -2,43 +2,51 @@
 //! need no read first. The same for retries that wait for a budget.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::record::{ExecutionId, Record, State};
+use latchkey_core::record::{ExecutionId, State};
 
-use crate::{Name, Version};
+use crate::Name;
+use crate::formats::records::VersionedRecord;
 
 /// How many records each of the two generations holds. A busy gateway has a few thousand executions.
 const GENERATION_MAX: usize = 8_192;
 
-/// Two generations: the older one is dropped when the younger one is full.
 #[derive(Debug, Default)]
-pub(super) struct Owned(Mutex<[HashMap<Name, (Version, Record)>; 2]>);
+pub(super) struct Owned(Mutex<Generations>);
 
-// === impl Owned ===
+/// The older generation is dropped when the younger one is full.
+#[derive(Debug, Default)]
+struct Generations {
+    younger: HashMap<Name, VersionedRecord>,
+    older: HashMap<Name, VersionedRecord>,
+}
 
 impl Owned {
-    pub(super) fn put(&self, name: Name, version: Version, record: Record) {
-        // A lost entry only costs a read, so a poisoned lock does no harm.
-        let mut generations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let [younger, older] = &mut *generations;
+    pub(super) fn put(&self, name: Name, record: VersionedRecord) {
+        let Generations { younger, older } = &mut *self.lock();
         if younger.len() >= GENERATION_MAX {
             *older = std::mem::take(younger);
         }
-        younger.insert(name, (version, record));
+        younger.insert(name, record);
     }
 
     /// Takes the record out, if it waits for a retry.
-    pub(super) fn take_retryable(&self, name: &Name) -> Option<(Version, Record)> {
-        let [younger, _] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        matches!(younger.get(name)?.1.state, State::Retryable { .. })
-            .then(|| younger.remove(name))?
+    pub(super) fn take_retryable(&self, name: &Name) -> Option<VersionedRecord> {
+        let younger = &mut self.lock().younger;
+        let is_retryable = matches!(younger.get(name)?.record.state, State::Retryable { .. });
+        if is_retryable { younger.remove(name) } else { None }
     }
 
-    /// Takes the record out, if `execution` owns it.
-    pub(super) fn take(&self, name: &Name, execution: ExecutionId) -> Option<(Version, Record)> {
-        let mut generations = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = generations.iter_mut().find_map(|generation| generation.remove(name));
-        found.filter(|(_, record)| record.execution == execution)
+    /// Takes the record out, and returns it if `execution` owns it.
+    pub(super) fn take(&self, name: &Name, execution: ExecutionId) -> Option<VersionedRecord> {
+        let Generations { younger, older } = &mut *self.lock();
+        let found = younger.remove(name).or_else(|| older.remove(name))?;
+        (found.record.execution == execution).then_some(found)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Generations> {
+        // A lost entry only costs a read, so a poisoned lock does no harm.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,24 +6,65 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use latchkey_core::data_loss::{Cause, Loss, Sighting, Stamp};
 use latchkey_core::time::StoreTime;
 
-use super::{Driver, Moment, PING_INTERVAL, SILENCE_US, Text};
-use crate::tables::side_data;
-use crate::{Collection, Entry, Kept, Name, Store, StoreError};
+use super::recent::UNSTAMPED_MAX;
+use super::{Driver, PING_INTERVAL};
+use crate::clocks::{Moment, SILENCE_US};
+use crate::formats::stamps::{self, INCOMPLETE};
+use crate::tables::side_data::Text;
+use crate::{Collection, Kept, Name, StoreError};
 
-/// Why a store that is half filled is not used.
-pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
-                              `latchkey store` command again";
-
-/// How many sightings of gateways wait for the next check. Others come again with their next call.
+/// How many reports of gateways wait for the next inspection. Others come again with their next call.
 const REPORTS_MAX: usize = 256;
+
+/// How many of a part's latest writes are looked for while a claim waits.
+const WRITES_BEFORE_CLAIM: usize = 4;
 
 /// Writes that have failed for this long are an outage, in µs. A server can see another server's last
 /// write one interval late.
 const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 
-/// A gateway's sighting, and its namespace if it has rights for some only.
-type Report = (Sighting, Option<String>);
+/// Why stamps are inspected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Inspection {
+    /// In the background. It looks for all recent writes, and writes the time into the stamps.
+    Regular,
+    /// A claim waits for it. It looks only for the latest writes, and writes only if it finds a loss.
+    BeforeClaim,
+}
 
+/// The stamp that a gateway remembers.
+#[derive(Clone, Debug, PartialEq)]
+struct GatewayReport {
+    seen: Sighting,
+    /// The gateway's namespace, if it has rights for some namespaces only.
+    only_namespace: Option<String>,
+}
+
+impl GatewayReport {
+    /// The loss that the report shows, if `stamp` lacks what the gateway has seen.
+    fn loss(&self, stamp: &Stamp) -> Option<Loss> {
+        let loss = stamp.lacks(&self.seen)?;
+        let only = self.only_namespace.clone().map(|namespace| BTreeSet::from([namespace]));
+        Some(Loss { only, ..loss })
+    }
+
+    fn is_news_for(&self, stamp: &Stamp) -> bool {
+        self.loss(stamp).is_some_and(|loss| !stamp.knows(&loss))
+    }
+}
+
+/// What the stamp of one part is compared with.
+#[derive(Clone, Copy)]
+struct Comparison<'a> {
+    inspection: Inspection,
+    /// The stamp that this server saw last. `None` at the server's start.
+    last_seen: Option<Sighting>,
+    reports: &'a [GatewayReport],
+    /// When this server wrote a record that the part no longer has.
+    lost_write_at: Option<StoreTime>,
+}
+
+/// What this server knows of the stamps.
 #[derive(Debug, Default)]
 pub(super) struct Stamps(Mutex<Known>);
 
@@ -33,9 +74,10 @@ struct Known {
     last: BTreeMap<usize, Stamp>,
     /// By part: when this server last saw a new time in the stamp, by its own clock.
     advanced_at: BTreeMap<usize, StoreTime>,
-    /// Whether the last regular look could read or write no stamp.
+    /// Whether the last regular inspection could read or write no stamp.
     is_failing: bool,
-    reports: Vec<Report>,
+    /// They wait for the next inspection.
+    reports: Vec<GatewayReport>,
 }
 
 impl Stamps {
@@ -49,8 +91,6 @@ impl Stamps {
     }
 }
 
-// === impl Driver ===
-
 impl Driver {
     /// Compares the store with what was seen of it, records what it has lost, and writes the time.
     ///
@@ -58,14 +98,23 @@ impl Driver {
     /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
-        let stamps = self.inspect(&parts, true).await;
-        let is_unavailable =
-            |part: &usize| stamps[*part].as_ref().is_err_and(StoreError::is_temporary);
-        self.stamps.known().is_failing = parts.iter().all(is_unavailable);
-        for part in parts.into_iter().filter(is_unavailable) {
-            self.note_failed_stamp(part);
+        let stamps = self.inspect_stamps(&parts, Inspection::Regular).await;
+        let mut unavailable_parts = 0;
+        for (part, stamp) in stamps.iter().enumerate() {
+            if stamp.as_ref().is_err_and(StoreError::is_temporary) {
+                unavailable_parts += 1;
+                self.note_failed_stamp(part);
+            }
         }
-        stamps.into_iter().map(|it| it.map(drop)).reduce(Result::or).unwrap_or(Ok(()))
+        self.stamps.known().is_failing = unavailable_parts == parts.len();
+        let mut result = Ok(());
+        for stamp in stamps {
+            match stamp {
+                Ok(_) => return Ok(()),
+                Err(error) => result = Err(error),
+            }
+        }
+        result
     }
 
     /// Pings only read, so it is the stamp that shows an outage of writes.
@@ -81,22 +130,27 @@ impl Driver {
         }
     }
 
-    /// Takes a gateway's sighting, and returns the one that it should remember. The gateway keeps
-    /// its own until this server has compared it with the store.
-    pub fn sighted(&self, seen: Option<Sighting>, only: Option<String>) -> Option<Sighting> {
+    /// Takes the stamp that a gateway has `seen`, and returns the one that it should remember instead. With
+    /// `None`, the gateway keeps its own, because this server has not compared that with the store yet.
+    pub fn exchange_seen_stamp(
+        &self,
+        seen: Option<Sighting>,
+        only_namespace: Option<String>,
+    ) -> Option<Sighting> {
         let mut known = self.stamps.known();
         let Known { last, reports, .. } = &mut *known;
         let stamp = last.get(&0);
-        let is_checked = |it: &Report| {
-            stamp.is_some_and(|stamp| reported(stamp, it).is_none_or(|loss| stamp.knows(&loss)))
-        };
-        let Some(report) = seen.map(|seen| (seen, only)).filter(|it| !is_checked(it)) else {
-            return stamp.map(Stamp::sighting);
-        };
-        if reports.len() < REPORTS_MAX && !reports.contains(&report) {
-            reports.push(report);
+        if let Some(seen) = seen {
+            let report = GatewayReport { seen, only_namespace };
+            let needs_inspection = stamp.is_none_or(|stamp| report.is_news_for(stamp));
+            if needs_inspection {
+                if reports.len() < REPORTS_MAX && !reports.contains(&report) {
+                    reports.push(report);
+                }
+                return None;
+            }
         }
-        None
+        stamp.map(Stamp::sighting)
     }
 
     /// The open loss at the last check. Does not call the store.
@@ -109,7 +163,7 @@ impl Driver {
     #[must_use]
     pub fn doubts_tokens_before_us(&self) -> u64 {
         let known = self.stamps.known();
-        known.last.values().map(|it| it.doubts_tokens_before_us).max().unwrap_or(0)
+        known.last.values().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0)
     }
 
     /// The stamps that the store has now.
@@ -117,7 +171,7 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn stamps(&self) -> Result<Vec<Stamp>, StoreError> {
-        stamps_of(&*self.store).await
+        stamps::stamps_of(&*self.store).await
     }
 
     /// Changes the stamp of each part.
@@ -130,85 +184,106 @@ impl Driver {
     ) -> Result<(), StoreError> {
         let names: Vec<_> = (0..self.store.parts()).map(Name::first_in).collect();
         let decide = |_, text: Option<&str>, moment| {
-            let mut stamp = text.and_then(parse).unwrap_or_else(|| new(moment));
+            let mut stamp = text.and_then(stamps::parse).unwrap_or_else(|| new_stamp(moment));
             change(&mut stamp, moment);
-            (Some(Text::Put(write(&stamp), Kept::Listed)), ())
+            (Some(put(&stamp)), ())
         };
-        self.side_data().update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
+        self.side_data.update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
     }
 
-    pub(super) fn part(&self, name: &Name) -> usize {
-        name.shard() % self.store.parts()
-    }
-
-    /// The stamps of `parts`, after what they have lost is recorded in them.
-    pub(super) async fn inspect(
+    /// The stamps of `parts`, after what these parts have lost is recorded in them.
+    pub(super) async fn inspect_stamps(
         &self,
         parts: &[usize],
-        advances: bool,
+        inspection: Inspection,
     ) -> Vec<Result<Stamp, StoreError>> {
         // Only what was seen before the store is read proves something.
-        let (last, reports) = {
-            let known = self.stamps.known();
-            let last = |part| known.last.get(part).map(Stamp::sighting);
-            (parts.iter().map(last).collect::<Vec<_>>(), known.reports.clone())
-        };
-        let decide =
-            |at: usize, text: Option<&str>, moment: Moment, lost_write: Option<StoreTime>| {
-                let found = text.and_then(parse);
-                let mut stamp = found.clone().unwrap_or_else(|| new(moment));
-                if stamp.incomplete {
-                    return (None, Err(StoreError::Down(INCOMPLETE.to_owned())));
-                }
-                let ours = self.clocks.ours.now();
-                if last[at].is_none()
-                    && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now)
-                {
-                    self.clocks.doubt.extend(ours, for_us);
-                }
-                let mut losses = Vec::from_iter(last[at].and_then(|seen| stamp.lacks(&seen)));
-                losses.extend(lost_write.zip(last[at]).map(|(StoreTime(written), seen)| {
-                    Loss::new(seen.store, Cause::Older, seen.at_us.min(written), written)
-                }));
-                let reports = reports.iter().filter(|_| parts[at] == 0);
-                let unwitnessed: Vec<_> = reports.filter_map(|it| reported(&stamp, it)).collect();
-                losses.into_iter().for_each(|loss| stamp.record(loss, moment.now));
-                unwitnessed.into_iter().for_each(|loss| stamp.record_unwitnessed(loss, moment.now));
-                // At its start a server always writes, so that a backup from just before is older.
-                if advances && (last[at].is_none() || stamp.is_due(moment.now)) {
-                    stamp.advance(moment.now);
-                    stamp.clock_doubt_left_us = self.clocks.doubt.left_us(ours);
-                }
-                let changed = found.as_ref() != Some(&stamp);
-                (changed.then(|| Text::Put(write(&stamp), Kept::Listed)), Ok(stamp))
-            };
+        let reports = self.stamps.known().reports.clone();
+        let comparisons = self.comparisons(parts, inspection, &reports);
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
-        let read = self
-            .side_data()
-            .update_all(Collection::Stamps, &names, |at, text, now| decide(at, text, now, None));
-        let (read, lost_writes) = tokio::join!(read, self.lost_writes(parts, advances));
+        let writes_max = match inspection {
+            Inspection::Regular => UNSTAMPED_MAX,
+            Inspection::BeforeClaim => WRITES_BEFORE_CLAIM,
+        };
+        let comparing =
+            self.side_data.update_all(Collection::Stamps, &names, |at, text, moment| {
+                self.compare_stamp(text, moment, comparisons[at])
+            });
+        let (compared, lost_writes) = tokio::join!(comparing, self.lost_writes(parts, writes_max));
+
         let mut stamps = Vec::new();
-        for (at, (read, lost_write)) in read.into_iter().zip(lost_writes).enumerate() {
-            let stamp = match lost_write {
-                Ok(None) => read,
-                Ok(lost) => {
-                    self.side_data()
-                        .update(Collection::Stamps, names[at], |text, now| {
-                            decide(at, text, now, lost)
-                        })
-                        .await
+        for (at, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
+            let compared = match lost_write {
+                Ok(None) => compared,
+                // The stamp was compared before this loss was known, so it is compared again.
+                Ok(lost_write_at) => {
+                    let comparison = Comparison { lost_write_at, ..comparisons[at] };
+                    let compare =
+                        |text: Option<&str>, moment| self.compare_stamp(text, moment, comparison);
+                    self.side_data.update(Collection::Stamps, names[at], compare).await
                 }
                 Err(error) => Err(error),
             };
-            stamps.push(stamp.flatten().inspect(|stamp| self.remember(parts[at], stamp, &reports)));
+            let stamp = compared.flatten();
+            if let Ok(stamp) = &stamp {
+                self.remember_stamp(parts[at], stamp, &reports);
+            }
+            stamps.push(stamp);
         }
         stamps
     }
 
-    fn remember(&self, part: usize, stamp: &Stamp, checked: &[Report]) {
+    fn comparisons<'a>(
+        &self,
+        parts: &[usize],
+        inspection: Inspection,
+        reports: &'a [GatewayReport],
+    ) -> Vec<Comparison<'a>> {
+        let known = self.stamps.known();
+        let mut comparisons = Vec::new();
+        for part in parts {
+            comparisons.push(Comparison {
+                inspection,
+                last_seen: known.last.get(part).map(Stamp::sighting),
+                // Gateways only see the stamp of the first part.
+                reports: if *part == 0 { reports } else { &[] },
+                lost_write_at: None,
+            });
+        }
+        comparisons
+    }
+
+    /// Records the losses that `comparison` shows in the stamp in `text`. Returns what to write, and the stamp.
+    fn compare_stamp(
+        &self,
+        text: Option<&str>,
+        moment: Moment,
+        comparison: Comparison<'_>,
+    ) -> (Option<Text>, Result<Stamp, StoreError>) {
+        let stored = text.and_then(stamps::parse);
+        let mut stamp = stored.clone().unwrap_or_else(|| new_stamp(moment));
+        if stamp.incomplete {
+            return (None, Err(StoreError::Down(INCOMPLETE.to_owned())));
+        }
+        let is_start = comparison.last_seen.is_none();
+        let ours = self.clocks.ours.now();
+        if is_start && let Some(for_us) = stamp.clock_doubt_at_start_us(moment.now) {
+            self.clocks.doubt.extend(ours, for_us);
+        }
+        comparison.record_losses(&mut stamp, moment.now);
+        // At its start a server always writes, so that a backup from just before is older.
+        if comparison.inspection == Inspection::Regular && (is_start || stamp.is_due(moment.now)) {
+            stamp.advance(moment.now);
+            stamp.clock_doubt_left_us = self.clocks.doubt.left_us(ours);
+        }
+        let has_changed = stored.as_ref() != Some(&stamp);
+        (has_changed.then(|| put(&stamp)), Ok(stamp))
+    }
+
+    fn remember_stamp(&self, part: usize, stamp: &Stamp, compared_reports: &[GatewayReport]) {
         let mut known = self.stamps.known();
         if part == 0 {
-            known.reports.retain(|it| !checked.contains(it));
+            known.reports.retain(|report| !compared_reports.contains(report));
         }
         let last = known.last.get(&part);
         // Answers overtake each other.
@@ -216,8 +291,8 @@ impl Driver {
             return;
         }
         let has_advanced = last.is_none_or(|last| last.at_us < stamp.at_us);
-        let until = |stamp: &Stamp| stamp.loss.as_ref().map(|loss| loss.until_us);
-        self.recent.stamped(part, stamp.at_us, last.and_then(until) != until(stamp));
+        let has_new_loss = last.and_then(end_of_loss_us) != end_of_loss_us(stamp);
+        self.recent.stamped(part, stamp.at_us, has_new_loss);
         known.last.insert(part, stamp.clone());
         if has_advanced {
             known.advanced_at.insert(part, self.clocks.ours.now());
@@ -225,33 +300,36 @@ impl Driver {
     }
 }
 
-/// The stamps of `store`. Writes nothing.
-pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
-    let listed = store.list(Collection::Stamps, None, store.parts()).await?;
-    Ok(listed.iter().filter_map(|(_, value)| parse(side_data::read(value).ok()?)).collect())
+impl Comparison<'_> {
+    /// All losses are found before the first one is recorded, because recording changes what the stamp lacks.
+    fn record_losses(&self, stamp: &mut Stamp, now: StoreTime) {
+        let mut seen_by_server = Vec::new();
+        if let Some(seen) = &self.last_seen {
+            seen_by_server.extend(stamp.lacks(seen));
+            if let Some(StoreTime(written_us)) = self.lost_write_at {
+                let from_us = seen.at_us.min(written_us);
+                seen_by_server.push(Loss::new(seen.store, Cause::Older, from_us, written_us));
+            }
+        }
+        let seen_by_gateways: Vec<_> =
+            self.reports.iter().filter_map(|report| report.loss(stamp)).collect();
+        for loss in seen_by_server {
+            stamp.record(loss, now);
+        }
+        for loss in seen_by_gateways {
+            stamp.record_unwitnessed(loss, now);
+        }
+    }
 }
 
-/// The entry that gives `part` this stamp.
-pub(crate) fn stamp_entry(part: usize, stamp: &Stamp) -> Entry {
-    let (name, value) = (Name::first_in(part), side_data::value(&write(stamp)));
-    Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
+fn end_of_loss_us(stamp: &Stamp) -> Option<u64> {
+    stamp.loss.as_ref().map(|loss| loss.until_us)
 }
 
-fn reported(stamp: &Stamp, (seen, only): &Report) -> Option<Loss> {
-    let loss = stamp.lacks(seen)?;
-    Some(Loss { only: only.clone().map(|it| BTreeSet::from([it])), ..loss })
-}
-
-fn new(moment: Moment) -> Stamp {
+fn new_stamp(moment: Moment) -> Stamp {
     Stamp::new(fastrand::u64(..), moment.now)
 }
 
-/// A damaged stamp counts as a lost one.
-fn parse(text: &str) -> Option<Stamp> {
-    serde_json::from_str(text).ok()
-}
-
-fn write(stamp: &Stamp) -> String {
-    // Texts and numbers, which serialise.
-    serde_json::to_string(stamp).unwrap_or_default()
+fn put(stamp: &Stamp) -> Text {
+    Text::Put(stamps::text(stamp), Kept::Listed)
 }

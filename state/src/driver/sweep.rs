@@ -1,11 +1,11 @@
 //! Drops expired entries to free their space. They already count as absent.
 
-use latchkey_core::record::counter::Counts;
 use latchkey_core::record::retention::Waiting;
 use latchkey_core::transition;
 
+use super::Driver;
 use super::waiting::{Found, collection_of};
-use super::{Driver, Expiry, WRITE_LIVES_US};
+use crate::expiries::Expiry;
 use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
 
 /// A store with less than this part of its capacity left cannot wait for its clock.
@@ -86,29 +86,31 @@ impl Driver {
 
     /// Takes the expired ones out of `records` and out of the store, and returns how many it deleted.
     async fn drop_expired_records(&self, records: &mut Vec<Found>) -> Result<usize, StoreError> {
-        let (mut expired, mut expiries) = (Vec::new(), Vec::new());
+        let mut deletions = Vec::new();
+        let mut expiries = Vec::new();
         for found in std::mem::take(records) {
             let moment = self.clocks.estimate(&found.name);
             match transition::expired(&found.record, &moment.into()) {
                 Some(counts) => {
                     expiries.extend(Expiry::of(found.name, &found.record, moment));
-                    expired.push((found, counts));
+                    deletions.push((found, counts));
                 }
                 None => records.push(found),
             }
         }
-        self.note_expiries(&expiries).await?;
-        let deletion = |(found, counts): (Found, Counts)| Write {
-            counts,
-            ..self.deletion(found.name, &found.value)
-        };
-        self.delete_all(Collection::Records, expired.into_iter().map(deletion).collect()).await
+        self.bookkeeping.before_expired_keys_go(&expiries).await?;
+        // The notes have taken time, so the deadlines of the deletions begin only now.
+        let mut writes = Vec::new();
+        for (found, counts) in deletions {
+            writes.push(Write { counts, ..self.deletion(found.name, &found.value) });
+        }
+        self.delete_all(Collection::Records, writes).await
     }
 
     /// A write that deletes the entry if it still has this `value`.
     pub(super) fn deletion(&self, name: Name, value: &Value) -> Write {
-        let void_after = self.clocks.estimate(&name).now.plus(WRITE_LIVES_US);
-        Write { change: Change::Delete, void_after, ..Write::check(name, Some(value.version)) }
+        let now = self.clocks.estimate(&name).now;
+        Write::decided_at(now, name, Some(value.version), Change::Delete)
     }
 
     async fn delete_all(

@@ -12,8 +12,10 @@ use std::collections::HashMap;
 use latchkey_core::record::Record;
 use latchkey_core::record::retention::Waiting;
 
-use super::{Driver, Text, stored};
-use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
+use super::Driver;
+use crate::formats::records::{read_record, unlisted_version};
+use crate::tables::side_data::Text;
+use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
 /// The sweep reports the expiry of an undecided key, so the store must not drop the key first. This much
 /// later it may, in case only older servers are left, which do not know the pointers.
@@ -37,7 +39,7 @@ pub(super) struct Pointer {
 impl Found {
     /// `None` for a mark or an unreadable record.
     pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
-        let record = stored::read(&name, &value).ok()?.record()?;
+        let record = read_record(&name, &value)?;
         Some(Self { name, value, record })
     }
 }
@@ -48,12 +50,6 @@ pub(super) const fn collection_of(kind: Waiting) -> Collection {
         Waiting::Unconfirmed => Collection::Unconfirmed,
         Waiting::WithoutEffect => Collection::Waiting,
     }
-}
-
-/// The version that a record gets when it is unlisted. It follows from the old version, so that the queues of
-/// [strangers' keys](super::strangers) can tell that the record itself has not changed.
-pub(super) fn unlisted_version(listed: Version) -> Version {
-    Version((!listed.0).max(1))
 }
 
 impl Driver {

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use latchkey_core::budget::{AccountId, Budget, Denied, Entry, Limits, Posted, Posting, Scope};
 use latchkey_core::operation::{Claim, FailKind, Operation, Reply, Verdict};
 use latchkey_core::record::Terms;
-use latchkey_state::Driver;
-use latchkey_state::budgets::Budgets;
+use latchkey_state::budgets::{Accounts, Budgets};
 use tokio::task::JoinSet;
 
 use crate::support::{SECOND_US, World, claim, claiming, fail, identity, in_time, subject};
@@ -26,15 +25,19 @@ pub(crate) fn account(limits: Limits) -> AccountId {
     }
 }
 
-pub(crate) async fn post(store: &Driver, limits: Limits, firsts: u64, entry: Entry) -> Posted {
+fn accounts_of(world: &World) -> Accounts {
+    Accounts::new(world.driver().side_data().clone())
+}
+
+pub(crate) async fn post(accounts: &Accounts, limits: Limits, firsts: u64, entry: Entry) -> Posted {
     let posting = (account(limits), Posting { limits, firsts, entry });
-    store.post(vec![posting]).await.remove(0).unwrap()
+    accounts.post(vec![posting]).await.remove(0).unwrap()
 }
 
 /// Makes all remaining withdrawals, and returns their number.
-pub(crate) async fn left(store: &Driver, limits: Limits) -> u32 {
+pub(crate) async fn left(accounts: &Accounts, limits: Limits) -> u32 {
     let mut left = 0;
-    while post(store, limits, 0, Entry::Withdraw).await == Posted::Done {
+    while post(accounts, limits, 0, Entry::Withdraw).await == Posted::Done {
         left += 1;
     }
     left
@@ -43,45 +46,46 @@ pub(crate) async fn left(store: &Driver, limits: Limits) -> u32 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_account_is_empty() {
     let world = World::start().await;
-    let store = world.driver();
-    assert_eq!(store.post(vec![]).await, []);
-    assert_eq!(post(&store, LIMITS, 0, Entry::Refund).await, Posted::Done);
-    assert_eq!(left(&store, LIMITS).await, 10);
+    let accounts = accounts_of(&world);
+    assert_eq!(accounts.post(vec![]).await, []);
+    assert_eq!(post(&accounts, LIMITS, 0, Entry::Refund).await, Posted::Done);
+    assert_eq!(left(&accounts, LIMITS).await, 10);
     let denied = Denied { quota: 10, after_us: 10 * SECOND_US };
-    assert_eq!(post(&store, LIMITS, 0, Entry::Withdraw).await, Posted::Denied(denied));
-    assert_eq!(post(&store, LIMITS, 10, Entry::Withdraw).await, Posted::Done);
+    assert_eq!(post(&accounts, LIMITS, 0, Entry::Withdraw).await, Posted::Denied(denied));
+    assert_eq!(post(&accounts, LIMITS, 10, Entry::Withdraw).await, Posted::Done);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_withdrawals_never_exceed_the_budget() {
     let world = World::start().await;
-    post(&world.driver(), LIMITS, 50, Entry::Deposit).await;
+    post(&accounts_of(&world), LIMITS, 50, Entry::Deposit).await;
+    let accounts = Arc::new(accounts_of(&world));
     let mut servers = JoinSet::new();
     for _ in 0..20 {
-        let store = world.driver();
+        let accounts = Arc::clone(&accounts);
         servers.spawn(async move {
             let posting =
                 (account(LIMITS), Posting { limits: LIMITS, firsts: 1, entry: Entry::Withdraw });
-            let posted = store.post(vec![posting; 5]).await;
+            let posted = accounts.post(vec![posting; 5]).await;
             posted.into_iter().filter(|posted| *posted == Ok(Posted::Done)).count()
         });
     }
     let granted: usize = servers.join_all().await.into_iter().sum();
-    let more = left(&world.driver(), LIMITS).await as usize;
+    let more = left(&accounts_of(&world), LIMITS).await as usize;
     assert_eq!(granted + more, 25, "a tenth of the 150 first executions, and the minimum");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sweep_keeps_what_still_counts() {
     let world = World::start().await;
-    let store = world.driver();
-    assert_eq!(left(&store, LIMITS).await, 10);
+    let accounts = accounts_of(&world);
+    assert_eq!(left(&accounts, LIMITS).await, 10);
     world.pass(9 * SECOND_US).await;
-    store.sweep(None, 1000).await.unwrap();
-    assert_eq!(left(&store, LIMITS).await, 0);
+    world.driver().sweep(None, 1000).await.unwrap();
+    assert_eq!(left(&accounts, LIMITS).await, 0);
     world.pass(SECOND_US).await;
-    store.sweep(None, 1000).await.unwrap();
-    assert_eq!(left(&store, LIMITS).await, 10);
+    world.driver().sweep(None, 1000).await.unwrap();
+    assert_eq!(left(&accounts, LIMITS).await, 10);
 }
 
 // === paying for claims ===
@@ -136,11 +140,11 @@ async fn a_re_execution_is_paid_from_both_accounts() {
         execute_and_fail(&budgets, 1, priced(n, LIMITS, LIMITS)).await;
     }
     assert_eq!(world.record(1).await.unwrap().attempt, 4);
-    let store = world.driver();
-    assert_eq!(left(&store, LIMITS).await, 7, "the rule's");
+    let accounts = accounts_of(&world);
+    assert_eq!(left(&accounts, LIMITS).await, 7, "the rule's");
     let client = AccountId { client: Some(subject().client), ..account(LIMITS) };
     let withdraw = Posting { limits: LIMITS, firsts: 0, entry: Entry::Withdraw };
-    let posted = store.post(vec![(client, withdraw); 20]).await;
+    let posted = accounts.post(vec![(client, withdraw); 20]).await;
     assert_eq!(posted.iter().filter(|it| **it == Ok(Posted::Done)).count(), 7, "the client's");
 }
 
@@ -159,7 +163,7 @@ async fn a_denial_leaves_the_record_and_the_other_account_untouched() {
         assert_eq!(over_budget(&reply), Some((Scope::Client, denied, 2)), "{reply:?}");
     }
     assert_eq!(world.record(1).await, before);
-    assert_eq!(left(&world.driver(), LIMITS).await, 8, "the rule's");
+    assert_eq!(left(&accounts_of(&world), LIMITS).await, 8, "the rule's");
     world.pass(2 * SECOND_US).await;
     let reply = apply(&budgets, vec![claiming(identity(1), priced(10, LIMITS, TIGHT))]).await;
     let (scope, ..) = over_budget(&reply[0]).expect("nothing was left of the rule's");
@@ -181,7 +185,7 @@ async fn unused_withdrawals_are_refunded() {
     let replies = retries.join_all().await;
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
     assert_eq!(claimed, 1, "{replies:?}");
-    assert_eq!(left(&world.driver(), LIMITS).await, 9, "those who were too late paid nothing");
+    assert_eq!(left(&accounts_of(&world), LIMITS).await, 9, "those who were too late paid nothing");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -196,7 +200,11 @@ async fn a_first_execution_is_deposited_once() {
     apply(&budgets, batch).await;
     budgets.flush().await.unwrap();
     budgets.flush().await.unwrap();
-    assert_eq!(left(&world.driver(), earning).await, 5, "a repeated claim is no other execution");
+    assert_eq!(
+        left(&accounts_of(&world), earning).await,
+        5,
+        "a repeated claim is no other execution"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -209,7 +217,7 @@ async fn retries_of_one_key_in_one_batch_pay_once() {
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
     let running = |reply: &&Reply| matches!(reply, Reply::Refused(Verdict::InProgress { .. }));
     assert_eq!((claimed, replies.iter().filter(running).count()), (1, 38), "{replies:?}");
-    assert_eq!(left(&world.driver(), LIMITS).await, 9);
+    assert_eq!(left(&accounts_of(&world), LIMITS).await, 9);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -232,6 +240,6 @@ async fn concurrent_servers_execute_no_more_than_the_budget() {
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
     assert!(claimed <= 16, "{claimed} of a tenth of 60 and 10");
     assert_eq!(replies.iter().filter_map(over_budget).count(), 60 - claimed);
-    let left = left(&world.driver(), LIMITS).await as usize;
+    let left = left(&accounts_of(&world), LIMITS).await as usize;
     assert_eq!(claimed + left, 16, "nothing is lost where a withdrawal of two is denied by one");
 }

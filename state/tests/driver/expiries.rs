@@ -25,7 +25,7 @@ async fn world_with_expired_key() -> World {
 }
 
 async fn noted_labels(world: &World) -> Vec<String> {
-    let expiries = world.driver().take_expiries(10).await.unwrap();
+    let expiries = world.driver().bookkeeping().expiries.take(10).await.unwrap();
     expiries.into_iter().map(|expiry| expiry.label).collect()
 }
 
@@ -49,7 +49,7 @@ async fn a_retry_under_a_new_name_leaves_a_note_for_the_old_name() {
     let new = Subject { namespace: "new".to_owned(), ..subject() };
     let retry = Claim { subject: new.clone(), previous: vec![subject()], ..claim(2) };
     world.driver().apply(vec![claiming(Identity::of(&new), retry)]).await.unwrap();
-    let expiries = world.driver().take_expiries(10).await.unwrap();
+    let expiries = world.driver().bookkeeping().expiries.take(10).await.unwrap();
     assert_eq!(expiries.iter().map(|expiry| &expiry.identity).collect::<Vec<_>>(), [&old.to_hex()]);
     assert_eq!(world.counts().await.expired_unresolved, 1);
 }
@@ -73,14 +73,14 @@ async fn a_record_never_goes_without_its_note_whichever_swap_fails() {
 async fn one_server_takes_a_note_and_another_only_if_the_first_does_not_finish() {
     let world = world_with_expired_key().await;
     world.driver().sweep(None, 100).await.unwrap();
-    assert_eq!(world.driver().take_expiries(10).await.unwrap().len(), 1);
-    assert_eq!(world.another().await.take_expiries(10).await.unwrap(), []);
+    assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap().len(), 1);
+    assert_eq!(world.another().await.bookkeeping().expiries.take(10).await.unwrap(), []);
     world.pass(60 * SECOND_US).await;
-    let taken = world.another().await.take_expiries(10).await.unwrap();
+    let taken = world.another().await.bookkeeping().expiries.take(10).await.unwrap();
     assert_eq!(taken.len(), 1);
-    world.driver().finish_expiries(&taken).await.unwrap();
+    world.driver().bookkeeping().expiries.finish(&taken).await.unwrap();
     world.pass(60 * SECOND_US).await;
-    assert_eq!(world.driver().take_expiries(10).await.unwrap(), []);
+    assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn a_released_key_leaves_no_note_even_if_a_server_remembers_it_as_running(
     world.pass(2 * HELD_TTL_US).await;
     let late = FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous));
     assert_eq!(world.filter(1, late).await, Reply::Gone);
-    assert_eq!(world.driver().take_expiries(10).await.unwrap(), []);
+    assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -108,11 +108,12 @@ async fn a_kept_key_keeps_the_history_of_its_label() {
     "order-7012".clone_into(&mut claim.subject.label);
     let ticket = world.win_as(1, claim).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
-    world.driver().flush_labels().await.unwrap();
+    world.driver().bookkeeping().labels.flush().await.unwrap();
     let for_us = 90 * 24 * 60 * 60 * SECOND_US;
     let event =
         Event::Operator { seen: world.seen(1).await, event: OperatorEvent::Keep { for_us } };
     world.driver().apply(vec![Operation { identity: identity(1), event }]).await.unwrap();
-    let history = world.driver().label_histories(&[&ticket.subject]).await.remove(0).unwrap();
+    let history =
+        world.driver().bookkeeping().labels.histories(&[&ticket.subject]).await.remove(0).unwrap();
     assert!(history.expires_at() >= world.now().plus(for_us));
 }

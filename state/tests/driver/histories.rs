@@ -14,6 +14,7 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{Fence, OnAmbiguous, Record, Terms};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::{self, REST_US};
+use latchkey_state::budgets::Accounts;
 use latchkey_state::driver::SILENCE_US;
 use latchkey_state::{Driver, Moment};
 use proptest::prelude::*;
@@ -231,6 +232,8 @@ impl Model {
 struct Play {
     world: World,
     servers: [Arc<Driver>; SERVERS],
+    /// Those of each server.
+    accounts: [Accounts; SERVERS],
     model: Model,
     /// What an execution holds of a key, by the last answer to its claim.
     tickets: BTreeMap<(u8, u8), Ticket>,
@@ -249,7 +252,8 @@ impl Play {
             model.heard(server, world.now());
         }
         let (tickets, first_seen, last) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
-        Self { world, servers, model, tickets, first_seen, last, turn: 0 }
+        let accounts = servers.each_ref().map(|server| Accounts::new(server.side_data().clone()));
+        Self { world, servers, accounts, model, tickets, first_seen, last, turn: 0 }
     }
 
     async fn run(mut self, history: Vec<Step>) {
@@ -330,7 +334,8 @@ impl Play {
             Ok(accounts.entry(id.clone()).or_default().post(posting, now))
         };
         let expected: Vec<_> = postings.iter().map(post).collect();
-        let posted = self.server().post(postings.clone()).await;
+        self.turn = (self.turn + 1) % SERVERS;
+        let posted = self.accounts[self.turn].post(postings.clone()).await;
         assert_eq!(posted, expected, "answers to {postings:#?}");
     }
 

@@ -11,7 +11,15 @@ use crate::support::{
 
 /// What another server finds.
 async fn found(world: &World, name: &str) -> Vec<Identity> {
-    world.another().await.indexed(&[name], world.now(), 50).await.unwrap().identities
+    world
+        .another()
+        .await
+        .bookkeeping()
+        .search
+        .find(&[name], world.now(), 50)
+        .await
+        .unwrap()
+        .identities
 }
 
 async fn complete(world: &World, key: u8) {
@@ -32,7 +40,7 @@ async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_name
     world.win(2, 2).await;
     world.operate(2, OperatorEvent::Resolve { outcome: response(2), force: true }).await;
     world.win(3, 3).await;
-    world.driver().flush_index().await.unwrap();
+    world.driver().bookkeeping().search.flush().await.unwrap();
     let upstream_key = world.record(1).await.unwrap().candidate.derived_key;
     for name in [subject().key, subject().request_id, upstream_key] {
         assert_eq!(found(&world, &name).await, [identity(1), identity(2)], "{name}");
@@ -47,9 +55,9 @@ async fn names_outlast_an_outage_of_the_store() {
     let world = World::start().await;
     complete(&world, 1).await;
     world.store.fail_all(Fault::IsDown);
-    world.driver().flush_index().await.unwrap_err();
+    world.driver().bookkeeping().search.flush().await.unwrap_err();
     world.store.recover();
-    world.driver().flush_index().await.unwrap();
+    world.driver().bookkeeping().search.flush().await.unwrap();
     assert_eq!(found(&world, "Bücher 1").await, [identity(1)]);
 }
 
@@ -59,19 +67,21 @@ async fn names_move_to_pages_and_expire() {
     let driver = world.driver();
     for key in 0..=255 {
         complete(&world, key).await;
-        driver.flush_index().await.unwrap();
+        driver.bookkeeping().search.flush().await.unwrap();
     }
     let sorted = entries(&world).await;
     assert!((100..256).contains(&sorted), "{sorted} entries");
-    driver.sweep_index(0..=255).await.unwrap();
+    driver.bookkeeping().search.sweep(0..=255).await.unwrap();
     for key in 0..=255 {
         assert_eq!(found(&world, &format!("Bücher {key}")).await, [identity(key)]);
     }
-    assert!(driver.indexed(&[&subject().key], world.now(), 50).await.unwrap().more);
+    assert!(
+        driver.bookkeeping().search.find(&[&subject().key], world.now(), 50).await.unwrap().more
+    );
     // That a label has succeeded is kept as long as a held key.
     world.outage(HELD_TTL_US + 1);
     driver.ping().await.unwrap();
-    driver.sweep_index(0..=255).await.unwrap();
+    driver.bookkeeping().search.sweep(0..=255).await.unwrap();
     assert_eq!(entries(&world).await, 0);
 }
 
@@ -85,14 +95,14 @@ async fn the_first_replay_indexes_a_key_that_an_older_server_completed() {
     assert_eq!(world.record(1).await.unwrap().trail, None);
 
     world.claim_as(1, mismatched(2)).await;
-    world.driver().flush_index().await.unwrap();
+    world.driver().bookkeeping().search.flush().await.unwrap();
     assert_eq!(found(&world, &subject().key).await, []);
 
     for execution in 3..6 {
         let replay = world.driver().apply(vec![claiming(identity(1), claim(execution))]).await;
         assert!(matches!(replay.unwrap().results[0], Ok(Reply::Refused(_))));
         assert_eq!(entries(&world).await, usize::from(execution > 3), "a replay does not write");
-        world.driver().flush_index().await.unwrap();
+        world.driver().bookkeeping().search.flush().await.unwrap();
         for name in [subject().key, subject().request_id] {
             assert_eq!(found(&world, &name).await, [identity(1)], "{name}");
         }

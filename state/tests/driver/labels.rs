@@ -20,7 +20,7 @@ fn labelled(execution: u8) -> Claim {
 
 /// What another server reads.
 async fn history(world: &World) -> LabelHistory {
-    world.another().await.label_histories(&[&order()]).await.remove(0).unwrap()
+    world.another().await.bookkeeping().labels.histories(&[&order()]).await.remove(0).unwrap()
 }
 
 async fn standings(world: &World) -> Vec<Standing> {
@@ -35,9 +35,9 @@ async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
     assert_eq!(standings(&world).await, [Standing::Running]);
 
     world.store.fail_all(Fault::IsDown);
-    world.driver().flush_labels().await.unwrap_err();
+    world.driver().bookkeeping().labels.flush().await.unwrap_err();
     world.store.recover();
-    world.driver().flush_labels().await.unwrap();
+    world.driver().bookkeeping().labels.flush().await.unwrap();
     assert_eq!(standings(&world).await, [Standing::Succeeded]);
 }
 
@@ -70,7 +70,7 @@ async fn a_history_outlives_a_success_while_another_key_is_held() {
     world.fail(1, &held, FailKind::Ambiguous).await;
     let paid = world.win_as(2, labelled(2)).await;
     world.complete(2, &paid, response(2)).await;
-    world.driver().flush_labels().await.unwrap();
+    world.driver().bookkeeping().labels.flush().await.unwrap();
     world.pass(TTL_US + 1).await;
     assert_eq!(world.record(2).await, None);
     assert_eq!(standings(&world).await, [Standing::Unknown, Standing::Succeeded]);
@@ -100,6 +100,6 @@ async fn a_key_without_a_label_has_no_history() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.complete(1, &ticket, response(1)).await;
-    world.driver().flush_labels().await.unwrap();
+    world.driver().bookkeeping().labels.flush().await.unwrap();
     assert!(world.store.list(Collection::Labels, None, 10).await.unwrap().is_empty());
 }

@@ -37,14 +37,14 @@ async fn what_a_gateway_saw_at_another_server_is_a_loss_only_if_the_store_lacks_
     ours.watch().await.unwrap();
     world.outage(SECOND_US);
     other.watch().await.unwrap();
-    let seen = other.sighted(None, None);
-    assert_eq!(ours.sighted(seen, None), None, "it has not looked yet");
+    let seen = other.exchange_seen_stamp(None, None);
+    assert_eq!(ours.exchange_seen_stamp(seen, None), None, "it has not looked yet");
     ours.watch().await.unwrap();
-    assert_eq!((ours.sighted(seen, None), ours.last_loss()), (seen, None));
+    assert_eq!((ours.exchange_seen_stamp(seen, None), ours.last_loss()), (seen, None));
 
-    elsewhere.driver().sighted(seen, Some("another namespace".to_owned()));
+    elsewhere.driver().exchange_seen_stamp(seen, Some("another namespace".to_owned()));
     assert!(matches!(elsewhere.claim_as(1, heeding(1)).await, Reply::Claimed(_)));
-    elsewhere.driver().sighted(seen, None);
+    elsewhere.driver().exchange_seen_stamp(seen, None);
     assert_eq!(elsewhere.claim_as(2, heeding(2)).await, Reply::Suspended);
 }
 

@@ -68,10 +68,10 @@ async fn forge(world: &World, keys: Range<u8>, status: u16) {
 /// What a server's background tasks do, once the keys have rested.
 async fn trim(world: &World) {
     let driver = world.driver();
-    driver.flush_labels().await.unwrap();
-    driver.flush_strangers().await.unwrap();
+    driver.bookkeeping().labels.flush().await.unwrap();
+    driver.bookkeeping().strangers.flush().await.unwrap();
     world.pass(10 * SECOND_US).await;
-    driver.trim_all_strangers().await.unwrap();
+    driver.bookkeeping().strangers.trim_all().await.unwrap();
 }
 
 async fn stored(world: &World, keys: Range<u8>) -> Vec<u8> {
@@ -88,7 +88,7 @@ fn entries(world: &World, collection: Collection) -> usize {
 
 async fn history(world: &World, label: &str) -> LabelHistory {
     let subject = Subject { label: label.to_owned(), ..subject() };
-    world.driver().label_histories(&[&subject]).await.remove(0).unwrap()
+    world.driver().bookkeeping().labels.histories(&[&subject]).await.remove(0).unwrap()
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn the_oldest_keys_of_each_kind_go_with_their_labels() {
     trim(&world).await;
     assert_eq!(stored(&world, 0..40).await, [2, 3, 4, 13, 14, 15, 37, 38, 39]);
     assert_eq!(entries(&world, Collection::Labels), 9);
-    let dropped = world.driver().dropped_stranger_keys();
+    let dropped = world.driver().bookkeeping().strangers.dropped_keys();
     let dropped: Vec<_> = dropped.iter().map(|it| (it.leftover, it.count)).collect();
     assert_eq!(dropped, [(Leftover::Refused, 17), (Leftover::Failed, 3), (Leftover::Held, 2)]);
     assert_eq!(world.counts().await.expired_unresolved, 2, "only held keys are missed");
@@ -182,11 +182,11 @@ async fn a_refusal_expires_after_minutes_unless_an_earlier_attempt_may_have_had_
 async fn a_key_rests_before_it_is_dropped() {
     let world = World::start().await;
     forge(&world, 0..10, 400).await;
-    world.driver().flush_strangers().await.unwrap();
-    world.driver().trim_grown_strangers().await.unwrap();
+    world.driver().bookkeeping().strangers.flush().await.unwrap();
+    world.driver().bookkeeping().strangers.trim_grown().await.unwrap();
     assert_eq!(stored(&world, 0..10).await.len(), 10);
     world.rest().await;
-    world.driver().trim_grown_strangers().await.unwrap();
+    world.driver().bookkeeping().strangers.trim_grown().await.unwrap();
     assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
 }
 
@@ -195,17 +195,21 @@ async fn other_servers_finish_a_trim_that_failed_at_any_step() {
     for failing_swap in 1..=6 {
         let world = World::start().await;
         forge(&world, 0..10, 500).await;
-        world.driver().flush_strangers().await.unwrap();
+        world.driver().bookkeeping().strangers.flush().await.unwrap();
         world.rest().await;
         world.store.fail_all(Fault::LosesAnswer);
         let swaps = world.store.swaps.load(std::sync::atomic::Ordering::SeqCst);
         world.store.fail(swaps + failing_swap, swaps + failing_swap);
-        let _may_fail = world.driver().trim_all_strangers().await;
+        let _may_fail = world.driver().bookkeeping().strangers.trim_all().await;
         world.store.fail_all(Fault::Yields);
         let (a, b) = (world.another().await, world.another().await);
-        tokio::try_join!(a.trim_all_strangers(), b.trim_all_strangers()).unwrap();
+        tokio::try_join!(
+            a.bookkeeping().strangers.trim_all(),
+            b.bookkeeping().strangers.trim_all()
+        )
+        .unwrap();
         // These notes come after their keys were dropped.
-        world.driver().flush_labels().await.unwrap();
+        world.driver().bookkeeping().labels.flush().await.unwrap();
         assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
         assert_eq!(entries(&world, Collection::Labels), 3);
     }
@@ -215,7 +219,7 @@ async fn other_servers_finish_a_trim_that_failed_at_any_step() {
 async fn forgeries_that_overflow_a_label_leave_only_its_real_keys() {
     let world = World::start().await;
     run(&world, 0, labelled(request(0, 1, None), "paid"), 201).await;
-    world.driver().flush_labels().await.unwrap();
+    world.driver().bookkeeping().labels.flush().await.unwrap();
     for (first, label) in [(10, "paid"), (40, "made up"), (70, "paid meanwhile")] {
         for key in (first..).take(KEYS_MAX + 2) {
             run(&world, key, labelled(event(key, 1), label), 500).await;
@@ -281,7 +285,7 @@ async fn a_mark_goes_only_after_its_key() {
     }
     trim(&world).await;
     // Marks that were looked at before their keys went get a second look.
-    driver.flush_strangers().await.unwrap();
+    driver.bookkeeping().strangers.flush().await.unwrap();
     trim(&world).await;
     // A full queue, and the marks that wait to join it again.
     let (keys, marks_max) = (1 + LIMIT, 1 + 4 * LIMIT);
@@ -328,6 +332,6 @@ async fn failed_events_expire_without_an_audit_entry_unless_they_are_held() {
     world.outage(31 * DAY_US);
     world.driver().ping().await.unwrap();
     assert_eq!(world.driver().sweep(None, 20).await.unwrap().dropped, 3);
-    let expiries = world.driver().take_expiries(10).await.unwrap();
+    let expiries = world.driver().bookkeeping().expiries.take(10).await.unwrap();
     assert_eq!(expiries.iter().map(|expiry| &expiry.label).collect::<Vec<_>>(), ["order-2"]);
 }

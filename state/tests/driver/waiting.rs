@@ -133,7 +133,7 @@ async fn the_store_drops_no_unlisted_key_before_its_expiry_is_noted() {
     sweep(&world).await;
     let undecided = STUCK.len() + UNKNOWN.len();
     assert_eq!(world.counts().await.expired_unresolved, undecided as u64);
-    assert_eq!(world.driver().take_expiries(10_000).await.unwrap().len(), undecided);
+    assert_eq!(world.driver().bookkeeping().expiries.take(10_000).await.unwrap().len(), undecided);
     sweep(&world).await;
     assert_eq!(pointers(&world).await, 0);
 }

@@ -13,7 +13,7 @@ use latchkey_core::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
-use latchkey_state::driver::{Indexed, PastSuccess};
+use latchkey_state::search::{Indexed, PastSuccess};
 use tokio::time::timeout;
 
 use crate::Admin;
@@ -88,7 +88,7 @@ async fn find(
         return Vec::new();
     }
     let subjects: Vec<_> = keys.iter().map(|(_, record)| &record.subject).collect();
-    let histories = admin.driver.label_histories(&subjects).await;
+    let histories = admin.driver.bookkeeping().labels.histories(&subjects).await;
     let from_index = match search {
         Search::Whole(by) => {
             let searched = timeout(index_limit, search_index(admin, &subjects, by)).await;
@@ -138,9 +138,9 @@ async fn search_index(
         .map(|subject| if by == NamedBy::Key { subject.key.as_str() } else { "" })
         .collect();
     let (same_labels, same_keys, successes) = tokio::try_join!(
-        admin.driver.indexed_by_name(&labels, KEYS_MAX),
-        admin.driver.indexed_by_name(&keys, KEYS_MAX),
-        admin.driver.past_successes(subjects, KEYS_MAX),
+        admin.driver.bookkeeping().search.find_each(&labels, KEYS_MAX),
+        admin.driver.bookkeeping().search.find_each(&keys, KEYS_MAX),
+        admin.driver.bookkeeping().search.past_successes(subjects, KEYS_MAX),
     )?;
     let mut found = Vec::with_capacity(subjects.len());
     for ((same_label, same_key), successes) in same_labels.into_iter().zip(same_keys).zip(successes)

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tracing::warn;
 
-use super::{Driver, Moment, Text};
+use crate::clocks::Moment;
+use crate::tables::side_data::{SideData, Text};
 use crate::{Collection, Kept, Name, StoreError};
 
 /// How long a server may take to write a note's audit entry before another server tries, in µs.
@@ -50,7 +51,7 @@ pub struct Expiry {
 
 impl Expiry {
     /// The note for `record`, if it has expired undecided at `moment`.
-    pub(super) fn of(name: Name, record: &Record, moment: Moment) -> Option<Self> {
+    pub(crate) fn of(name: Name, record: &Record, moment: Moment) -> Option<Self> {
         if !record.has_expired(moment.now, moment.is_clock_in_doubt) || !record.is_undecided() {
             return None;
         }
@@ -98,16 +99,29 @@ impl Expiry {
     }
 }
 
-impl Driver {
+/// The notes of the keys that have expired undecided.
+///
+/// **Promise: durable.** The store has a key's note before its record goes. The note stays until an hour after
+/// its audit entry.
+#[derive(Debug)]
+pub struct ExpiryNotes {
+    side_data: SideData,
+}
+
+impl ExpiryNotes {
+    pub(crate) const fn new(side_data: SideData) -> Self {
+        Self { side_data }
+    }
+
     /// Writes and logs the notes that do not exist yet. After an error, the records must stay.
-    pub(super) async fn note_expiries(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
+    pub(crate) async fn write(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let by_name: BTreeMap<_, _> =
             expiries.iter().map(|expiry| (expiry.name(), expiry)).collect();
         if by_name.is_empty() {
             return Ok(());
         }
         let notes = by_name.iter().map(|(name, expiry)| (*name, expiry.text(), Kept::Listed));
-        let answers = self.side_data().add_all(Collection::Expired, notes.collect()).await;
+        let answers = self.side_data.add_all(Collection::Expired, notes.collect()).await;
         let mut result = Ok(());
         for (expiry, answer) in by_name.values().zip(answers) {
             match answer {
@@ -120,24 +134,20 @@ impl Driver {
     }
 
     /// Takes up to `limit` notes that need their audit entry, and that no other server has just taken.
-    /// Call [`Self::finish_expiries`] after you have written the entries.
+    /// Call [`Self::finish`] after you have written the entries.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn take_expiries(&self, limit: usize) -> Result<Vec<Expiry>, StoreError> {
-        self.take_expiries_of_age(0, limit).await
+    pub async fn take(&self, limit: usize) -> Result<Vec<Expiry>, StoreError> {
+        self.take_of_age(0, limit).await
     }
 
-    /// Like [`Self::take_expiries`], but leaves the notes that are younger than `age_us`.
+    /// Like [`Self::take`], but leaves the notes that are younger than `age_us`.
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn take_expiries_of_age(
-        &self,
-        age_us: u64,
-        limit: usize,
-    ) -> Result<Vec<Expiry>, StoreError> {
-        let listed = self.store.list(Collection::Expired, None, limit).await?;
+    pub async fn take_of_age(&self, age_us: u64, limit: usize) -> Result<Vec<Expiry>, StoreError> {
+        let listed = self.side_data.store.list(Collection::Expired, None, limit).await?;
         let names: Vec<_> = listed.into_iter().map(|(name, _)| name).collect();
         let take = |_, text: Option<&str>, moment: Moment| {
             let expiry = text.and_then(|text| serde_json::from_str::<Expiry>(text).ok());
@@ -152,7 +162,7 @@ impl Driver {
             (Some(Text::Put(expiry.text(), Kept::Listed)), Some(expiry))
         };
         let mut taken = Vec::new();
-        for answer in self.side_data().update_all(Collection::Expired, &names, take).await {
+        for answer in self.side_data.update_all(Collection::Expired, &names, take).await {
             match answer {
                 Ok(expiry) => taken.extend(expiry),
                 Err(StoreError::Unreadable(_)) => {}
@@ -166,11 +176,11 @@ impl Driver {
     ///
     /// # Errors
     /// If the store cannot be reached. The audit log may then get their entries twice.
-    pub async fn finish_expiries(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
+    pub async fn finish(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let names: Vec<_> = expiries.iter().map(Expiry::name).collect();
         let finish = |_, _: Option<&str>, moment: Moment| {
             (Some(Text::Put(String::new(), Kept::Until(moment.now.plus(REPORTED_US)))), ())
         };
-        self.side_data().update_all(Collection::Expired, &names, finish).await.into_iter().collect()
+        self.side_data.update_all(Collection::Expired, &names, finish).await.into_iter().collect()
     }
 }

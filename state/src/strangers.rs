@@ -10,11 +10,13 @@
 //! A claim can also write marks under the key's other names. They have a queue of their own, and are
 //! deleted once their key is gone.
 
+mod keys;
+mod marks;
 mod queue;
 mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
@@ -24,13 +26,19 @@ use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
 
-use super::Driver;
 use crate::allowances::{Allowances, Share};
-use crate::statistics::{NO_RULE, RULES_MAX};
+use crate::labels::Labels;
 use crate::stores::KEPT_LONGER_US;
 use crate::tables::dropped::{DropCounter, Dropped};
+use crate::tables::side_data::SideData;
 use crate::{Name, StoreError, Version};
 use queue::{Batch, Item, ItemLabel, Queue, QueueId};
+
+/// The most rules with their own numbers of dropped keys. Further rules count under [`NO_RULE`].
+const RULES_MAX: usize = 256;
+
+/// No rule may have this name.
+const NO_RULE: &str = "";
 
 /// The most items that wait for the store. While it fails, it takes no new keys either.
 const UNWRITTEN_MAX: usize = 200_000;
@@ -44,7 +52,7 @@ const GONE_US: u64 = 2 * KEPT_LONGER_US;
 /// How many keys this server has dropped to keep one rule within one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedKeys {
-    /// The rule, or [`NO_RULE`] for those beyond [`RULES_MAX`].
+    /// The rule. Empty for the sum of all rules after the first 256.
     pub rule: String,
     /// The limit.
     pub leftover: Leftover,
@@ -52,10 +60,16 @@ pub struct DroppedKeys {
     pub count: u64,
 }
 
-/// What this server knows of the queues.
-#[derive(Debug, Default)]
-pub(super) struct Leftovers {
+/// What senders without authentication have left in the store.
+///
+/// **Promise: a buffer.** Items wait in memory for the next [flush](Self::flush). A crash loses them, and a full
+/// buffer drops and counts them. The keys of such items are never dropped early, and stay until they expire.
+#[derive(Debug)]
+pub struct Strangers {
+    side_data: SideData,
+    labels: Arc<Labels>,
     notes: Mutex<Notes>,
+    /// Which completed keys the index may get.
     indexed: Allowances,
 }
 
@@ -71,9 +85,13 @@ struct Notes {
     overflow: DropCounter,
 }
 
-impl Leftovers {
+impl Strangers {
+    pub(crate) fn new(side_data: SideData, labels: Arc<Labels>) -> Self {
+        Self { side_data, labels, notes: Mutex::default(), indexed: Allowances::default() }
+    }
+
     /// Notes a record that is being written. If the write fails, the item matches no record.
-    pub(super) fn note_record(&self, name: Name, version: Version, record: &Record) {
+    pub(crate) fn note_record(&self, name: Name, version: Version, record: &Record) {
         let (Some(leftover), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
             return;
         };
@@ -99,7 +117,7 @@ impl Leftovers {
     }
 
     /// Notes the mark that `claim` has written under `name`, and which leads to the key `moved_to`.
-    pub(super) fn note_mark(
+    pub(crate) fn note_mark(
         &self,
         claim: &Claim,
         name: Name,
@@ -122,7 +140,7 @@ impl Leftovers {
     }
 
     /// Whether the index may get the names of a completed key.
-    pub(super) fn may_index(&self, name: Name, record: &Record) -> bool {
+    pub(crate) fn may_index(&self, name: Name, record: &Record) -> bool {
         let (Some(_), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
             return true;
         };
@@ -134,7 +152,71 @@ impl Leftovers {
         self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
     }
 
-    pub(super) fn overflow(&self) -> Dropped {
+    /// Adds what strangers have left since the last call to the queues in the store.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call writes the rest.
+    pub async fn flush(&self) -> Result<(), StoreError> {
+        let unwritten = std::mem::take(&mut self.lock().unwritten);
+        let mut result = Ok(());
+        for (id, mut batch) in unwritten {
+            let count = batch.items.len();
+            let written = self.append_to_queue(id, &mut batch).await;
+            let mut notes = self.lock();
+            let growth = notes.growth.entry(id).or_default();
+            *growth += count - batch.items.len();
+            if *growth > batch.items_max as usize / GROWTH_DIVISOR {
+                notes.growth.remove(&id);
+                notes.due.insert(id);
+            }
+            for item in batch.items {
+                notes.add(id, batch.items_max, item);
+            }
+            result = result.and(written);
+        }
+        result
+    }
+
+    /// Trims the queues that this server has made longer. Without such queues, it does not ask the store.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call goes on.
+    pub async fn trim_grown(&self) -> Result<(), StoreError> {
+        let due = std::mem::take(&mut self.lock().due);
+        let mut result = Ok(());
+        for id in due {
+            let trimmed = self.trim_queue(id).await;
+            if trimmed != Ok(trim::Length::WithinLimit) {
+                self.lock().due.insert(id);
+            }
+            result = result.and(trimmed.map(drop));
+        }
+        result
+    }
+
+    /// Trims all queues, also those of servers that have stopped, and removes their expired items.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn trim_all(&self) -> Result<(), StoreError> {
+        let all = self.queue_ids().await?;
+        self.lock().due.extend(all);
+        self.trim_grown().await
+    }
+
+    /// The keys that this server has dropped since its start.
+    #[must_use]
+    pub fn dropped_keys(&self) -> Vec<DroppedKeys> {
+        let mut all = Vec::new();
+        for (rule, counts) in &self.lock().dropped {
+            for (leftover, count) in counts {
+                all.push(DroppedKeys { rule: rule.clone(), leftover: *leftover, count: *count });
+            }
+        }
+        all
+    }
+
+    pub(crate) fn overflow(&self) -> Dropped {
         self.lock().overflow.named("stranger_queues")
     }
 
@@ -160,71 +242,5 @@ impl Notes {
         let has_room = self.dropped.len() < RULES_MAX || self.dropped.contains_key(rule);
         let rule = if has_room { rule } else { NO_RULE };
         *self.dropped.entry(rule.to_owned()).or_default().entry(leftover).or_default() += count;
-    }
-}
-
-impl Driver {
-    /// Adds what strangers have left since the last call to the queues in the store.
-    ///
-    /// # Errors
-    /// If the store cannot be reached. The next call writes the rest.
-    pub async fn flush_strangers(&self) -> Result<(), StoreError> {
-        let unwritten = std::mem::take(&mut self.leftovers.lock().unwritten);
-        let mut result = Ok(());
-        for (id, mut batch) in unwritten {
-            let count = batch.items.len();
-            let written = self.append_to_queue(id, &mut batch).await;
-            let mut notes = self.leftovers.lock();
-            let growth = notes.growth.entry(id).or_default();
-            *growth += count - batch.items.len();
-            if *growth > batch.items_max as usize / GROWTH_DIVISOR {
-                notes.growth.remove(&id);
-                notes.due.insert(id);
-            }
-            for item in batch.items {
-                notes.add(id, batch.items_max, item);
-            }
-            result = result.and(written);
-        }
-        result
-    }
-
-    /// Trims the queues that this server has made longer. Without such queues, it does not ask the store.
-    ///
-    /// # Errors
-    /// If the store cannot be reached. The next call goes on.
-    pub async fn trim_grown_strangers(&self) -> Result<(), StoreError> {
-        let due = std::mem::take(&mut self.leftovers.lock().due);
-        let mut result = Ok(());
-        for id in due {
-            let trimmed = self.trim_queue(id).await;
-            if trimmed != Ok(trim::Length::WithinLimit) {
-                self.leftovers.lock().due.insert(id);
-            }
-            result = result.and(trimmed.map(drop));
-        }
-        result
-    }
-
-    /// Trims all queues, also those of servers that have stopped, and removes their expired items.
-    ///
-    /// # Errors
-    /// If the store cannot be reached.
-    pub async fn trim_all_strangers(&self) -> Result<(), StoreError> {
-        let all = self.queue_ids().await?;
-        self.leftovers.lock().due.extend(all);
-        self.trim_grown_strangers().await
-    }
-
-    /// The keys that this server has dropped since its start.
-    #[must_use]
-    pub fn dropped_stranger_keys(&self) -> Vec<DroppedKeys> {
-        let mut all = Vec::new();
-        for (rule, counts) in &self.leftovers.lock().dropped {
-            for (leftover, count) in counts {
-                all.push(DroppedKeys { rule: rule.clone(), leftover: *leftover, count: *count });
-            }
-        }
-        all
     }
 }

@@ -9,7 +9,7 @@ use latchkey_core::strangers::Leftover;
 use latchkey_core::time::StoreTime;
 use prost::Message as _;
 
-use crate::driver::{Driver, Text};
+use super::Strangers;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
 
 /// The first byte of an entry. A server leaves entries with another one alone.
@@ -125,20 +125,21 @@ impl Batch {
     }
 }
 
-impl Driver {
+impl Strangers {
     /// Writes the items of `batch`, and takes those out that the store has.
     pub(super) async fn append_to_queue(
         &self,
         id: QueueId,
         batch: &mut Batch,
     ) -> Result<(), StoreError> {
-        let (written_at, mut number) = (self.moment().now, fastrand::u64(1..u64::MAX / 2));
+        let (written_at, mut number) =
+            (self.side_data.moment().now, fastrand::u64(1..u64::MAX / 2));
         while !batch.items.is_empty() {
             let count = batch.items.len().min(BATCH_ITEMS_MAX);
             let part = Batch { items_max: batch.items_max, items: batch.items[..count].to_vec() };
             let write = self.queue_write(id.entry(written_at, number), None, &part);
-            if self.side_data().ask(Collection::Strangers, write).await?.1 == Swapped::Void {
-                return Err(too_late());
+            if self.side_data.ask(Collection::Strangers, write).await?.1 == Swapped::Void {
+                return Err(StoreError::void_write());
             }
             batch.items.drain(..count);
             number += 1;
@@ -157,7 +158,7 @@ impl Driver {
                 self.queue_write(entry.name, Some(entry.version), &entry.batch)
             };
             let writes = page.iter().map(write).collect();
-            for answer in self.store.swap(Collection::Strangers, writes).await {
+            for answer in self.side_data.store.swap(Collection::Strangers, writes).await {
                 are_replaced.push(answer?.result == Swapped::Done);
             }
         }
@@ -169,7 +170,7 @@ impl Driver {
         let (mut entries, mut after) = (Vec::new(), id.entry(StoreTime(0), 0));
         loop {
             let mut page =
-                self.store.list(Collection::Strangers, Some(after), PAGE_ENTRIES).await?;
+                self.side_data.store.list(Collection::Strangers, Some(after), PAGE_ENTRIES).await?;
             page.retain(|(name, _)| QueueId::of_entry(*name) == id);
             for (name, value) in &page {
                 after = *name;
@@ -186,7 +187,9 @@ impl Driver {
     /// The queues that have entries.
     pub(super) async fn queue_ids(&self) -> Result<Vec<QueueId>, StoreError> {
         let (mut ids, mut after) = (Vec::new(), None);
-        while let Some((name, _)) = self.store.list(Collection::Strangers, after, 1).await?.pop() {
+        while let Some((name, _)) =
+            self.side_data.store.list(Collection::Strangers, after, 1).await?.pop()
+        {
             let id = QueueId::of_entry(name);
             ids.push(id);
             after = Some(id.entry(StoreTime(u64::MAX), u64::MAX));
@@ -195,11 +198,7 @@ impl Driver {
     }
 
     fn queue_write(&self, name: Name, expected: Option<Version>, batch: &Batch) -> Write {
-        let write = Text::Delete.write(name, self.clocks.estimate(&name).now);
-        Write { expected, change: batch.change(), ..write }
+        let now = self.side_data.clocks.estimate(&name).now;
+        Write::decided_at(now, name, expected, batch.change())
     }
-}
-
-pub(super) fn too_late() -> StoreError {
-    StoreError::void_write()
 }

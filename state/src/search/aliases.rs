@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 
-use super::Driver;
+use super::SearchIndex;
 use crate::{Collection, Name, StoreError};
 
-impl Driver {
+impl SearchIndex {
     /// The identities that `key` has in `namespace`, if it belongs to more than its client.
     ///
     /// # Errors

@@ -2,7 +2,7 @@
 //!
 //! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's history. On Friday its
 //! refund gets stuck, and a file has the line "1001, paid". To keep every history for a month would make
-//! the store several times as large. So a success leaves one item of 37 bytes in the [index](super::index).
+//! the store several times as large. So a success leaves one item of 37 bytes in the [index](super).
 //! Like all of the index, it is lost if its server crashes within a second.
 
 use latchkey_core::key::identity::{Identity, framed_digest};
@@ -10,7 +10,7 @@ use latchkey_core::label::{self, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 
-use super::Driver;
+use super::SearchIndex;
 use crate::StoreError;
 
 /// A success of a key that may have expired. Names are kept as the start of their digests.
@@ -91,7 +91,7 @@ fn short_digest(name: &str) -> [u8; 8] {
     framed_digest([name.as_bytes()]).first_chunk().copied().unwrap_or_default()
 }
 
-impl Driver {
+impl SearchIndex {
     /// For each of `subjects`: the last `most` successes of its label within `held_ttl_s`.
     ///
     /// # Errors
@@ -104,7 +104,7 @@ impl Driver {
         let names: Vec<_> = subjects.iter().map(|it| index_name(it).unwrap_or_default()).collect();
         let names: Vec<_> = names.iter().map(String::as_str).collect();
         let mut successes = Vec::with_capacity(names.len());
-        for found in self.indexed_by_name(&names, most).await? {
+        for found in self.find_each(&names, most).await? {
             successes
                 .push(found.identities.iter().map(|it| PastSuccess::from_bytes(&it.0)).collect());
         }

@@ -1,0 +1,132 @@
+//! What a server writes about a key besides its record.
+//!
+//! The driver tells [`Bookkeeping`] what happens to records, and `Bookkeeping` tells the rooms that need to
+//! know. None of these rooms knows the driver.
+//!
+//! | room | is told | promise |
+//! |---|---|---|
+//! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
+//! | [`ExpiryNotes`] | before an undecided record goes | durable |
+//! | [`Strangers`] | when a record or a mark is written | buffered |
+//! | [`SearchIndex`] | after a key is completed | buffered |
+
+use std::sync::Arc;
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::Claim;
+use latchkey_core::record::Record;
+use latchkey_core::time::StoreTime;
+
+use crate::expiries::{Expiry, ExpiryNotes};
+use crate::labels::{LabelNote, Labels};
+use crate::search::{KeyNames, SearchIndex};
+use crate::strangers::Strangers;
+use crate::tables::dropped::Dropped;
+use crate::tables::side_data::SideData;
+use crate::{Name, StoreError, Version};
+
+/// The rooms that follow the records of one server's driver.
+#[derive(Debug)]
+pub struct Bookkeeping {
+    /// The keys that have had each label.
+    pub labels: Arc<Labels>,
+    /// The keys that have expired undecided.
+    pub expiries: ExpiryNotes,
+    /// What senders without authentication have left in the store.
+    pub strangers: Strangers,
+    /// The names of completed keys.
+    pub search: SearchIndex,
+}
+
+/// What the rooms have to learn from one decision about a key, if that decision becomes final.
+#[derive(Default)]
+pub(crate) struct KeyNews {
+    /// What the history of the key's label has to learn.
+    pub(crate) label: Option<LabelNote>,
+    /// The names of a key that has just been completed.
+    pub(crate) completed: Option<KeyNames>,
+    /// The names of a replayed key that may be missing from the index.
+    pub(crate) replayed: Option<KeyNames>,
+}
+
+impl Bookkeeping {
+    pub(crate) fn new(side_data: &SideData) -> Self {
+        let labels = Arc::new(Labels::new(side_data.clone()));
+        Self {
+            expiries: ExpiryNotes::new(side_data.clone()),
+            strangers: Strangers::new(side_data.clone(), Arc::clone(&labels)),
+            search: SearchIndex::new(side_data.clone()),
+            labels,
+        }
+    }
+
+    /// These keys have expired undecided, and are about to be deleted or replaced. After an error, their
+    /// records must stay.
+    pub(crate) async fn before_expired_keys_go(
+        &self,
+        expiries: &[Expiry],
+    ) -> Result<(), StoreError> {
+        self.expiries.write(expiries).await
+    }
+
+    /// `record` is about to be sent to the store with this `version`. The write may still fail.
+    pub(crate) fn before_record_is_written(
+        &self,
+        name: Name,
+        version: Version,
+        record: &Record,
+        news: &mut KeyNews,
+    ) {
+        self.strangers.note_record(name, version, record);
+        // Strangers must not be able to fill the index.
+        if news.completed.is_some() && !self.strangers.may_index(name, record) {
+            news.completed = None;
+        }
+    }
+
+    /// `claim` has written a mark under `name`, which leads to the key `moved_to`.
+    pub(crate) fn after_mark_is_written(
+        &self,
+        claim: &Claim,
+        name: Name,
+        version: Version,
+        moved_to: Identity,
+        now: StoreTime,
+    ) {
+        self.strangers.note_mark(claim, name, version, moved_to, now);
+    }
+
+    /// Writes the notes that replies wait for, and answers in their order.
+    pub(crate) async fn note_labels_now(&self, notes: &[LabelNote]) -> Vec<Result<(), StoreError>> {
+        self.labels.write_now(notes).await
+    }
+
+    /// Takes a note that no reply waits for.
+    pub(crate) fn note_label_later(&self, note: LabelNote) {
+        self.labels.write_later(note);
+    }
+
+    /// The store has written or confirmed the key's record, at `store_time`.
+    pub(crate) fn after_replies_are_final(&self, news: KeyNews, store_time: Option<StoreTime>) {
+        if let Some(names) = news.completed {
+            self.search.add(names);
+        } else if let (Some(names), Some(now)) = (news.replayed, store_time) {
+            self.search.add_replayed(names, now);
+        }
+    }
+
+    /// Writes what the rooms have buffered.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call writes the rest.
+    pub async fn flush(&self) -> Result<(), StoreError> {
+        let (search, labels, strangers) =
+            tokio::join!(self.search.flush(), self.labels.flush(), self.strangers.flush());
+        search.and(labels).and(strangers)
+    }
+
+    /// What the rooms' buffers have dropped instead of writing it.
+    pub(crate) fn dropped(&self) -> [Dropped; 3] {
+        [self.search.dropped(), self.labels.dropped(), self.strangers.overflow()]
+    }
+}

@@ -1,0 +1,137 @@
+//! The accounts that re-executions are paid from.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::budget::{Account, AccountId, Posted, Posting};
+use latchkey_core::time::StoreTime;
+use tokio::sync::oneshot;
+
+use crate::clocks::Moment;
+use crate::tables::side_data::{SideData, Text, busy};
+use crate::{Collection, Kept, Name, StoreError, Value};
+
+/// How many accounts are remembered. Others need one more round trip.
+const KNOWN_MAX: usize = 4096;
+
+/// The accounts of all budgets.
+///
+/// **Promise: durable.** A posting is answered only after the store has it.
+///
+/// One server's postings do not compete with each other: one caller at a time asks the store, and takes
+/// all postings along that have waited.
+#[derive(Debug)]
+pub struct Accounts {
+    side_data: SideData,
+    waiting: Mutex<Vec<WaitingPosting>>,
+    /// The accounts as this server last wrote them. Locked by the caller that asks the store.
+    known: tokio::sync::Mutex<HashMap<Name, Value>>,
+}
+
+#[derive(Debug)]
+struct WaitingPosting {
+    account: AccountId,
+    posting: Posting,
+    answer: oneshot::Sender<Result<Posted, StoreError>>,
+}
+
+impl Accounts {
+    /// The accounts in the store of `side_data`. A server needs only one such value.
+    #[must_use]
+    pub fn new(side_data: SideData) -> Self {
+        Self { side_data, waiting: Mutex::default(), known: tokio::sync::Mutex::default() }
+    }
+
+    /// Posts to accounts and answers in their order. An account that does not exist is empty. If the
+    /// result is unknown, do not repeat the posting: budgets may become smaller, never larger.
+    pub async fn post(
+        &self,
+        postings: Vec<(AccountId, Posting)>,
+    ) -> Vec<Result<Posted, StoreError>> {
+        let mut answers = Vec::with_capacity(postings.len());
+        {
+            // Under one lock, so that a caller takes all of these postings along, or none.
+            let mut waiting = self.waiting();
+            for (account, posting) in postings {
+                let (answer, receiver) = oneshot::channel();
+                waiting.push(WaitingPosting { account, posting, answer });
+                answers.push(receiver);
+            }
+        }
+        let mut known = self.known.lock().await;
+        // An earlier caller may have taken these postings along.
+        if answers.first().is_some_and(oneshot::Receiver::is_empty) {
+            self.post_all_waiting(&mut known).await;
+        }
+        answers.iter_mut().map(|answer| answer.try_recv().unwrap_or_else(|_| Err(busy()))).collect()
+    }
+
+    /// Writes each account once, with all of its postings.
+    async fn post_all_waiting(&self, known: &mut HashMap<Name, Value>) {
+        if known.len() > KNOWN_MAX {
+            known.clear();
+        }
+        let all_waiting = std::mem::take(&mut *self.waiting());
+        let mut by_account = BTreeMap::<AccountId, Vec<WaitingPosting>>::new();
+        for waiting in all_waiting {
+            let has_given_up = waiting.answer.is_closed();
+            if !has_given_up {
+                by_account.entry(waiting.account.clone()).or_default().push(waiting);
+            }
+        }
+        let names: Vec<_> = by_account.keys().map(|id| Name(id.digest())).collect();
+        let accounts: Vec<_> = by_account.into_iter().collect();
+        let decide = |at: usize, text: Option<&str>, moment: Moment| {
+            let (id, postings) = &accounts[at];
+            post_to_account(id, text, postings, moment.now)
+        };
+        let results =
+            self.side_data.update_known(Collection::Accounts, &names, known, decide).await;
+        for ((_, postings), result) in accounts.into_iter().zip(results) {
+            for (nth, waiting) in postings.into_iter().enumerate() {
+                let posted = result.as_ref().map(|posted| posted[nth]).map_err(Clone::clone);
+                let _may_be_gone = waiting.answer.send(posted);
+            }
+        }
+    }
+
+    /// The accounts of these names, in their order. One that does not exist is empty.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn read(&self, ids: &[AccountId]) -> Result<Vec<Account>, StoreError> {
+        let names: Vec<_> = ids.iter().map(|id| Name(id.digest())).collect();
+        let read = |_, text: Option<&str>, _| (None, parse(text));
+        self.side_data.update_all(Collection::Accounts, &names, read).await.into_iter().collect()
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Vec<WaitingPosting>> {
+        // Postings are independent, so a poisoned lock is safe to use.
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Makes `postings` on the account in `text`. Returns what to write, and the answer to each posting.
+fn post_to_account(
+    id: &AccountId,
+    text: Option<&str>,
+    postings: &[WaitingPosting],
+    now: StoreTime,
+) -> (Option<Text>, Vec<Posted>) {
+    let mut account = parse(text);
+    let mut answers = Vec::with_capacity(postings.len());
+    let mut has_changed = false;
+    for WaitingPosting { posting, .. } in postings {
+        let posted = account.post(posting, now);
+        // A withdrawal that is denied writes nothing, unless it brings first executions with it.
+        has_changed |= posted == Posted::Done || posting.firsts > 0;
+        answers.push(posted);
+    }
+    let kept = Kept::Until(account.expires_at(id.window_s));
+    (has_changed.then(|| Text::Put(account.to_string(), kept)), answers)
+}
+
+/// A damaged account is an empty one: it is full again after a window.
+fn parse(text: Option<&str>) -> Account {
+    text.and_then(Account::parse).unwrap_or_default()
+}

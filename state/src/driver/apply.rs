@@ -1,0 +1,206 @@
+//! Applies a batch of operations. Every payment comes through here.
+
+use latchkey_core::operation::{Detour, Operation, Reply};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::names::Home;
+
+use super::Driver;
+use super::decision::BatchOperation;
+use super::homes::Homes;
+use super::stamps::Inspection;
+use super::turn::Turn;
+use crate::incidents::Incident;
+use crate::tables::side_data::{ROUNDS_MAX, busy};
+use crate::{Collection, StoreError, Write};
+
+/// The results of a batch.
+#[derive(Debug)]
+pub struct Applied {
+    /// The earliest clock that any part of the store returned.
+    pub now: StoreTime,
+    /// One for each operation, in their order.
+    pub results: Vec<Result<Reply, StoreError>>,
+    /// What went wrong with requests meanwhile.
+    pub incidents: Vec<Incident>,
+}
+
+impl Driver {
+    /// Applies `operations` and answers in their order. Each operation stands alone: some may fail.
+    /// Operations on one key are applied in the order given.
+    ///
+    /// For example, a batch claims the key `order-1`, completes `order-2`, and claims `order-1` for a second
+    /// request. That makes two turns, one for each key, and both go to the store in one request. The record
+    /// of `order-1` is written once: its first claim is granted, and its second one finds the key running.
+    ///
+    /// Most batches need only step 4, and that step takes one round trip.
+    ///
+    /// # Errors
+    /// If the store has answered for none of the operations.
+    pub async fn apply(&self, operations: Vec<Operation>) -> Result<Applied, StoreError> {
+        if operations.is_empty() {
+            let now = self.ping().await?;
+            return Ok(Applied { now, results: Vec::new(), incidents: Vec::new() });
+        }
+        // The steps below replace each of these results.
+        let mut results = vec![Err(busy()); operations.len()];
+
+        // 1. A key can have previous names. If its record belongs under one of them, the gateway is told
+        //    to claim that name instead, and the claim takes no further step.
+        let homes = self.find_homes(&operations).await;
+        let mut operations = redirect_claims(operations, &homes, &mut results);
+
+        // 2. All operations on one key share a turn. The sort is stable, so they stay in their order.
+        operations.sort_by_key(BatchOperation::identity);
+        let mut turns = Vec::with_capacity(operations.len());
+        for operations_on_key in operations.chunk_by(|a, b| a.identity() == b.identity()) {
+            turns.push(Turn::new(operations_on_key, self));
+        }
+
+        // 3. Some claims must not run after the store has lost data. Their turns learn whether it has.
+        self.look_for_data_loss(&mut turns).await;
+
+        // 4. `core` decides, and the store swaps the records.
+        self.swap_until_finished(&mut turns).await;
+
+        // 5. The history of a label must have the key before the gateway hears that its claim is granted.
+        self.write_labels(&mut turns).await;
+
+        // 6. Each reply goes to the place of its operation.
+        let store_time = turns.iter().filter_map(Turn::store_time).min().or(homes.store_time);
+        let mut incidents = Vec::new();
+        for turn in turns {
+            turn.hand_over(&mut results, &mut incidents, &self.bookkeeping);
+        }
+        match store_time {
+            Some(now) => Ok(Applied { now, results, incidents }),
+            None => Err(results.into_iter().find_map(Result::err).unwrap_or_else(busy)),
+        }
+    }
+
+    /// Inspects the stamps, if a claim must not run after a loss of data. A store can be emptied at any
+    /// time, so the last regular inspection is not enough.
+    async fn look_for_data_loss(&self, turns: &mut [Turn<'_>]) {
+        let mut parts = Vec::new();
+        for turn in &*turns {
+            if turn.namespace_that_heeds_losses().is_some() {
+                parts.push(self.part(&turn.name));
+            }
+        }
+        if parts.is_empty() {
+            return;
+        }
+        // What gateways have seen is compared with the first part. Turns are sorted, so their parts are too.
+        parts.insert(0, 0);
+        parts.dedup();
+        let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
+        let loss = self.last_loss();
+        for turn in turns {
+            let Some(namespace) = turn.namespace_that_heeds_losses() else { continue };
+            let own_part = self.part(&turn.name);
+            if let Err(error) = &stamps[parts.partition_point(|part| *part < own_part)] {
+                turn.fail(error.clone());
+            }
+            turn.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
+        }
+    }
+
+    /// Each round is one request to the store, for all turns that are not finished. A turn needs another
+    /// round if the store has a different record than the turn expected.
+    async fn swap_until_finished(&self, turns: &mut [Turn<'_>]) {
+        for _ in 0..ROUNDS_MAX {
+            let unfinished = turns.iter().filter(|turn| !turn.is_finished()).count();
+            let mut asking = Vec::with_capacity(unfinished);
+            let mut writes = Vec::with_capacity(unfinished);
+            for turn in &mut *turns {
+                if let Some(write) = turn.next_write(self) {
+                    asking.push(turn);
+                    writes.push(write);
+                }
+            }
+            self.note_expired_keys(&mut asking, &mut writes).await;
+            if writes.is_empty() {
+                return;
+            }
+            let answers = self.store.swap(Collection::Records, writes).await;
+            for (turn, answer) in asking.into_iter().zip(answers) {
+                if answer.as_ref().is_err_and(StoreError::is_temporary) {
+                    // The store may be full.
+                    self.proven.doubt();
+                }
+                turn.take_answer(answer, self);
+            }
+        }
+    }
+
+    /// A record that has expired undecided must not be replaced before the store has a note of it. If the
+    /// notes cannot be written, the turns of these records fail and leave the round. The other turns go on.
+    async fn note_expired_keys(&self, asking: &mut Vec<&mut Turn<'_>>, writes: &mut Vec<Write>) {
+        let mut expiries = Vec::new();
+        for turn in &*asking {
+            expiries.extend(turn.replaced_expiry().cloned());
+        }
+        if expiries.is_empty() {
+            return;
+        }
+        let Err(error) = Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await else {
+            return;
+        };
+        for turn in asking.extract_if(.., |turn| turn.replaced_expiry().is_some()) {
+            writes.retain(|write| write.name != turn.name);
+            turn.fail(error.clone());
+        }
+    }
+
+    /// A claim is granted only after the history of its label has its key. An operator waits for the
+    /// history too, because a change can extend the key's life. Other notes are written in the background.
+    async fn write_labels(&self, turns: &mut [Turn<'_>]) {
+        let mut waiting_turns = Vec::new();
+        let mut notes = Vec::new();
+        for turn in turns {
+            let Some(note) = turn.take_label_note() else { continue };
+            if turn.grants_claim() || turn.answers_operator() {
+                waiting_turns.push(turn);
+                notes.push(note);
+            } else {
+                self.bookkeeping.note_label_later(note);
+            }
+        }
+        if notes.is_empty() {
+            return;
+        }
+        let results = Box::pin(self.bookkeeping.note_labels_now(&notes)).await;
+        for ((turn, note), result) in waiting_turns.into_iter().zip(notes).zip(results) {
+            let Err(error) = result else { continue };
+            if turn.grants_claim() {
+                // The gateway repeats its claim, as after any lost reply.
+                turn.fail(error);
+            } else {
+                // The operator's change is made, so it must not look as if it had failed.
+                self.bookkeeping.note_label_later(note);
+            }
+        }
+    }
+}
+
+/// Writes the results of the claims that belong under a previous name, or whose names could not be read.
+/// Returns the other operations.
+fn redirect_claims(
+    operations: Vec<Operation>,
+    homes: &Homes,
+    results: &mut [Result<Reply, StoreError>],
+) -> Vec<BatchOperation> {
+    let mut remaining = Vec::with_capacity(operations.len());
+    for (place, operation) in operations.into_iter().enumerate() {
+        match homes.by_place.get(&place) {
+            None => remaining.push(BatchOperation { place, operation, void_mark: None }),
+            Some(&Ok(Home::Here(void_mark))) => {
+                remaining.push(BatchOperation { place, operation, void_mark });
+            }
+            Some(&Ok(Home::Previous(index))) => {
+                results[place] = Ok(Reply::ClaimAgain(Detour::Name(index)));
+            }
+            Some(Err(error)) => results[place] = Err(error.clone()),
+        }
+    }
+    remaining
+}

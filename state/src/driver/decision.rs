@@ -1,0 +1,161 @@
+//! Lets `core` decide the operations of a batch on one key. Nothing here asks the store.
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
+use latchkey_core::record::counter::Counts;
+use latchkey_core::record::mark::Mark;
+use latchkey_core::record::{Fence, Record};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::{self, Env};
+
+use crate::Name;
+use crate::bookkeeping::KeyNews;
+use crate::incidents::Incident;
+use crate::labels::LabelNote;
+use crate::search::KeyNames;
+
+/// An operation, and what its batch knows about it.
+pub(super) struct BatchOperation {
+    /// Its place in the batch, and that of its result.
+    pub(super) place: usize,
+    pub(super) operation: Operation,
+    /// See [`Env::void_mark`]. Only a claim with previous names can have one.
+    pub(super) void_mark: Option<Identity>,
+}
+
+impl BatchOperation {
+    pub(super) const fn identity(&self) -> Identity {
+        self.operation.identity
+    }
+
+    /// When the gateway gives the operation up. An operator's operation has no such time.
+    pub(super) const fn void_after(&self) -> Option<StoreTime> {
+        match &self.operation.event {
+            Event::Filter { void_after, .. } => Some(*void_after),
+            Event::Operator { .. } => None,
+        }
+    }
+
+    /// Whether the operation came too late. Only the clock in an answer of the store can say so.
+    pub(super) fn is_void(&self, store_time: Option<StoreTime>) -> bool {
+        match (store_time, self.void_after()) {
+            (Some(now), Some(void_after)) => now > void_after,
+            (None, _) | (_, None) => false,
+        }
+    }
+}
+
+/// The operations on one key, and the circumstances under which they are decided.
+pub(super) struct Question<'a> {
+    pub(super) name: Name,
+    pub(super) operations: &'a [BatchOperation],
+    pub(super) env: &'a Env,
+    /// The store's clock in its last answer for this key, if it has answered.
+    pub(super) store_time: Option<StoreTime>,
+}
+
+/// What `core` has decided. It counts only when the store has written or confirmed the record.
+pub(super) struct Decision {
+    /// The record after all operations. `None` if the key has none.
+    pub(super) record: Option<Record>,
+    pub(super) has_changed: bool,
+    pub(super) counts: Counts,
+    /// One for each operation.
+    pub(super) replies: Vec<Reply>,
+    pub(super) incidents: Vec<Incident>,
+    pub(super) news: KeyNews,
+}
+
+impl Question<'_> {
+    /// Applies the operations one after the other. The key's name holds `record`, or `mark`, or neither.
+    pub(super) fn decide(&self, mut record: Option<Record>, mark: Option<&Mark>) -> Decision {
+        let progress_before = record.as_ref().map(Progress::of);
+        // A completed record no longer has the client's key, but the index needs it.
+        let stored_key = record.as_ref().map(|record| record.subject.key.clone());
+
+        let mut has_changed = false;
+        let mut counts = Counts::default();
+        let mut replies = Vec::with_capacity(self.operations.len());
+        let mut incidents = Vec::new();
+        for batch_operation in self.operations {
+            if batch_operation.is_void(self.store_time) {
+                replies.push(Reply::Void);
+                continue;
+            }
+            let operation = &batch_operation.operation;
+            let step = match mark {
+                // The first change puts a record in the mark's place.
+                Some(mark) if !has_changed => {
+                    transition::apply_marked(mark, &operation.event, self.env)
+                }
+                Some(_) | None => transition::apply(record, &operation.event, self.env),
+            };
+            incidents.extend(Incident::all_in_step(operation, &step));
+            record = step.record;
+            has_changed |= step.changed;
+            counts.add_all(&step.counts);
+            replies.push(step.reply);
+        }
+
+        let mut news = KeyNews::default();
+        if let Some(record) = &record {
+            // A renewal is no news for the label. A repeated claim may be, although it changes nothing:
+            // its first try can have failed to write the note.
+            if progress_before != Some(Progress::of(record)) || grants_claim(&replies) {
+                news.label = LabelNote::of(self.name, record);
+            }
+            let names = || KeyNames::of(self.name, record, self.clients_key(stored_key.as_deref()));
+            if has_changed && !record.unresolved() {
+                news.completed = Some(names());
+            }
+            // Releases without the index wrote no trail either. A record with a trail is in the index.
+            if record.trail.is_none() && replies.iter().any(is_replay) {
+                news.replayed = Some(names());
+            }
+        }
+        Decision { record, has_changed, counts, replies, incidents, news }
+    }
+
+    /// The key as the client has sent it. Empty if neither the stored record nor an operation has it.
+    fn clients_key<'k>(&'k self, stored_key: Option<&'k str>) -> &'k str {
+        if let Some(key) = stored_key
+            && !key.is_empty()
+        {
+            return key;
+        }
+        for batch_operation in self.operations {
+            let Event::Filter { event, .. } = &batch_operation.operation.event else { continue };
+            let key = match event {
+                FilterEvent::Claim(claim) => &claim.subject.key,
+                FilterEvent::Complete { ticket, .. } => &ticket.subject.key,
+                FilterEvent::Renew(_) | FilterEvent::Fail(_) => continue,
+            };
+            if !key.is_empty() && !batch_operation.is_void(self.store_time) {
+                return key;
+            }
+        }
+        ""
+    }
+}
+
+/// The parts of a record whose change the history of its label must learn.
+#[derive(PartialEq, Eq)]
+struct Progress {
+    fence: Fence,
+    revision: u64,
+    kept_until: StoreTime,
+}
+
+impl Progress {
+    const fn of(record: &Record) -> Self {
+        Self { fence: record.fence, revision: record.revision, kept_until: record.kept_until }
+    }
+}
+
+pub(super) fn grants_claim(replies: &[Reply]) -> bool {
+    replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)))
+}
+
+const fn is_replay(reply: &Reply) -> bool {
+    matches!(reply, Reply::Refused(Verdict::Completed(_)))
+}

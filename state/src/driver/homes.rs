@@ -1,0 +1,156 @@
+//! Finds the name under which a claim may run, if its key has several names.
+//!
+//! After a change of the configuration, the key `order-1` has the name `new`, and the previous name `old`.
+//! Gateways with the old configuration only know `old`. So a claim first tries to write a mark under `old`
+//! that leads to `new`:
+//!
+//! * If `old` is free, it gets the mark, and the claim runs under `new`. An old gateway finds the mark, and
+//!   does not run the request again.
+//! * If `old` has a record, it keeps the record, and the gateway is told to claim `old` instead.
+//!
+//! [`latchkey_core::transition::names`] decides both. This file reads and writes for it.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::record::mark::{Mark, MarkKind, Stored};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
+
+use super::Driver;
+use super::marks::Marked;
+use crate::tables::side_data::busy;
+use crate::{Name, StoreError};
+
+/// Where the claims of a batch belong.
+#[derive(Default)]
+pub(super) struct Homes {
+    /// By the place of the claim in its batch. Only claims with previous names are here.
+    pub(super) by_place: BTreeMap<usize, Result<Home, StoreError>>,
+    /// The earliest clock in the store's answers, if it was asked and has answered.
+    pub(super) store_time: Option<StoreTime>,
+}
+
+/// A claim whose key has previous names.
+#[derive(Clone, Copy)]
+struct RenamedClaim<'a> {
+    place: usize,
+    /// The name that the gateway prefers.
+    own_name: Identity,
+    claim: &'a Claim,
+}
+
+/// Why a claim needs a name.
+enum NameUse<'a> {
+    /// It is the claim's own name, which is only read.
+    Own,
+    /// It is a previous name in `namespace`, which gets a mark that leads to the claim's own name.
+    Previous { of: RenamedClaim<'a>, namespace: &'a str },
+}
+
+type MarkedNames = BTreeMap<Identity, Result<Marked, StoreError>>;
+
+impl Driver {
+    /// Marks the previous names of the claims in `operations`, and says where each of these claims belongs.
+    /// Without previous names, it does not ask the store.
+    pub(super) async fn find_homes(&self, operations: &[Operation]) -> Homes {
+        let claims = renamed_claims(operations);
+        if claims.is_empty() {
+            return Homes::default();
+        }
+        let names = names_of(&claims);
+        let marked = self.mark(&names, |name, found, now| self.mark_for(name, found, now)).await;
+        self.report_new_marks(&names, &marked);
+
+        let mut by_place = BTreeMap::new();
+        for renamed in claims {
+            by_place.insert(renamed.place, self.home_of(renamed.claim, &marked));
+        }
+        let store_time = marked.values().flatten().map(|marked| marked.now).min();
+        Homes { by_place, store_time }
+    }
+
+    /// The mark that a name should get, which now holds `found`.
+    fn mark_for(&self, name: &NameUse<'_>, found: Option<&Stored>, now: StoreTime) -> Option<Mark> {
+        let NameUse::Previous { of, namespace } = name else { return None };
+        let found = self.unless_expired(found, namespace, now);
+        let terms = &of.claim.terms;
+        if terms.strangers.is_some() {
+            reserve_for_stranger(found, of.own_name, terms.ttl_us, now)
+        } else {
+            reserve(found, of.own_name, terms.ttl_us, now)
+        }
+    }
+
+    fn report_new_marks(&self, names: &BTreeMap<Identity, NameUse<'_>>, marked: &MarkedNames) {
+        for (identity, name_use) in names {
+            let NameUse::Previous { of, .. } = name_use else { continue };
+            let Some(Ok(Marked { new_mark: Some(mark), now, .. })) = marked.get(identity) else {
+                continue;
+            };
+            if let Stored::Mark(Mark { kind: MarkKind::Moved(moved_to), .. }) = mark.stored {
+                let name = Name(identity.0);
+                self.bookkeeping.after_mark_is_written(
+                    of.claim,
+                    name,
+                    mark.version,
+                    moved_to,
+                    *now,
+                );
+            }
+        }
+    }
+
+    /// Lets `core` choose among the names of `claim`, by what each of them holds now.
+    fn home_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Home, StoreError> {
+        let mut contents = Vec::new();
+        for subject in std::iter::once(&claim.subject).chain(&claim.previous) {
+            let name = Identity::of(subject);
+            let marked = match marked.get(&name) {
+                Some(Ok(marked)) => marked,
+                Some(Err(error)) => return Err(error.clone()),
+                None => return Err(busy()),
+            };
+            let stored = self.unless_expired(marked.current(), &subject.namespace, marked.now);
+            contents.push((name, stored));
+        }
+        Ok(locate(&contents))
+    }
+
+    /// `None` if `stored` has expired, or is the mark of an observation in another namespace.
+    fn unless_expired<'s>(
+        &self,
+        stored: Option<&'s Stored>,
+        namespace: &str,
+        now: StoreTime,
+    ) -> Option<&'s Stored> {
+        // The doubt is read each time, because each answer of the store can show that its clock has jumped.
+        stored.filter(|stored| stored.counts(namespace, now, self.moment().is_clock_in_doubt))
+    }
+}
+
+fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
+    let mut claims = Vec::new();
+    for (place, operation) in operations.iter().enumerate() {
+        if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
+            && !claim.previous.is_empty()
+        {
+            claims.push(RenamedClaim { place, own_name: operation.identity, claim });
+        }
+    }
+    claims
+}
+
+/// A name that is one claim's own name and another claim's previous name counts as a previous name.
+fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> {
+    let mut names = BTreeMap::new();
+    for renamed in claims {
+        names.entry(renamed.own_name).or_insert(NameUse::Own);
+        for previous in &renamed.claim.previous {
+            let name_use = NameUse::Previous { of: *renamed, namespace: &previous.namespace };
+            names.insert(Identity::of(previous), name_use);
+        }
+    }
+    names
+}

@@ -1,0 +1,66 @@
+//! Finds a loss of data that is too short for the stamp.
+//!
+//! The stamp is written at 10:00:00. The key `order-1` is claimed half a second later, and then the store
+//! fails over to a replica that has the stamp, but not the claim. Only the missing record shows that loss.
+
+use latchkey_core::data_loss::Trace;
+use latchkey_core::time::StoreTime;
+
+use super::Driver;
+use super::recent::{Unstamped, Written};
+use crate::{StoreError, SwapResult};
+
+/// A write that the store is asked for.
+struct Asked {
+    /// The place of its part among the parts that are inspected.
+    place: usize,
+    at: StoreTime,
+    written: Written,
+}
+
+impl Driver {
+    /// For each of `parts`: when a record was written that the part has lost since its last stamp, if there
+    /// is such a record. Looks at the latest `writes_max` writes of each part.
+    pub(super) async fn lost_writes(
+        &self,
+        parts: &[usize],
+        writes_max: usize,
+    ) -> Vec<Result<Option<StoreTime>, StoreError>> {
+        let mut asked = Vec::new();
+        for (place, part) in parts.iter().enumerate() {
+            for Unstamped { at, written } in self.recent.latest_unstamped(*part, writes_max) {
+                asked.push(Asked { place, at, written });
+            }
+        }
+        // A swap has each name once. Keep a key's first execution, since a later one can hide its loss, and
+        // prefer that execution's outcome to its claim.
+        asked.sort_by_key(|Asked { written, .. }| (written.name, written.fence, !written.is_final));
+        asked.dedup_by_key(|asked| asked.written.name);
+
+        let checks = asked.iter().map(|asked| asked.written.check()).collect();
+        let answers = self.swap_records(checks).await;
+        let mut lost = vec![Ok(None); parts.len()];
+        for (Asked { place, at, written }, answer) in asked.into_iter().zip(answers) {
+            match answer.map(|answer| is_lost(&written, answer)) {
+                Ok(true) => lost[place] = Ok(Some(at)),
+                Ok(false) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => lost[place] = Err(error),
+            }
+        }
+        lost
+    }
+}
+
+fn is_lost(written: &Written, answer: SwapResult) -> bool {
+    if written.may_be_dropped(answer.now) {
+        return false;
+    }
+    let fate = written.fate(answer);
+    match fate.trace {
+        Trace::Missing | Trace::Repeated => true,
+        // The record can have the execution's claim, and still lack its outcome.
+        Trace::Kept => {
+            written.is_final && fate.changed_record.is_some_and(|found| found.record.unresolved())
+        }
+    }
+}

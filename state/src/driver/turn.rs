@@ -1,0 +1,379 @@
+//! The way of one key through a batch: guess its record, decide, swap, and begin again if the guess was wrong.
+//!
+//! * The key `order-1` is new. Its turn guesses that there is no record, and sends a running record. The
+//!   store has none, so it writes. The claim is granted after one round.
+//! * The key `order-2` is completed. Its turn guesses and sends the same. The store writes nothing, and returns
+//!   the record that it has. The turn decides again with that record, and now the reply is a replay.
+//!   A replay changes nothing, so the turn needs no second round.
+
+use latchkey_core::budget::Budget;
+use latchkey_core::network::WRITE_LIVES_US;
+use latchkey_core::operation::{Event, FilterEvent, Reply};
+use latchkey_core::record::mark::{Mark, Stored};
+use latchkey_core::record::{Record, State};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::Env;
+use latchkey_core::transition::swap::{self, Evidence, Next};
+use latchkey_core::wire::encode_record;
+
+use super::Driver;
+use super::decision::{self, BatchOperation, Decision, Question};
+use super::owned::Owned;
+use super::recent::Written;
+use crate::bookkeeping::{Bookkeeping, KeyNews};
+use crate::clocks::Moment;
+use crate::expiries::Expiry;
+use crate::formats::records::{self, VersionedRecord};
+use crate::incidents::Incident;
+use crate::labels::LabelNote;
+use crate::tables::side_data::busy;
+use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
+
+/// The operations of a batch on one key. The key's record is written once for all of them.
+pub(super) struct Turn<'o> {
+    pub(super) name: Name,
+    /// At least one.
+    operations: &'o [BatchOperation],
+    /// Whether the store has lost data that the key's claims must heed.
+    pub(super) has_loss: bool,
+    /// What the next decision starts from.
+    basis: Basis,
+    /// The change that waits for the store's answer. `None` if the turn only asks for the record.
+    sent: Option<SentChange>,
+    /// The store's clock in its last answer.
+    store_time: Option<StoreTime>,
+    /// These three are from the latest decision. They count only when the turn has succeeded.
+    replies: Vec<Reply>,
+    incidents: Vec<Incident>,
+    news: KeyNews,
+    status: Status,
+}
+
+enum Status {
+    Unfinished,
+    /// The store has written or confirmed the record that the replies rest on.
+    Succeeded,
+    /// The error replaces all replies.
+    Failed(StoreError),
+}
+
+/// What a turn knows about the entry under its name.
+enum Basis {
+    /// Nothing, so the turn has to ask.
+    Unknown,
+    /// A guess, which the next swap checks.
+    Assumed(Content),
+    /// The store returned it during this batch, at this moment.
+    Confirmed(Content, Moment),
+}
+
+/// What the store has under a key's name.
+enum Content {
+    Nothing,
+    Record(VersionedRecord),
+    Mark(Version, Mark),
+}
+
+/// What a turn must remember about its write until the store answers.
+struct SentChange {
+    /// The record's new version.
+    version: Version,
+    /// The new record, if it is a running execution's.
+    running_record: Option<Record>,
+    /// The claim or the outcome in the new record.
+    written: Option<Written>,
+    /// The note of the record that is replaced, if that record has expired undecided.
+    replaced_expiry: Option<Expiry>,
+}
+
+impl<'o> Turn<'o> {
+    /// `operations` are all on one key, and not empty.
+    pub(super) fn new(operations: &'o [BatchOperation], driver: &Driver) -> Self {
+        let first = &operations[0].operation;
+        let name = Name(first.identity.0);
+        Self {
+            name,
+            operations,
+            has_loss: false,
+            basis: Basis::guess(name, &first.event, &driver.owned),
+            sent: None,
+            store_time: None,
+            replies: Vec::new(),
+            incidents: Vec::new(),
+            news: KeyNews::default(),
+            status: Status::Unfinished,
+        }
+    }
+
+    /// Decides, and returns the next request to the store. `None` if the turn is finished.
+    pub(super) fn next_write(&mut self, driver: &Driver) -> Option<Write> {
+        if self.is_finished() {
+            return None;
+        }
+        let ask_for_record = Write::check(self.name, None);
+        let (content, moment, evidence) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
+            Basis::Unknown => return Some(ask_for_record),
+            Basis::Assumed(content) => {
+                (content, driver.clocks.estimate(&self.name), Evidence::Assumed)
+            }
+            Basis::Confirmed(content, moment) => (content, moment, Evidence::Confirmed),
+        };
+        let expected = content.version();
+        let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
+        if expiry.is_some() && evidence == Evidence::Assumed {
+            // Another server may have decided the key since this one saw it. The note would then be wrong.
+            return Some(ask_for_record);
+        }
+
+        let Decision { record, has_changed, counts, replies, incidents, news } =
+            self.decide(content, moment);
+        self.replies = replies;
+        self.incidents = incidents;
+        self.news = news;
+
+        match swap::next(has_changed, evidence, &moment.into()) {
+            Next::Write => {
+                let change = self.prepare_change(record, expiry, &driver.bookkeeping);
+                let void_after = self.void_after(moment);
+                Some(Write { name: self.name, expected, change, void_after, counts })
+            }
+            Next::Confirm => {
+                self.basis = Basis::Assumed(Content::of_record(expected, record));
+                Some(Write::check(self.name, expected))
+            }
+            Next::Reply => {
+                let is_unpaid = self.replies.iter().any(|reply| matches!(reply, Reply::Unpaid(_)));
+                if is_unpaid
+                    && let Content::Record(unchanged) = Content::of_record(expected, record)
+                {
+                    // The claim comes again as soon as a budget has paid for it.
+                    driver.owned.put(self.name, unchanged);
+                }
+                self.status = Status::Succeeded;
+                None
+            }
+        }
+    }
+
+    fn decide(&self, content: Content, moment: Moment) -> Decision {
+        let void_mark = self.operations.iter().find_map(|operation| operation.void_mark);
+        let env = Env { has_loss: self.has_loss, void_mark, ..moment.into() };
+        let question = Question {
+            name: self.name,
+            operations: self.operations,
+            env: &env,
+            store_time: self.store_time,
+        };
+        match content {
+            Content::Nothing => question.decide(None, None),
+            Content::Record(stored) => question.decide(Some(stored.record), None),
+            Content::Mark(_, mark) => question.decide(None, Some(&mark)),
+        }
+    }
+
+    /// The change that stores `record`, or deletes the key if there is none.
+    fn prepare_change(
+        &mut self,
+        record: Option<Record>,
+        replaced_expiry: Option<Expiry>,
+        bookkeeping: &Bookkeeping,
+    ) -> Change {
+        let version = Version::random();
+        let sent = SentChange { version, running_record: None, written: None, replaced_expiry };
+        let sent = self.sent.insert(sent);
+        let Some(record) = record else { return Change::Delete };
+        sent.written = Written::of(self.name, version, &record, &self.replies);
+        if matches!(record.state, State::InProgress { .. }) {
+            sent.running_record = Some(record.clone());
+        }
+        bookkeeping.before_record_is_written(self.name, version, &record, &mut self.news);
+        let kept = records::kept(&record);
+        Change::Put(Value { version, bytes: encode_record(record) }, kept)
+    }
+
+    /// A write is void as soon as one of its operations is, or when its decision is too old.
+    fn void_after(&self, decided_at: Moment) -> StoreTime {
+        let mut earliest = decided_at.now.plus(WRITE_LIVES_US);
+        for operation in self.operations {
+            // An operation that is void already has no part in the write.
+            if let Some(void_after) = operation.void_after()
+                && !operation.is_void(self.store_time)
+            {
+                earliest = earliest.min(void_after);
+            }
+        }
+        earliest
+    }
+
+    /// Takes the store's answer to [`Self::next_write`].
+    pub(super) fn take_answer(&mut self, answer: Result<SwapResult, StoreError>, driver: &Driver) {
+        let SwapResult { now, result } = match answer {
+            Ok(answer) => answer,
+            Err(error) => return self.fail(error),
+        };
+        let moment = driver.clocks.heard(&self.name, now);
+        self.store_time = Some(now);
+        match (result, self.sent.take()) {
+            (Swapped::Done, Some(sent)) => self.finish_write(sent, moment, driver),
+            (Swapped::Done, None) => {
+                // The store has what the turn expected. Without a guess, the turn expected nothing.
+                let content = match std::mem::replace(&mut self.basis, Basis::Unknown) {
+                    Basis::Assumed(content) => content,
+                    Basis::Unknown | Basis::Confirmed(..) => Content::Nothing,
+                };
+                self.basis = Basis::Confirmed(content, moment);
+            }
+            (Swapped::Changed(value), _) => match Content::read(&self.name, value.as_ref()) {
+                Ok(content) => self.basis = Basis::Confirmed(content, moment),
+                Err(error) => self.fail(error),
+            },
+            // The next decision knows the store's time, and so which operations came too late.
+            (Swapped::Void, _) => self.basis = Basis::Unknown,
+        }
+    }
+
+    /// The store has made the change.
+    fn finish_write(&mut self, sent: SentChange, moment: Moment, driver: &Driver) {
+        self.status = Status::Succeeded;
+        if let Some(written) = sent.written {
+            driver.recent.add(driver.part(&self.name), written, moment.now);
+        }
+        if let Some(record) = sent.running_record {
+            for reply in &mut self.replies {
+                swap::grant_lease(reply, &record, &moment.into());
+            }
+            // The execution will renew its lease or report its outcome, and then needs no read.
+            driver.owned.put(self.name, VersionedRecord { version: sent.version, record });
+        }
+    }
+
+    /// Puts the result of each operation in its place. After a success, also passes on what has happened.
+    pub(super) fn hand_over(
+        self,
+        results: &mut [Result<Reply, StoreError>],
+        incidents: &mut Vec<Incident>,
+        bookkeeping: &Bookkeeping,
+    ) {
+        let error = match self.status {
+            Status::Succeeded => {
+                for incident in self.incidents {
+                    incident.log();
+                    incidents.push(incident);
+                }
+                bookkeeping.after_replies_are_final(self.news, self.store_time);
+                for (operation, reply) in self.operations.iter().zip(self.replies) {
+                    results[operation.place] = Ok(reply);
+                }
+                return;
+            }
+            Status::Failed(error) => error,
+            // Another server has changed the record in every round.
+            Status::Unfinished => busy(),
+        };
+        for operation in self.operations {
+            results[operation.place] = Err(error.clone());
+        }
+    }
+
+    pub(super) fn fail(&mut self, error: StoreError) {
+        self.status = Status::Failed(error);
+    }
+
+    pub(super) const fn is_finished(&self) -> bool {
+        !matches!(self.status, Status::Unfinished)
+    }
+
+    pub(super) const fn store_time(&self) -> Option<StoreTime> {
+        self.store_time
+    }
+
+    /// The note that the store must have before it gets this turn's write.
+    pub(super) fn replaced_expiry(&self) -> Option<&Expiry> {
+        self.sent.as_ref()?.replaced_expiry.as_ref()
+    }
+
+    /// What the history of the key's label has to learn. `None` unless the turn has succeeded.
+    pub(super) fn take_label_note(&mut self) -> Option<LabelNote> {
+        match self.status {
+            Status::Succeeded => self.news.label.take(),
+            Status::Unfinished | Status::Failed(_) => None,
+        }
+    }
+
+    pub(super) fn grants_claim(&self) -> bool {
+        decision::grants_claim(&self.replies)
+    }
+
+    pub(super) fn answers_operator(&self) -> bool {
+        self.replies.iter().any(|reply| matches!(reply, Reply::Operator(_)))
+    }
+
+    /// The key's namespace, if one of its claims must not run after a loss of data.
+    pub(super) fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
+        for BatchOperation { operation, .. } in self.operations {
+            if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
+                && claim.heeds_loss
+            {
+                return Some(&claim.subject.namespace);
+            }
+        }
+        None
+    }
+}
+
+impl Basis {
+    /// What the store probably has when `event` comes. A right guess saves a round trip.
+    fn guess(name: Name, event: &Event, owned: &Owned) -> Self {
+        let Event::Filter { event, .. } = event else { return Self::Unknown };
+        let execution = match event {
+            FilterEvent::Claim(claim) => {
+                // Most claims are of new keys. But a claim without a budget may be a retry that a budget has
+                // just paid for, and this server has read the record of such a retry a moment ago.
+                let may_be_paid = claim.budget == Budget::default();
+                let retried = if may_be_paid { owned.take_retryable(&name) } else { None };
+                return Self::Assumed(retried.map_or(Content::Nothing, Content::Record));
+            }
+            FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
+            FilterEvent::Fail(fail) => fail.execution,
+        };
+        match owned.take(&name, execution) {
+            Some(remembered) => Self::Assumed(Content::Record(remembered)),
+            // The execution has claimed through another server, or long ago.
+            None => Self::Unknown,
+        }
+    }
+}
+
+impl Content {
+    fn read(name: &Name, value: Option<&Value>) -> Result<Self, StoreError> {
+        let Some(value) = value else { return Ok(Self::Nothing) };
+        let version = value.version;
+        Ok(match records::read(name, value)? {
+            Stored::Record(record) => Self::Record(VersionedRecord { version, record }),
+            Stored::Mark(mark) => Self::Mark(version, mark),
+        })
+    }
+
+    fn of_record(version: Option<Version>, record: Option<Record>) -> Self {
+        match (version, record) {
+            (Some(version), Some(record)) => Self::Record(VersionedRecord { version, record }),
+            (None, _) | (_, None) => Self::Nothing,
+        }
+    }
+
+    const fn version(&self) -> Option<Version> {
+        match self {
+            Self::Nothing => None,
+            Self::Record(VersionedRecord { version, .. }) | Self::Mark(version, _) => {
+                Some(*version)
+            }
+        }
+    }
+
+    const fn record(&self) -> Option<&Record> {
+        match self {
+            Self::Record(stored) => Some(&stored.record),
+            Self::Nothing | Self::Mark(..) => None,
+        }
+    }
+}

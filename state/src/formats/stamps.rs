@@ -1,0 +1,32 @@
+//! Stamps as entries of a store: one for each part, in JSON.
+
+use latchkey_core::data_loss::Stamp;
+
+use crate::tables::side_data;
+use crate::{Collection, Entry, Kept, Name, Store, StoreError};
+
+/// Why a store that is half filled is not used.
+pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
+                              `latchkey store` command again";
+
+/// The stamps of `store`. Writes nothing.
+pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
+    let listed = store.list(Collection::Stamps, None, store.parts()).await?;
+    Ok(listed.iter().filter_map(|(_, value)| parse(side_data::read(value).ok()?)).collect())
+}
+
+/// The entry that gives `part` this stamp.
+pub(crate) fn stamp_entry(part: usize, stamp: &Stamp) -> Entry {
+    let (name, value) = (Name::first_in(part), side_data::value(&text(stamp)));
+    Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
+}
+
+/// A damaged stamp counts as a lost one.
+pub(crate) fn parse(text: &str) -> Option<Stamp> {
+    serde_json::from_str(text).ok()
+}
+
+pub(crate) fn text(stamp: &Stamp) -> String {
+    // Texts and numbers, which serialise.
+    serde_json::to_string(stamp).unwrap_or_default()
+}

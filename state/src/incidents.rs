@@ -1,0 +1,89 @@
+//! What can go wrong with a request. The driver finds incidents, and statistics count them.
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Timing};
+use latchkey_core::record::{Record, State, Subject};
+use latchkey_core::transition::Step;
+use tracing::warn;
+
+/// Something that went wrong with a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incident {
+    /// The request's key.
+    pub identity: Identity,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its rule.
+    pub rule: String,
+    /// Its client.
+    pub client: String,
+    /// The id of its latest execution in the gateway's log.
+    pub request_id: String,
+    /// Its label.
+    pub label: String,
+    /// What went wrong.
+    pub kind: IncidentKind,
+}
+
+/// What can go wrong with a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IncidentKind {
+    /// It ended without a known result.
+    UnknownResult,
+    /// It may have run twice.
+    SuspectedDuplicate,
+}
+
+impl Incident {
+    pub(crate) fn new(identity: Identity, subject: &Subject, kind: IncidentKind) -> Self {
+        Self {
+            identity,
+            namespace: subject.namespace.clone(),
+            rule: subject.rule.clone(),
+            client: subject.client.clone(),
+            request_id: subject.request_id.clone(),
+            label: subject.label.clone(),
+            kind,
+        }
+    }
+
+    /// The incidents that `operation` has brought to light in `step`. Usually there are none.
+    pub(crate) fn all_in_step(operation: &Operation, step: &Step) -> Vec<Self> {
+        let mut incidents = Vec::new();
+        let Some(record) = &step.record else { return incidents };
+        let incident = |kind| Self::new(operation.identity, &record.subject, kind);
+        if step.changed && (reports_unknown_outcome(operation) || finds_lost_lease(step, record)) {
+            incidents.push(incident(IncidentKind::UnknownResult));
+        }
+        if step.counts.suspected_duplicates > 0 {
+            incidents.push(incident(IncidentKind::SuspectedDuplicate));
+        }
+        incidents
+    }
+
+    /// With the request's id, by which operators find it in the logs of gateway and service.
+    pub(crate) fn log(&self) {
+        let Self { rule, request_id, kind, .. } = self;
+        match kind {
+            IncidentKind::UnknownResult => {
+                warn!(rule, request_id, "a request has an unknown outcome");
+            }
+            IncidentKind::SuspectedDuplicate => warn!(rule, request_id, "a request may run twice"),
+        }
+    }
+}
+
+fn reports_unknown_outcome(operation: &Operation) -> bool {
+    let Event::Filter { event: FilterEvent::Fail(fail), .. } = &operation.event else {
+        return false;
+    };
+    // A late answer follows a timeout, and that timeout was the incident.
+    fail.kind == FailKind::Ambiguous && fail.timing != Timing::Late
+}
+
+/// Nobody reports a lost lease. The next claim finds it, and takes the key over or holds it.
+fn finds_lost_lease(step: &Step, record: &Record) -> bool {
+    let is_held_for_lost_lease =
+        step.counts.holds > 0 && matches!(record.state, State::Held { lost_lease: true, .. });
+    step.counts.take_overs > 0 || is_held_for_lost_lease
+}

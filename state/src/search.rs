@@ -1,0 +1,212 @@
+//! The index, which leads from the names of completed keys to their identities.
+//!
+//! An entry for each name would triple a payment's writes. So a server writes all names of a second as
+//! one fresh entry, and later sorts fresh entries into 256 pages. A search reads the fresh ones and one page.
+
+mod aliases;
+mod entries;
+mod find;
+mod successes;
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
+
+use crate::tables::dropped::{DropCounter, Dropped};
+use crate::tables::side_data::SideData;
+use crate::{Name, StoreError};
+use entries::{Entries, IndexEntry, Item, Page};
+use successes::IndexedSuccess;
+
+pub use find::Indexed;
+pub use successes::PastSuccess;
+
+/// The most names that wait for the store, and the most in a fresh entry.
+const UNWRITTEN_MAX: usize = 400_000;
+const ITEMS_MAX: usize = 1_000;
+
+/// How many fresh entries are sorted into pages at once.
+const SORTED_AT_ONCE: usize = 256;
+
+/// How many of a page's oldest entries the sweep reads at once. They are large, and few have expired.
+const SWEPT_AT_ONCE: usize = 2;
+
+/// How many keys a server indexes on their replay within [`REPLAYED_PERIOD_US`]. Without a limit, clients
+/// could fill the store with retries.
+const REPLAYED_MAX: usize = 50_000;
+const REPLAYED_PERIOD_US: u64 = 3_600_000_000;
+
+/// The names of completed keys.
+///
+/// **Promise: a buffer.** Names wait in memory for the next [flush](Self::flush). A crash loses them, and a
+/// full buffer drops and counts them. So a key that a search does not find may still exist.
+#[derive(Debug)]
+pub struct SearchIndex {
+    entries: Entries,
+    unwritten: Mutex<Vec<Item>>,
+    /// How many fresh entries this server has written since it sorted them.
+    unsorted_entries: tokio::sync::Mutex<usize>,
+    replayed: Mutex<Replayed>,
+    dropped: DropCounter,
+}
+
+/// The keys that this server has indexed on their replay, each by its first name.
+#[derive(Debug, Default)]
+struct Replayed {
+    keys: BTreeSet<Item>,
+    /// Until then, a full set stays full.
+    kept_until_us: u64,
+}
+
+/// The names of one completed key.
+pub(crate) struct KeyNames(Vec<Item>);
+
+impl KeyNames {
+    /// A completed record no longer has the client's `key`, so the caller supplies it.
+    pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
+        let Subject { label, request_id, .. } = &record.subject;
+        let mut items = Vec::new();
+        for name in [key, label, request_id, &record.candidate.derived_key] {
+            if !name.is_empty() {
+                items.push(Item::new(name, &identity.0, record.expires_at()));
+            }
+        }
+        if let Some(success) = IndexedSuccess::of(&identity.0, record) {
+            items.push(Item::new(&success.name, &success.bytes, success.until));
+        }
+        Self(items)
+    }
+}
+
+impl SearchIndex {
+    pub(crate) fn new(side_data: SideData) -> Self {
+        Self {
+            entries: Entries(side_data),
+            unwritten: Mutex::default(),
+            unsorted_entries: tokio::sync::Mutex::default(),
+            replayed: Mutex::default(),
+            dropped: DropCounter::default(),
+        }
+    }
+
+    pub(crate) fn add(&self, KeyNames(items): KeyNames) {
+        let mut unwritten = self.unwritten();
+        if unwritten.len() < UNWRITTEN_MAX {
+            unwritten.extend(items);
+        } else {
+            self.dropped.count_one();
+        }
+    }
+
+    /// Adds the names of a key that a version without the index may have completed, once for all its replays.
+    pub(crate) fn add_replayed(&self, names: KeyNames, now: StoreTime) {
+        let Some(first_name) = names.0.first() else { return };
+        let mut replayed = self.replayed.lock().unwrap_or_else(PoisonError::into_inner);
+        if replayed.keys.len() >= REPLAYED_MAX {
+            if now.0 < replayed.kept_until_us {
+                return;
+            }
+            replayed.keys.clear();
+        }
+        if replayed.keys.is_empty() {
+            replayed.kept_until_us = now.plus(REPLAYED_PERIOD_US).0;
+        }
+        if replayed.keys.insert(*first_name) {
+            self.add(names);
+        }
+    }
+
+    /// Writes the names of the keys that were completed since the last call.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call writes the rest.
+    pub async fn flush(&self) -> Result<(), StoreError> {
+        let mut unsorted_entries = self.unsorted_entries.lock().await;
+        let chunks = self.unwritten().len().div_ceil(ITEMS_MAX);
+        for _ in 0..chunks {
+            // The items stay in memory until the store has them, so that searches find them meanwhile.
+            let chunk: Vec<_> = self.unwritten().iter().take(ITEMS_MAX).copied().collect();
+            *unsorted_entries += self.entries.add(&chunk, |_| Page::FRESH).await?;
+            self.unwritten().drain(..chunk.len());
+        }
+        if *unsorted_entries >= SORTED_AT_ONCE {
+            self.sort_fresh_entries().await?;
+            *unsorted_entries = 0;
+        }
+        Ok(())
+    }
+
+    /// Moves the items of all servers' fresh entries to their pages.
+    async fn sort_fresh_entries(&self) -> Result<(), StoreError> {
+        loop {
+            let start = Page::FRESH.start(StoreTime(0));
+            let mut fresh = self.entries.list(start, SORTED_AT_ONCE).await?;
+            // A newer server sorts the entries that have its format.
+            fresh.retain(IndexEntry::has_known_format);
+            let items: Vec<_> = fresh.iter().flat_map(IndexEntry::items).collect();
+            self.entries.add(&items, |item| Page::sorted(item.tag()[0])).await?;
+            self.entries.delete(&fresh).await?;
+            if fresh.len() < SORTED_AT_ONCE {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Drops the expired fresh entries, and those of these `pages`.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn sweep(&self, pages: impl Iterator<Item = u8>) -> Result<(), StoreError> {
+        for page in pages.map(Page::sorted).chain([Page::FRESH]) {
+            loop {
+                let mut oldest = self.entries.list(page.start(StoreTime(0)), SWEPT_AT_ONCE).await?;
+                oldest.retain(|entry| entry.until() < self.side_data().moment().now);
+                self.entries.delete(&oldest).await?;
+                if oldest.len() < SWEPT_AT_ONCE {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.dropped.named("search_index")
+    }
+
+    const fn side_data(&self) -> &SideData {
+        &self.entries.0
+    }
+
+    fn unwritten(&self) -> MutexGuard<'_, Vec<Item>> {
+        // Items are independent, so a poisoned lock is safe to use.
+        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::StoreClock;
+    use crate::clocks::Clocks;
+    use crate::stores::memory::MemoryStore;
+
+    #[test]
+    fn replays_add_a_limited_number_of_keys_in_an_hour() {
+        let clock = StoreClock::manual(StoreTime(0));
+        let store = Arc::new(MemoryStore::new(clock.clone()));
+        let index = SearchIndex::new(SideData { store, clocks: Arc::new(Clocks::new(clock)) });
+        let replay = |key: usize, now_us| {
+            let item = Item { until: StoreTime(key as u64), bytes: [0; 37] };
+            index.add_replayed(KeyNames(vec![item]), StoreTime(now_us));
+        };
+        (0..=REPLAYED_MAX).for_each(|key| replay(key, 0));
+        assert_eq!(index.unwritten().len(), REPLAYED_MAX);
+        replay(REPLAYED_MAX, REPLAYED_PERIOD_US);
+        assert_eq!(index.unwritten().len(), REPLAYED_MAX + 1);
+    }
+}

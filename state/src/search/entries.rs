@@ -1,0 +1,193 @@
+//! The entries of the index in the store.
+//!
+//! An entry's name is its page, the time at which its last key expires, and a random number. So a list
+//! returns the entries of one page, those that expire first at the start. An entry's value is [`FORMAT`],
+//! and then its items.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::time::StoreTime;
+use sha2::{Digest as _, Sha256};
+
+use crate::tables::side_data::SideData;
+use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
+
+const TAG_BYTES: usize = 5;
+
+/// The start of a name's digest. A digest, because a key opens its response.
+pub(super) type Tag = [u8; TAG_BYTES];
+
+/// A tag, and then the identity of a key with that name.
+pub(super) type ItemBytes = [u8; TAG_BYTES + 32];
+
+/// The first byte of an entry.
+const FORMAT: u8 = 1;
+
+/// The most entries in a request to the store. Claims wait while it writes them.
+pub(super) const CHUNK: usize = 32;
+
+/// Names share an entry if their keys expire within the same 2^36 µs, which is 19 hours.
+const PERIOD_BITS: u32 = 36;
+
+/// One name of one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Item {
+    /// When the key expires.
+    pub(super) until: StoreTime,
+    pub(super) bytes: ItemBytes,
+}
+
+/// How the names of a page's entries begin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Page([u8; 2]);
+
+/// An entry as the store has listed it.
+pub(super) struct IndexEntry {
+    pub(super) name: Name,
+    pub(super) value: Value,
+}
+
+/// A change to an entry that must have the version `expected`.
+struct EntryChange {
+    name: Name,
+    expected: Option<Version>,
+    change: Change,
+}
+
+pub(super) fn tag(name: &str) -> Tag {
+    Sha256::digest(name.to_lowercase()).first_chunk().copied().unwrap_or_default()
+}
+
+impl Item {
+    pub(super) fn new(name: &str, identity: &[u8; 32], until: StoreTime) -> Self {
+        let mut bytes = [0; TAG_BYTES + 32];
+        bytes[..TAG_BYTES].copy_from_slice(&tag(name));
+        bytes[TAG_BYTES..].copy_from_slice(identity);
+        Self { until, bytes }
+    }
+
+    pub(super) fn tag(&self) -> Tag {
+        self.bytes.first_chunk().copied().unwrap_or_default()
+    }
+
+    pub(super) fn identity(&self) -> [u8; 32] {
+        self.bytes.last_chunk().copied().unwrap_or_default()
+    }
+}
+
+impl Page {
+    /// The page of the entries that are not sorted yet.
+    pub(super) const FRESH: Self = Self([0xff, 1]);
+
+    /// The page of the sorted items whose tags begin with `first_byte`.
+    pub(super) const fn sorted(first_byte: u8) -> Self {
+        Self([first_byte, 0])
+    }
+
+    /// The name before the page's entries that expire at `until` or later.
+    pub(super) fn start(self, until: StoreTime) -> Name {
+        self.entry_name(until, 0)
+    }
+
+    fn entry_name(self, until: StoreTime, number: u64) -> Name {
+        let mut name = [0; 32];
+        name[..2].copy_from_slice(&self.0);
+        name[2..10].copy_from_slice(&until.0.to_be_bytes());
+        name[10..18].copy_from_slice(&number.to_be_bytes());
+        Name(name)
+    }
+}
+
+impl IndexEntry {
+    /// When the last of its keys expires.
+    pub(super) fn until(&self) -> StoreTime {
+        StoreTime(self.name.0[2..].first_chunk().map_or(0, |until| u64::from_be_bytes(*until)))
+    }
+
+    pub(super) fn has_known_format(&self) -> bool {
+        self.value.bytes.starts_with(&[FORMAT])
+    }
+
+    /// Its items, each with the expiry of the whole entry. None, if a newer version wrote the entry.
+    pub(super) fn items(&self) -> impl Iterator<Item = Item> {
+        let until = self.until();
+        let bytes = self.value.bytes.strip_prefix(&[FORMAT]).unwrap_or_default();
+        let items: &[ItemBytes] = bytes.as_chunks().0;
+        items.iter().map(move |bytes| Item { until, bytes: *bytes })
+    }
+}
+
+/// The collection that has the entries.
+#[derive(Debug)]
+pub(super) struct Entries(pub(super) SideData);
+
+impl Entries {
+    /// Up to `limit` entries that follow `after` on its page.
+    pub(super) async fn list(
+        &self,
+        after: Name,
+        limit: usize,
+    ) -> Result<Vec<IndexEntry>, StoreError> {
+        let mut entries = Vec::new();
+        for (name, value) in self.0.store.list(Collection::Index, Some(after), limit).await? {
+            if name.0[..2] == after.0[..2] {
+                entries.push(IndexEntry { name, value });
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Writes one new entry for each page and period that `items` have. Returns how many entries that took.
+    pub(super) async fn add(
+        &self,
+        items: &[Item],
+        page_of: fn(&Item) -> Page,
+    ) -> Result<usize, StoreError> {
+        let mut groups = BTreeMap::<(Page, u64), Vec<&Item>>::new();
+        for item in items {
+            let period = item.until.0 >> PERIOD_BITS;
+            groups.entry((page_of(item), period)).or_default().push(item);
+        }
+        let mut changes = Vec::new();
+        for ((page, _period), items) in groups {
+            let mut until = StoreTime(0);
+            let mut bytes = vec![FORMAT];
+            for item in items {
+                until = until.max(item.until);
+                bytes.extend(item.bytes);
+            }
+            changes.push(EntryChange {
+                name: page.entry_name(until, fastrand::u64(1..)),
+                expected: None,
+                change: Change::Put(Value::new(bytes), Kept::Listed),
+            });
+        }
+        self.change(&changes).await?;
+        Ok(changes.len())
+    }
+
+    pub(super) async fn delete(&self, entries: &[IndexEntry]) -> Result<(), StoreError> {
+        let mut changes = Vec::new();
+        for IndexEntry { name, value } in entries {
+            let expected = Some(value.version);
+            changes.push(EntryChange { name: *name, expected, change: Change::Delete });
+        }
+        self.change(&changes).await
+    }
+
+    async fn change(&self, changes: &[EntryChange]) -> Result<(), StoreError> {
+        for chunk in changes.chunks(CHUNK) {
+            let mut writes = Vec::new();
+            for EntryChange { name, expected, change } in chunk {
+                let now = self.0.clocks.estimate(name).now;
+                writes.push(Write::decided_at(now, *name, *expected, change.clone()));
+            }
+            for answer in self.0.store.swap(Collection::Index, writes).await {
+                if answer?.result == Swapped::Void {
+                    return Err(StoreError::void_write());
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Looks names up in the index.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
+
+use super::SearchIndex;
+use super::entries::{CHUNK, Item, Page, Tag, tag};
+use crate::StoreError;
+
+/// What a search reads at most: the names of about 400 million keys.
+const READ_BYTES_MAX: usize = 256 << 20;
+
+/// What a search has found. Rarely, a key has another name with the same digest.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Indexed {
+    /// The keys, those that expire last at the end.
+    pub identities: Vec<Identity>,
+    /// Whether there may be more.
+    pub more: bool,
+}
+
+/// The keys that a search has found so far, by their expiry.
+#[derive(Default)]
+struct Found(BTreeSet<(StoreTime, Identity)>);
+
+impl Found {
+    /// Keeps one key more than `most`, which shows that there are more.
+    fn add(&mut self, item: &Item, most: usize) {
+        self.0.insert((item.until, Identity(item.identity())));
+        if self.0.len() > most + 1 {
+            self.0.pop_first();
+        }
+    }
+
+    fn indexed(&self, most: usize, is_cut: bool) -> Indexed {
+        let identities = self.0.iter().map(|(_, identity)| *identity).collect();
+        Indexed { identities, more: is_cut || self.0.len() > most }
+    }
+}
+
+impl SearchIndex {
+    /// The completed keys that expire after `since`, and have one of these `names`: key, label, request id or
+    /// the upstream's key. Case does not matter.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn find(
+        &self,
+        names: &[&str],
+        since: StoreTime,
+        most: usize,
+    ) -> Result<Indexed, StoreError> {
+        let tags: BTreeSet<_> = names.iter().map(|name| tag(name)).collect();
+        let mut found = Found::default();
+        let is_cut = self.visit(&tags, since, |item| found.add(item, most)).await?;
+        Ok(found.indexed(most, is_cut))
+    }
+
+    /// The same for each of `names` on its own, in their order. An empty name has no keys.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn find_each(&self, names: &[&str], most: usize) -> Result<Vec<Indexed>, StoreError> {
+        let tags: BTreeSet<_> =
+            names.iter().filter(|name| !name.is_empty()).map(|name| tag(name)).collect();
+        let mut found_by_tag = BTreeMap::<Tag, Found>::new();
+        let add = |item: &Item| found_by_tag.entry(item.tag()).or_default().add(item, most);
+        let is_cut = self.visit(&tags, StoreTime(0), add).await?;
+        let mut results = Vec::with_capacity(names.len());
+        for name in names {
+            results.push(match found_by_tag.get(&tag(name)) {
+                Some(found) => found.indexed(most, is_cut),
+                None => Indexed { identities: Vec::new(), more: is_cut && !name.is_empty() },
+            });
+        }
+        Ok(results)
+    }
+
+    /// Calls `add` with each item that has one of `tags`. Returns whether there was too much to read.
+    async fn visit(
+        &self,
+        tags: &BTreeSet<Tag>,
+        since: StoreTime,
+        mut add: impl FnMut(&Item),
+    ) -> Result<bool, StoreError> {
+        if tags.is_empty() {
+            return Ok(false);
+        }
+        let since = since.max(self.side_data().moment().now);
+        let is_wanted = |item: &Item| tags.contains(&item.tag());
+        // An item moves from memory to a fresh entry, and from there to a sorted page. The search looks in
+        // the same order, so it misses no item that moves meanwhile.
+        for item in self.unwritten().iter() {
+            if is_wanted(item) {
+                add(item);
+            }
+        }
+        let sorted_pages: BTreeSet<Page> = tags.iter().map(|tag| Page::sorted(tag[0])).collect();
+        let mut read_bytes = 0;
+        for page in [Page::FRESH].into_iter().chain(sorted_pages) {
+            let mut after = page.start(since);
+            while read_bytes < READ_BYTES_MAX {
+                let entries = self.entries.list(after, CHUNK).await?;
+                for entry in &entries {
+                    after = entry.name;
+                    read_bytes += entry.value.bytes.len();
+                    for item in entry.items().filter(is_wanted) {
+                        add(&item);
+                    }
+                }
+                if entries.len() < CHUNK {
+                    break;
+                }
+            }
+        }
+        Ok(read_bytes >= READ_BYTES_MAX)
+    }
+}

@@ -1,0 +1,96 @@
+//! Drops the keys whose items leave their queue, and takes them out of the histories of their labels.
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::label;
+use latchkey_core::operation::Seen;
+use latchkey_core::record::counter::Counts;
+use latchkey_core::record::{Fence, Record};
+use latchkey_core::time::StoreTime;
+use tracing::warn;
+
+use super::Strangers;
+use super::trim::{Taken, name_from};
+use crate::formats::records::{VersionedRecord, unlisted_version};
+use crate::labels::DroppedKey;
+use crate::{Change, Name, StoreError, SwapResult, Swapped, Version, Write};
+
+impl Strangers {
+    pub(super) async fn drop_keys(&self, keys: &[&Taken]) -> Result<(), StoreError> {
+        let found = self.read_records(keys.iter().map(|key| key.name).collect()).await?;
+        let (mut dropping, mut writes, mut gone) = (Vec::new(), Vec::new(), Vec::new());
+        for key in keys {
+            let now = self.side_data.clocks.estimate(&key.name).now;
+            // The sweep drops expired records, and tells operators of those that matter.
+            let live = found.get(&key.name).filter(|stored| now <= stored.record.expires_at());
+            match live {
+                Some(VersionedRecord { version, record }) if key.is_unchanged(*version) => {
+                    let expired_unresolved = record.is_missed_if_dropped().into();
+                    let counts = Counts { expired_unresolved, ..Counts::default() };
+                    let deletion = Write::decided_at(now, key.name, Some(*version), Change::Delete);
+                    writes.push(Write { counts, ..deletion });
+                    dropping.push((key, record));
+                }
+                Some(VersionedRecord { record, .. }) => {
+                    // Another delivery has taken the key. It may have brought another label.
+                    let history = label::history_name(&record.subject).map(Name);
+                    gone.extend(key.in_label(now).filter(|old| Some(old.history) != history));
+                }
+                None => gone.extend(key.in_label(now)),
+            }
+        }
+        let mut result = Ok(());
+        for ((key, record), answer) in dropping.into_iter().zip(self.swap_records(writes).await) {
+            match answer {
+                Ok(SwapResult { result: Swapped::Done, now }) => {
+                    self.report_dropped(record);
+                    gone.extend(key.in_label(now));
+                }
+                Ok(SwapResult { result: Swapped::Changed(_), .. }) => {}
+                Ok(SwapResult { result: Swapped::Void, .. }) => {
+                    result = Err(StoreError::void_write())
+                }
+                Err(error) => result = Err(error),
+            }
+        }
+        self.labels.remove_dropped(&gone).await.and(result)
+    }
+
+    fn report_dropped(&self, record: &Record) {
+        let subject = &record.subject;
+        if let Some(leftover) = record.leftover() {
+            self.lock().count_dropped(&subject.rule, leftover, 1);
+        }
+        if record.is_missed_if_dropped() {
+            warn!(
+                namespace = subject.namespace,
+                rule = subject.rule,
+                request_id = subject.request_id,
+                label = subject.label,
+                upstream_key = record.candidate.derived_key,
+                "dropped a key with an unknown outcome, because its rule has reached `stranger_keys_max`. \
+                 A retry will run. Check the request in your service"
+            );
+        }
+    }
+}
+
+impl Taken {
+    /// Whether the record with this `version` is still the one that was queued.
+    fn is_unchanged(&self, version: Version) -> bool {
+        let queued = Version(self.item.version);
+        version == queued || version == unlisted_version(queued)
+    }
+
+    /// What to take out of a label's history, if the key is gone at `now`.
+    fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
+        let label = self.item.label.as_ref()?;
+        if label.outlives_key && now.0 > self.item.due_at_us {
+            return None;
+        }
+        Some(DroppedKey {
+            history: name_from(&label.history)?,
+            identity: Identity(self.name.0),
+            last_seen: Seen { fence: Fence(label.fence), revision: label.revision },
+        })
+    }
+}

@@ -1,0 +1,80 @@
+//! Deletes the marks whose items leave their queue, unless their keys still need them.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::record::{Record, State};
+use latchkey_core::strangers::REFUSED_KEPT_US;
+use latchkey_core::time::StoreTime;
+
+use super::queue::Item;
+use super::trim::{Taken, name_from};
+use super::{GONE_US, Strangers};
+use crate::{Change, Name, StoreError, Swapped, Version, Write};
+
+/// A mark that is still needed stays in its queue at least this long before the next look, in µs.
+const MARK_PAUSE_US: u64 = 5_000_000;
+
+/// What a mark's keys say about it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum MarkUse {
+    /// Its keys are gone.
+    None,
+    /// A key has no confirmation yet, and will be gone at this time.
+    Until(StoreTime),
+    /// A key stays for its whole retention, and so does the mark.
+    Lasting,
+}
+
+impl Strangers {
+    /// Returns the marks that are still needed, with their next times.
+    pub(super) async fn drop_marks(&self, marks: &[&Taken]) -> Result<Vec<Taken>, StoreError> {
+        let keys = marks.iter().flat_map(|mark| &mark.item.keys);
+        let records = self.read_records(keys.filter_map(|key| name_from(key)).collect()).await?;
+        // Only the latest version of a mark can still be in the store.
+        let latest: BTreeMap<Name, &Taken> = marks.iter().map(|mark| (mark.name, *mark)).collect();
+        let (mut asked, mut writes) = (Vec::new(), Vec::new());
+        for mark in latest.into_values() {
+            let now = self.side_data.clocks.estimate(&mark.name).now;
+            let mut mark_use = MarkUse::None;
+            for key in &mark.item.keys {
+                if let Some(stored) = name_from(key).and_then(|key| records.get(&key)) {
+                    mark_use = mark_use.max(MarkUse::by(&stored.record, now));
+                }
+            }
+            let expected = Some(Version(mark.item.version));
+            writes.push(match mark_use {
+                MarkUse::None => Write::decided_at(now, mark.name, expected, Change::Delete),
+                MarkUse::Until(_) => Write::check(mark.name, expected),
+                MarkUse::Lasting => continue,
+            });
+            asked.push((mark, mark_use));
+        }
+        let mut needed = Vec::new();
+        for ((mark, mark_use), answer) in asked.into_iter().zip(self.swap_records(writes).await) {
+            let answer = answer?;
+            match (answer.result, mark_use) {
+                (Swapped::Void, _) => return Err(StoreError::void_write()),
+                (Swapped::Done, MarkUse::Until(due_at)) => {
+                    let droppable_from_us = answer.now.plus(MARK_PAUSE_US).0;
+                    let item = Item { droppable_from_us, due_at_us: due_at.0, ..mark.item.clone() };
+                    needed.push(Taken { entry: mark.entry, name: mark.name, item });
+                }
+                (Swapped::Done | Swapped::Changed(_), _) => {}
+            }
+        }
+        Ok(needed)
+    }
+}
+
+impl MarkUse {
+    fn by(record: &Record, now: StoreTime) -> Self {
+        let is_running = matches!(record.state, State::InProgress { .. });
+        if is_running && record.terms.strangers.is_some() {
+            Self::Until(now.plus(REFUSED_KEPT_US))
+        } else if record.leftover().is_some() {
+            Self::Until(record.expires_at().max(now).plus(GONE_US))
+        } else {
+            Self::Lasting
+        }
+    }
+}

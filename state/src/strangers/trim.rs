@@ -1,0 +1,139 @@
+//! Takes the oldest and the expired items out of a queue, and deletes their records or marks.
+//!
+//! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
+//! the queue last, so the next try finishes a trim that has failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures_util::future::try_join_all;
+use latchkey_core::time::StoreTime;
+
+use super::Strangers;
+use super::queue::{Item, QueueId, StoredBatch};
+use crate::formats::records::VersionedRecord;
+use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
+
+/// The most items in one request to the store, and how many such requests run at once. Keys must go as
+/// fast as many gateways can bring them.
+const STEP_ITEMS: usize = 250;
+const STEPS_AT_ONCE: usize = 4;
+
+/// A queue after a trim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Length {
+    WithinLimit,
+    /// Some of its oldest items cannot be dropped yet.
+    TooLong,
+}
+
+/// An item that leaves its queue.
+#[derive(Debug)]
+pub(super) struct Taken {
+    /// The place of its entry in [`Plan::changed_entries`].
+    pub(super) entry: usize,
+    pub(super) name: Name,
+    pub(super) item: Item,
+}
+
+/// What a trim does to a queue.
+struct Plan {
+    taken: Vec<Taken>,
+    /// The entries that lose items, with the items that stay.
+    changed_entries: Vec<StoredBatch>,
+    length: Length,
+}
+
+impl Plan {
+    /// Takes the items that are due, and the oldest ones beyond `items_max`.
+    fn new(entries: Vec<StoredBatch>, items_max: u32, now: StoreTime) -> Self {
+        let items: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
+        let mut excess = items.saturating_sub(items_max as usize);
+        let mut plan =
+            Self { taken: Vec::new(), changed_entries: Vec::new(), length: Length::WithinLimit };
+        for mut entry in entries {
+            let count_before = entry.batch.items.len();
+            for item in std::mem::take(&mut entry.batch.items) {
+                let is_excess = excess > 0;
+                excess = excess.saturating_sub(1);
+                let should_go = is_excess || now.0 > item.due_at_us;
+                let may_go = now.0 >= item.droppable_from_us;
+                if should_go && may_go {
+                    if let Some(name) = name_from(&item.name) {
+                        plan.taken.push(Taken { entry: plan.changed_entries.len(), name, item });
+                    }
+                    continue;
+                }
+                if is_excess {
+                    plan.length = Length::TooLong;
+                }
+                entry.batch.items.push(item);
+            }
+            if entry.batch.items.len() < count_before {
+                plan.changed_entries.push(entry);
+            }
+        }
+        plan
+    }
+}
+
+impl Strangers {
+    pub(super) async fn trim_queue(&self, id: QueueId) -> Result<Length, StoreError> {
+        let entries = self.read_queue(id).await?;
+        let items_max = entries.last().map_or(0, |entry| entry.batch.items_max);
+        let plan = Plan::new(entries, items_max, self.side_data.moment().now);
+        let mut needed_marks = Vec::new();
+        for group in plan.taken.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
+            let steps: Vec<_> =
+                group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
+            needed_marks.extend(try_join_all(steps).await?.into_iter().flatten());
+        }
+        let are_replaced = self.replace_batches(&plan.changed_entries).await?;
+        let mut notes = self.lock();
+        for mark in needed_marks {
+            // Otherwise the server that has replaced the entry queues the mark again.
+            if are_replaced.get(mark.entry) == Some(&true) {
+                notes.add(id, items_max, mark.item);
+            }
+        }
+        Ok(plan.length)
+    }
+
+    /// Returns the marks that are still needed.
+    async fn drop_items(&self, step: &[Taken]) -> Result<Vec<Taken>, StoreError> {
+        let (keys, marks): (Vec<_>, Vec<_>) =
+            step.iter().partition(|taken| taken.item.keys.is_empty());
+        self.drop_keys(&keys).await?;
+        self.drop_marks(&marks).await
+    }
+
+    /// The records that the store has under `names`, also expired ones.
+    pub(super) async fn read_records(
+        &self,
+        names: BTreeSet<Name>,
+    ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
+        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let mut records = BTreeMap::new();
+        for (name, answer) in names.into_iter().zip(self.swap_records(checks).await) {
+            if let Swapped::Changed(Some(value)) = answer?.result
+                && let Some(record) = VersionedRecord::read(&name, &value)
+            {
+                records.insert(name, record);
+            }
+        }
+        Ok(records)
+    }
+
+    pub(super) async fn swap_records(
+        &self,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        if writes.is_empty() {
+            return Vec::new();
+        }
+        self.side_data.store.swap(Collection::Records, writes).await
+    }
+}
+
+pub(super) fn name_from(bytes: &[u8]) -> Option<Name> {
+    bytes.try_into().ok().map(Name)
+}
