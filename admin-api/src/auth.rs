@@ -20,6 +20,7 @@ pub(super) mod author;
 pub(crate) mod extract;
 pub(super) mod names;
 pub(crate) mod scope;
+pub(crate) mod sender;
 pub(super) mod sessions;
 pub(super) mod signature;
 pub(super) mod tokens;
@@ -29,22 +30,24 @@ use sessions::{Sessions, Use};
 use tokens::{Token, digest};
 
 use crate::GatewaySecrets;
-use crate::http::problem::Refusal;
+use crate::http::problem::ApiError;
+use crate::secrets::random::random_hex;
 use crate::settings::{AdminSettings, Rights};
 
 /// How old the copy of the tokens may be.
 const FRESH: Duration = Duration::from_secs(2);
 
-/// How long the link that the server prints is valid. Standard output often ends up in a journal.
-const LINK_LIFE: Duration = Duration::from_secs(600);
+/// How long the sign-in link that the server prints is valid. Standard output often ends up in a journal.
+const SIGN_IN_LINK_LIFE: Duration = Duration::from_secs(600);
 
 /// How the actor signed in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
     /// With the token that has this id.
     Token(String),
-    /// With the link that the server with this id printed. It ends with that server, or the first token.
-    Link(String),
+    /// With the sign-in link that the server with this id printed. It ends with that server, or the first token.
+    #[serde(rename = "Link")]
+    SignInLink(String),
     /// With single sign-on. The provider gave the user and their groups. Only older servers go by `rights`.
     /// They know no namespaces, so a user with some has none, and these servers reject the session.
     Sso {
@@ -56,15 +59,20 @@ pub(super) enum Proof {
     },
 }
 
-/// Tokens, sessions, and the link.
+/// The secret part of the sign-in link.
+struct SignInCode {
+    digest: String,
+    ends_at: Instant,
+}
+
+/// Tokens, sessions, and the sign-in link.
 pub(super) struct Access {
     tokens: Mutex<Option<(Instant, Vec<Token>)>>,
     /// How many unknown tokens were presented, and how many of them before the last read began.
     misses: AtomicU64,
     misses_covered: tokio::sync::Mutex<u64>,
     pub(super) sessions: Sessions,
-    /// The digest of the link's code, and when the link ends.
-    once: Mutex<Option<(String, Instant)>>,
+    sign_in_code: Mutex<Option<SignInCode>>,
     /// This server's id.
     server: String,
     secrets: GatewaySecrets,
@@ -80,8 +88,8 @@ impl Access {
             misses: AtomicU64::new(0),
             misses_covered: tokio::sync::Mutex::new(0),
             sessions: Sessions::default(),
-            once: Mutex::new(None),
-            server: tokens::random_hex::<8>(),
+            sign_in_code: Mutex::new(None),
+            server: random_hex::<8>(),
             secrets: settings.secrets.clone(),
             groups: settings.sso.iter().flat_map(|it| it.groups.clone()).collect(),
         }
@@ -92,7 +100,7 @@ impl Access {
         &self,
         driver: &Driver,
         token: &[u8],
-    ) -> Result<Option<Token>, Refusal> {
+    ) -> Result<Option<Token>, ApiError> {
         let presented = hex::encode(&digest(token));
         let find = |tokens: Vec<Token>| {
             // Compare all pairs, so that no token takes longer than another.
@@ -109,17 +117,17 @@ impl Access {
             let why = format!(
                 "This token expired on {end}. Create a new one on the server with `latchkey token create`."
             );
-            return Err(Refusal::new(Code::Unauthenticated, why));
+            return Err(ApiError::new(Code::Unauthenticated, why));
         }
         if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
             let why = "The store has lost data, so this token may have been revoked. On the server, check \
                        `latchkey token list`, then run `latchkey token confirm`.";
-            return Err(Refusal::new(Code::Unauthenticated, why));
+            return Err(ApiError::new(Code::Unauthenticated, why));
         }
         Ok(found)
     }
 
-    /// Reads the tokens, so that a new one works at once. Strangers can cause this, so all who wait
+    /// Reads the tokens, so that a new one works at once. Anyone can cause this, so all who wait
     /// share the next read.
     pub(super) async fn look_again(&self, driver: &Driver) {
         let arrival = self.misses.fetch_add(1, Ordering::SeqCst);
@@ -138,7 +146,7 @@ impl Access {
         driver: &Driver,
         session: &str,
         use_of: Use,
-    ) -> Result<Option<Actor>, Refusal> {
+    ) -> Result<Option<Actor>, ApiError> {
         let signer = self.secrets.signer().await;
         let Some((proof, is_signed)) =
             self.sessions.proof(driver, &signer, session, use_of).await?
@@ -157,10 +165,10 @@ impl Access {
         &self,
         driver: &Driver,
         proof: Proof,
-    ) -> Result<Option<Actor>, Refusal> {
+    ) -> Result<Option<Actor>, ApiError> {
         let actor = match &proof {
             // The link was only in this server's own output.
-            Proof::Link(server) => (*server == self.server
+            Proof::SignInLink(server) => (*server == self.server
                 && self.all_tokens(driver).await?.is_empty())
             .then(|| Actor::without_token(author::LOCAL_USER, "")),
             Proof::Sso { name, groups, .. } => {
@@ -182,24 +190,30 @@ impl Access {
     }
 
     /// The proof for a user of the sign-in link.
-    pub(super) fn by_link(&self) -> Proof {
-        Proof::Link(self.server.clone())
+    pub(super) fn sign_in_link_proof(&self) -> Proof {
+        Proof::SignInLink(self.server.clone())
     }
 
-    /// A one-time code.
-    pub(super) fn once(&self) -> String {
-        let code = tokens::random_hex::<24>();
-        *lock(&self.once) = Some((digest_hex(&code), Instant::now() + LINK_LIFE));
+    /// A code for the sign-in link. It replaces the last code.
+    pub(super) fn new_sign_in_code(&self) -> String {
+        let code = random_hex::<24>();
+        let ends_at = Instant::now() + SIGN_IN_LINK_LIFE;
+        *lock(&self.sign_in_code) = Some(SignInCode { digest: digest_hex(&code), ends_at });
         code
     }
 
     /// Whether this is the code. It is valid once, and only until a token exists.
-    pub(super) async fn take_once(&self, driver: &Driver, code: &str) -> Result<bool, Refusal> {
+    pub(super) async fn take_sign_in_code(
+        &self,
+        driver: &Driver,
+        code: &str,
+    ) -> Result<bool, ApiError> {
         let code = digest_hex(code);
-        let is_it = |(good, ends_at): &mut (String, Instant)| {
-            Instant::now() < *ends_at && bool::from(good.as_bytes().ct_eq(code.as_bytes()))
+        let is_it = |valid: &mut SignInCode| {
+            Instant::now() < valid.ends_at
+                && bool::from(valid.digest.as_bytes().ct_eq(code.as_bytes()))
         };
-        let taken = lock(&self.once).take_if(is_it).is_some();
+        let taken = lock(&self.sign_in_code).take_if(is_it).is_some();
         Ok(taken && tokens::texts(driver).await?.is_empty())
     }
 
@@ -208,20 +222,20 @@ impl Access {
         &self,
         driver: &Driver,
         name: &str,
-    ) -> Result<Vec<String>, Refusal> {
+    ) -> Result<Vec<String>, ApiError> {
         let tokens = self.tokens(driver).await?.into_iter().filter(|it| !is_in_doubt(driver, it));
         Ok(tokens.filter(|it| it.info.name == name).map(|it| it.info.id).collect())
     }
 
     /// All tokens that have not expired.
-    async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+    async fn tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let mut tokens = self.all_tokens(driver).await?;
         let now = driver.moment().now;
         tokens.retain(|token| token.expired_at_us(now).is_none());
         Ok(tokens)
     }
 
-    async fn all_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+    async fn all_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let kept = lock(&self.tokens).clone();
         if let Some((read_at, tokens)) = &kept
             && read_at.elapsed() < FRESH
@@ -233,7 +247,7 @@ impl Access {
     }
 
     /// Replaces the copy of the tokens.
-    pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, Refusal> {
+    pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
         let tokens = tokens::all(driver, &self.secrets.signer().await).await?;
         *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
         Ok(tokens)

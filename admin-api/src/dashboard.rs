@@ -12,22 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 
 use crate::Admin;
-use crate::http::problem::{ApiResult, Refusal};
-
-/// The files of the dashboard.
-#[derive(Clone, Copy)]
-pub struct Dashboard {
-    /// The page, with placeholders.
-    pub index: &'static str,
-    /// The other files by name, compressed with gzip.
-    pub assets: &'static [(&'static str, &'static [u8])],
-}
-
-impl std::fmt::Debug for Dashboard {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Dashboard").finish_non_exhaustive()
-    }
-}
+use crate::http::problem::{ApiError, ApiResult};
 
 /// The placeholder for the base path.
 const BASE: &str = "{{base}}";
@@ -38,7 +23,7 @@ const SSO: &str = "{{sso}}";
 /// The routes of the dashboard, with the base path.
 pub(super) fn routes(admin: Arc<Admin>) -> Router {
     let base = admin.settings.base_path.clone();
-    let page = || get(page).fallback(async || Refusal::not_found("page"));
+    let page = || get(page).fallback(async || ApiError::not_found("page"));
     let routes = Router::new()
         .route(&format!("{base}/"), page())
         .route(&format!("{base}/{{*page}}"), page())
@@ -48,8 +33,8 @@ pub(super) fn routes(admin: Arc<Admin>) -> Router {
     routes.with_state(admin)
 }
 
-async fn nothing() -> Refusal {
-    Refusal::not_found("page")
+async fn nothing() -> ApiError {
+    ApiError::not_found("page")
 }
 
 async fn home(State(admin): State<Arc<Admin>>) -> Response {
@@ -67,7 +52,7 @@ async fn page(State(admin): State<Arc<Admin>>) -> Response {
 /// A file. Its name contains a hash of its content, so browsers can keep it.
 async fn asset(State(admin): State<Arc<Admin>>, Path(name): Path<String>) -> ApiResult<Response> {
     let asset = admin.settings.dashboard.assets.iter().find(|(known, _)| *known == name);
-    let (_, bytes) = *asset.ok_or_else(|| Refusal::not_found("file of this version"))?;
+    let (_, bytes) = *asset.ok_or_else(|| ApiError::not_found("file of this version"))?;
     let kind = match name.rsplit('.').next() {
         Some("wasm") => "application/wasm",
         Some("js") => "text/javascript; charset=utf-8",

@@ -19,7 +19,6 @@
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::routing::get;
@@ -30,7 +29,6 @@ mod access;
 mod audit;
 mod auth;
 mod dashboard;
-mod deprecated;
 mod http;
 mod keys;
 mod middleware;
@@ -40,21 +38,23 @@ mod openapi;
 mod secrets;
 mod settings;
 mod settlements;
+mod statistics;
 mod time_text;
 
 #[cfg(test)]
 mod tests;
 
 pub use audit::{
-    AuditLog, Flaw, FlawKind, Integrity, Uncovered, Verified, VerifyOptions, entry as audit_entry,
+    AuditLog, COMMAND_ADDRESS, Flaw, FlawKind, Integrity, Uncovered, Verified, VerifyOptions,
+    entry as audit_entry,
 };
 pub use auth::Actor;
 pub use auth::tokens::{
     TokenError, create as create_token, infos as token_infos, parse as parse_token,
     remove as remove_token, texts as token_texts,
 };
-pub use dashboard::Dashboard;
 pub use http::tls;
+pub use http::visitor::{LOCAL_NAME, Peer};
 pub use keys::expiries::audit_expiries;
 pub use keys::open::OPEN_READ_MAX;
 pub use keys::operations::proposal::id as proposal_id;
@@ -64,7 +64,7 @@ pub use monitoring::data_loss::{
 };
 pub use openapi::document;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
-pub use settings::{AdminSettings, REDACTED, Rights, SsoSettings};
+pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
 pub use settlements::{encode_file, restore_columns, run_as_file_reader};
 
 #[cfg(feature = "sso")]
@@ -76,28 +76,13 @@ use keys::open::LastOpen;
 use middleware::access_log::AccessLog;
 use monitoring::live_updates::Events;
 
+use statistics::StatisticsReader;
+
 /// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
 pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
 };
-
-/// A name of this machine that browsers know. Cookies ignore ports, so with `localhost` other local
-/// programs would get the session's cookie.
-pub const LOCAL_NAME: &str = "latchkey.localhost";
-
-/// What the audit log has as the address of commands that open the store.
-pub const COMMAND_ADDRESS: &str = "local";
-
-/// How many bytes of request bodies the listener holds at once: eight of the longest.
-const BODIES_BYTES_MAX: usize = 32 << 20;
-
-/// How long a request's body may take.
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A client's address, as its connection has it.
-#[derive(Clone, Copy, Debug)]
-pub struct Peer(pub Option<std::net::IpAddr>);
 
 /// What the handlers share.
 pub(crate) struct Admin {
@@ -110,16 +95,19 @@ pub(crate) struct Admin {
     rates: Rates,
     bodies: BodyReader,
     open: LastOpen,
-    sums: monitoring::statistics::Blocks<
-        monitoring::statistics::Question,
-        latchkey_api::statistics::Span,
-    >,
-    points: monitoring::outages::Points,
+    statistics: StatisticsReader,
+    outage_points: monitoring::outages::Points,
     events: Events,
     exports: Slots,
     settlements: settlements::Settlements,
     #[cfg(feature = "sso")]
     sso: Option<Provider>,
+}
+
+impl AsRef<BodyReader> for Admin {
+    fn as_ref(&self) -> &BodyReader {
+        &self.bodies
+    }
 }
 
 /// The admin plane of one server.
@@ -137,16 +125,16 @@ impl AdminPlane {
         let access = Access::new(&settings);
         Self(Arc::new(Admin {
             log: AuditLog::new(Arc::clone(&driver), settings.secrets.clone()),
+            statistics: StatisticsReader::new(Arc::clone(&driver)),
             driver,
             endpoint,
             settings,
             access,
             access_log: AccessLog::default(),
             rates: Rates::default(),
-            bodies: BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT),
+            bodies: http::json::body_reader(),
             open: LastOpen::default(),
-            sums: monitoring::statistics::Blocks::default(),
-            points: monitoring::outages::Points::default(),
+            outage_points: monitoring::outages::Points::default(),
             events: Events::default(),
             exports: Slots::default(),
             settlements: settlements::Settlements::default(),
@@ -158,8 +146,8 @@ impl AdminPlane {
     /// The path and query of a link that signs one browser in, once. For servers that only their
     /// own machine can reach, and that have no tokens.
     #[must_use]
-    pub fn login_link(&self) -> String {
-        format!("{}/login?once={}", self.0.settings.base_path, self.0.access.once())
+    pub fn sign_in_link(&self) -> String {
+        format!("{}/login?once={}", self.0.settings.base_path, self.0.access.new_sign_in_code())
     }
 
     /// Carries out the settlements that are due. Never returns.
@@ -182,7 +170,8 @@ impl AdminPlane {
         let login = login
             .route("/sso", get(access::sso::start))
             .route(access::sso::CALLBACK, get(access::sso::finish));
-        let routes = api.merge(login).merge(deprecated::routes()).with_state(Arc::clone(&self.0));
+        let routes =
+            api.merge(login).merge(keys::deprecated::routes()).with_state(Arc::clone(&self.0));
         let routes = if self.0.settings.base_path.is_empty() {
             routes
         } else {

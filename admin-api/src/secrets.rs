@@ -1,6 +1,7 @@
 //! The gateways' secrets, and signatures with them.
 
 pub(crate) mod cipher;
+pub(crate) mod random;
 pub(crate) mod seal;
 
 use std::path::{Path, PathBuf};
@@ -116,6 +117,37 @@ impl Signer {
         let signature = hex::decode(signature).unwrap_or_default();
         let is_valid = |secret: &Secret| bool::from(secret.sign(text).as_slice().ct_eq(&signature));
         (text, self.0.iter().any(is_valid))
+    }
+}
+
+/// With which of the server's secrets a stored text is signed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Signature {
+    FirstSecret,
+    OlderSecret,
+    UnknownSecret,
+    #[default]
+    Missing,
+}
+
+impl Signature {
+    /// The `stored` text without its signature, and what that is worth.
+    pub(crate) fn split<'a>(stored: &'a str, signer: &Signer) -> (&'a str, Self) {
+        let (text, is_valid) = signer.verify(stored);
+        let signature = if text == stored {
+            Self::Missing
+        } else if !is_valid {
+            Self::UnknownSecret
+        } else if signer.sign(text.to_owned()) == stored {
+            Self::FirstSecret
+        } else {
+            Self::OlderSecret
+        };
+        (text, signature)
+    }
+
+    pub(crate) const fn is_valid(self) -> bool {
+        matches!(self, Self::FirstSecret | Self::OlderSecret)
     }
 }
 

@@ -6,6 +6,8 @@ use ipnet::IpNet;
 use latchkey_api::access::{LinkTemplate, Role};
 use serde::{Deserialize, Serialize};
 
+use crate::secrets::GatewaySecrets;
+
 /// The default of [`AdminSettings::redact`].
 pub const REDACTED: &str = "account_number,authorization,card,card_number,cvc,cvv,iban,number,othr,pan,password,secret,token";
 
@@ -43,7 +45,20 @@ pub struct SsoSettings {
     pub groups: Vec<(String, Rights)>,
 }
 
-use crate::secrets::GatewaySecrets;
+/// The files of the dashboard.
+#[derive(Clone, Copy)]
+pub struct Dashboard {
+    /// The page, with placeholders.
+    pub index: &'static str,
+    /// The other files by name, compressed with gzip.
+    pub assets: &'static [(&'static str, &'static [u8])],
+}
+
+impl std::fmt::Debug for Dashboard {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Dashboard").finish_non_exhaustive()
+    }
+}
 
 /// How the admin plane is set up.
 #[derive(Clone, Debug)]
@@ -62,13 +77,13 @@ pub struct AdminSettings {
     /// An execution that is in progress for longer counts as stuck.
     pub stuck_after: Duration,
     /// Links from a key to other tools, such as traces and logs.
-    pub links: Vec<LinkTemplate>,
+    pub tool_links: Vec<LinkTemplate>,
     /// The gateways' secrets.
     pub secrets: GatewaySecrets,
     /// Names in bodies whose values are not shown, in lower case.
     pub redact: Vec<String>,
     /// What browsers get.
-    pub dashboard: crate::Dashboard,
+    pub dashboard: Dashboard,
     /// Whether browsers use TLS.
     pub secure: bool,
     /// Single sign-on, if there is any.

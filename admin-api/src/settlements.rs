@@ -22,21 +22,23 @@ use utoipa_axum::routes;
 use crate::auth::Actor;
 use crate::auth::extract::{Operator, OperatorRole, Viewer};
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slots;
 use crate::keys::operations;
 use crate::{Admin, audit};
+use plan::doubts::drop_doubted_changes;
 
 mod file;
 mod plan;
 pub(crate) mod run;
+pub(crate) mod upload;
 
 pub use file::reader::child::run_as_file_reader;
-use file::upload::{Lane, Uploader, Uploads};
 use plan::Plan;
 pub use run::columns::restore_columns;
 use run::progress::Progress;
 pub(crate) use run::worker::work;
+use upload::{Lane, Uploader, Uploads};
 
 /// The longest request, in bytes: the largest file in Base64, and the digests of its changes.
 const REQUEST_BYTES_MAX: u32 = 12 << 20;
@@ -68,10 +70,6 @@ pub fn encode_file(bytes: &[u8]) -> String {
     data_encoding::BASE64.encode(bytes)
 }
 
-fn invalid(why: impl Into<String>) -> Refusal {
-    Refusal::new(Code::Unprocessable, why)
-}
-
 /// Matches the file with all open keys, and gives the plan to `finish`. Keep the operator's turn and
 /// the lane for as long as the result takes much memory.
 async fn planned<T: Send + 'static>(
@@ -97,10 +95,10 @@ async fn planned<T: Send + 'static>(
     let (mut plan, turn, lane) = planning
         .await
         .unwrap_or_else(|_| Err(file::damaged(&"its structure is invalid")))
-        .map_err(invalid)?;
-    plan::evidence::drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
+        .map_err(ApiError::unprocessable)?;
+    drop_doubted_changes(admin, &actor.sees(), &mut plan).await;
     let finishing = tokio::task::spawn_blocking(move || (finish(plan), turn, lane));
-    let failed = |_| Refusal::new(Code::Internal, "The plan failed. Nothing was changed.");
+    let failed = |_| ApiError::new(Code::Internal, "The plan failed. Nothing was changed.");
     finishing.await.map_err(failed)
 }
 
@@ -112,7 +110,7 @@ async fn planned<T: Send + 'static>(
 /// change, and its row says why.
 #[utoipa::path(
     post, path = "/settlements/preview", operation_id = "preview_settlement", tag = "operations",
-    request_body = PreviewSettlement, responses((status = 200, body = SettlementPreview), Refusal),
+    request_body = PreviewSettlement, responses((status = 200, body = SettlementPreview), ApiError),
 )]
 async fn show_preview(
     State(admin): State<Arc<Admin>>,
@@ -124,7 +122,7 @@ async fn show_preview(
     let finish =
         move |plan| serde_json::to_vec(&plan::preview::of(plan, with_csv)).unwrap_or_default();
     let (json, turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
-    Ok(([(CONTENT_TYPE, "application/json")], file::upload::keep_turn_until_sent(json, turn)))
+    Ok(([(CONTENT_TYPE, "application/json")], upload::keep_turn_until_sent(json, turn)))
 }
 
 /// Start a settlement
@@ -134,7 +132,7 @@ async fn show_preview(
 /// encrypted if it has the gateways' secret.
 #[utoipa::path(
     post, path = "/settlements", operation_id = "start_settlement", tag = "operations",
-    request_body = StartSettlement, responses((status = 200, body = Settlement), Refusal),
+    request_body = StartSettlement, responses((status = 200, body = Settlement), ApiError),
 )]
 async fn start(
     State(admin): State<Arc<Admin>>,
@@ -153,7 +151,7 @@ async fn start(
     let ((tally, parts), _turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
     let steps = || parts.iter().flat_map(run::parts::Part::steps);
     if steps().next().is_none() {
-        return Err(invalid(format!(
+        return Err(ApiError::unprocessable(format!(
             "No key would change. {} Preview the file again.",
             tally.text()
         )));
@@ -195,7 +193,7 @@ async fn audited<T>(
 /// List the settlements, with their progress
 #[utoipa::path(
     get, path = "/settlements", operation_id = "list_settlements", tag = "operations",
-    responses((status = 200, body = SettlementList), Refusal),
+    responses((status = 200, body = SettlementList), ApiError),
 )]
 async fn list(
     State(admin): State<Arc<Admin>>,
@@ -212,7 +210,7 @@ async fn list(
 /// Up to 200 keys that the server has begun to change are still changed.
 #[utoipa::path(
     post, path = "/settlements/{id}/stop", operation_id = "stop_settlement", tag = "operations",
-    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), ApiError),
 )]
 async fn stop(
     State(admin): State<Arc<Admin>>,
@@ -228,7 +226,7 @@ async fn stop(
 #[utoipa::path(
     post, path = "/settlements/{id}/continue", operation_id = "continue_settlement",
     tag = "operations",
-    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), ApiError),
 )]
 async fn resume(
     State(admin): State<Arc<Admin>>,
@@ -267,7 +265,7 @@ async fn switch(
 /// its entries. The response is the settlement as it was.
 #[utoipa::path(
     post, path = "/settlements/{id}/delete", operation_id = "delete_settlement", tag = "operations",
-    params(("id" = String, Path)), responses((status = 200, body = Settlement), Refusal),
+    params(("id" = String, Path)), responses((status = 200, body = Settlement), ApiError),
 )]
 async fn delete(
     State(admin): State<Arc<Admin>>,
@@ -276,7 +274,9 @@ async fn delete(
 ) -> ApiResult<Json<Settlement>> {
     let progress = run::progress::get(&admin, &actor, &id).await?;
     if progress.state == SettlementState::Running {
-        return Err(invalid("The settlement is running. Stop it, and then delete it."));
+        return Err(ApiError::unprocessable(
+            "The settlement is running. Stop it, and then delete it.",
+        ));
     }
     audited(&admin, &actor, &progress, "Deleted", run::progress::delete(&admin, &progress)).await?;
     Ok(Json(progress.shown()))
@@ -291,7 +291,7 @@ async fn delete(
 #[utoipa::path(
     get, path = "/settlements/{id}/result", operation_id = "settlement_result", tag = "operations",
     params(("id" = String, Path)),
-    responses((status = 200, content_type = "text/csv", body = String), Refusal),
+    responses((status = 200, content_type = "text/csv", body = String), ApiError),
 )]
 async fn result(
     State(admin): State<Arc<Admin>>,

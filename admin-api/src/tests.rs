@@ -1,25 +1,13 @@
 //! The admin plane over the memory model.
 
-mod access_log;
-mod approvals;
-mod bodies;
-mod clients;
+mod access;
+mod auth;
 mod contract;
-mod deprecated;
-mod doubts;
-mod failures;
-mod figures;
 mod growth;
-mod namespaces;
-mod operations;
-mod outages;
+mod http;
+mod keys;
+mod middleware;
+mod monitoring;
 mod properties;
-mod proposals;
-mod reading;
-mod report_links;
-mod retention;
-mod revoked;
-mod sessions;
-mod settle;
-mod tokens;
+mod settlements;
 mod world;

@@ -205,7 +205,7 @@ fn admin(
         trusted_proxies: settings.get("admin_trusted_proxies").parse(value::networks)?,
         environment: settings.get("admin_environment").parse(value::environment)?,
         stuck_after: settings.get("admin_stuck_after_s").parse(value::seconds(1..=86_400))?,
-        links: settings.get("admin_links").parse(value::links)?,
+        tool_links: settings.get("admin_links").parse(value::links)?,
         redact: settings.get("admin_redact").parse(value::names)?,
         secure,
         dashboard: crate::embedded::DASHBOARD,

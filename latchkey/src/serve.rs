@@ -163,7 +163,7 @@ async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), Ser
         metrics: metrics.map(|it| it.listen(limits.scrapers, for_others.clone())).transpose()?,
         admin: admin_socket.map(|it| it.listen(limits.operators, for_others)).transpose()?,
     };
-    let link = server.admin.as_ref().filter(|_| !has_tokens).map(AdminPlane::login_link);
+    let link = server.admin.as_ref().filter(|_| !has_tokens).map(AdminPlane::sign_in_link);
     doors.announce(link.as_deref(), logs::is_output_json(&config.logs));
     server.serve(doors, signals, others).await
 }

@@ -15,7 +15,7 @@ use crate::audit::audited::audited;
 use crate::auth::extract::{Operator, OperatorRole};
 use crate::auth::tokens;
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// How much of a session's name is its id. The name is a digest, so you cannot sign in with it.
 const ID_BYTES: usize = 6;
@@ -25,7 +25,7 @@ const ID_BYTES: usize = 6;
 /// You need the role `operator` in all namespaces. You create tokens on the command line.
 #[utoipa::path(
     get, path = "/tokens", tag = "access",
-    responses((status = 200, body = TokenList), Refusal),
+    responses((status = 200, body = TokenList), ApiError),
 )]
 pub(crate) async fn tokens(
     State(admin): State<Arc<Admin>>,
@@ -45,7 +45,7 @@ pub(crate) async fn tokens(
 /// links to reports end.
 #[utoipa::path(
     post, path = "/tokens/{id}/revoke", tag = "access", request_body = EndAccess,
-    params(("id" = String, Path)), responses((status = 200, body = TokenInfo), Refusal),
+    params(("id" = String, Path)), responses((status = 200, body = TokenInfo), ApiError),
 )]
 pub(crate) async fn revoke_token(
     State(admin): State<Arc<Admin>>,
@@ -55,7 +55,7 @@ pub(crate) async fn revoke_token(
 ) -> ApiResult<Json<TokenInfo>> {
     actor.check_everywhere()?;
     let token = tokens::infos(&admin.driver).await?.into_iter().find(|it| it.id == id);
-    let token = token.ok_or_else(|| Refusal::not_found("token"))?;
+    let token = token.ok_or_else(|| ApiError::not_found("token"))?;
     let about = (Action::RevokeToken, id.clone(), Some(token.name.clone()));
     audited(&admin, (&actor, &reason), about, tokens::remove(&admin.driver, &id)).await?;
     admin.access.look_again(&admin.driver).await;
@@ -67,7 +67,7 @@ pub(crate) async fn revoke_token(
 /// You need the role `operator` in all namespaces.
 #[utoipa::path(
     get, path = "/sessions", tag = "access",
-    responses((status = 200, body = SessionList), Refusal),
+    responses((status = 200, body = SessionList), ApiError),
 )]
 pub(crate) async fn list_sessions(
     State(admin): State<Arc<Admin>>,
@@ -84,7 +84,7 @@ pub(crate) async fn list_sessions(
 /// The user can sign in again, unless you revoke their token or take them out of their group.
 #[utoipa::path(
     post, path = "/sessions/{id}/end", tag = "access", request_body = EndAccess,
-    params(("id" = String, Path)), responses((status = 200, body = SessionInfo), Refusal),
+    params(("id" = String, Path)), responses((status = 200, body = SessionInfo), ApiError),
 )]
 pub(crate) async fn end_session(
     State(admin): State<Arc<Admin>>,
@@ -94,7 +94,7 @@ pub(crate) async fn end_session(
 ) -> ApiResult<Json<SessionInfo>> {
     actor.check_everywhere()?;
     let session = sessions(&admin).await?.into_iter().find(|(_, it)| it.id == id);
-    let (name, session) = session.ok_or_else(|| Refusal::not_found("session"))?;
+    let (name, session) = session.ok_or_else(|| ApiError::not_found("session"))?;
     let about = (Action::EndSession, id, Some(session.actor.clone()));
     audited(&admin, (&actor, &reason), about, admin.access.sessions.delete(&admin.driver, name))
         .await?;

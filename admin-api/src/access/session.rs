@@ -15,12 +15,13 @@ use serde::Deserialize;
 use tracing::info;
 
 use crate::auth::author::LOCAL_USER;
-use crate::auth::extract::{QueryParams, SignInFrom, Viewer};
+use crate::auth::extract::{SignInFrom, Viewer};
 use crate::auth::sessions::LIFE;
 use crate::auth::{Actor, Proof};
 use crate::http::cookie::SESSION;
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
 use crate::{Admin, audit};
 
@@ -37,14 +38,14 @@ pub(crate) async fn begin(
 ) -> ApiResult<String> {
     if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
         let why = "You have signed in too often. Wait a minute. Scripts can send the token with each request.";
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     }
     log(admin, actor, Action::SignIn, how).await?;
     let signer = admin.settings.secrets.signer().await;
     let session =
         admin.access.sessions.begin(&admin.driver, &signer, (proof, life), &actor.address).await?;
     info!(address = actor.address, actor = actor.name, "signed in {how}");
-    Ok(SESSION.set(admin, visitor, &session, life))
+    Ok(SESSION.set(visitor, &session, life))
 }
 
 /// Sends the browser to another page.
@@ -64,7 +65,7 @@ async fn log(admin: &Admin, actor: &Actor, action: Action, reason: &str) -> ApiR
 /// For browsers. The response sets a session cookie.
 #[utoipa::path(
     post, path = "/session", tag = "access", request_body = SignIn,
-    responses((status = 200, body = Me), Refusal),
+    responses((status = 200, body = Me), ApiError),
     security(()),
 )]
 pub(crate) async fn sign_in(
@@ -75,7 +76,7 @@ pub(crate) async fn sign_in(
     let Some(token) = admin.access.by_token(&admin.driver, token.trim().as_bytes()).await? else {
         admin.rates.sign_ins.count(visitor.address);
         let why = "Invalid or revoked token. Create one with `latchkey token create`.";
-        return Err(Refusal::new(Code::Unauthenticated, why));
+        return Err(ApiError::new(Code::Unauthenticated, why));
     };
     let proof = Proof::Token(token.info.id.clone());
     let actor = Actor::from(token).at(&visitor);
@@ -86,7 +87,7 @@ pub(crate) async fn sign_in(
 /// Sign out
 #[utoipa::path(
     delete, path = "/session", tag = "access",
-    responses((status = 204), Refusal),
+    responses((status = 204), ApiError),
     security(()),
 )]
 pub(crate) async fn sign_out(
@@ -95,12 +96,12 @@ pub(crate) async fn sign_out(
     actor: Option<Extension<Actor>>,
     headers: HeaderMap,
 ) -> ApiResult<Response> {
-    if let Some((session, Extension(actor))) = SESSION.read(&admin, &visitor, &headers).zip(actor) {
+    if let Some((session, Extension(actor))) = SESSION.read(&visitor, &headers).zip(actor) {
         admin.access.sessions.end(&admin.driver, &session).await?;
         log(&admin, &actor, Action::SignOut, "").await?;
         info!(address = actor.address, actor = actor.name, "signed out");
     }
-    let cookie = SESSION.set(&admin, &visitor, "", Duration::ZERO);
+    let cookie = SESSION.set(&visitor, "", Duration::ZERO);
     Ok((StatusCode::NO_CONTENT, AppendHeaders([(SET_COOKIE, cookie)])).into_response())
 }
 
@@ -118,16 +119,16 @@ pub(crate) async fn login(
 ) -> ApiResult<Response> {
     // Another page could otherwise use up the sign-ins of your address.
     if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
-        return Err(Refusal::new(Code::CrossOrigin, "Paste the link into the address bar."));
+        return Err(ApiError::new(Code::CrossOrigin, "Paste the link into the address bar."));
     }
     let base = &admin.settings.base_path;
-    if !admin.access.take_once(&admin.driver, &once).await? {
+    if !admin.access.take_sign_in_code(&admin.driver, &once).await? {
         admin.rates.sign_ins.count(visitor.address);
         // The page says why, unless you are signed in already.
         return Ok(redirect(&format!("{base}/?link=used"), []));
     }
     let actor = Actor::without_token(LOCAL_USER, "").at(&visitor);
-    let proof = admin.access.by_link();
+    let proof = admin.access.sign_in_link_proof();
     let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with the one-time link").await?;
     Ok(redirect(&format!("{base}/"), [cookie]))
 }
@@ -135,7 +136,7 @@ pub(crate) async fn login(
 /// Get the current user and role
 #[utoipa::path(
     get, path = "/me", tag = "access",
-    responses((status = 200, body = Me), Refusal),
+    responses((status = 200, body = Me), ApiError),
 )]
 pub(crate) async fn me(State(admin): State<Arc<Admin>>, Viewer(actor): Viewer) -> Json<Me> {
     Json(me_of(&admin, actor))
@@ -149,7 +150,7 @@ fn me_of(admin: &Admin, actor: Actor) -> Me {
         actor: actor.name,
         read_only: admin.settings.read_only,
         environment: admin.settings.environment.clone(),
-        links: admin.settings.links.clone(),
+        links: admin.settings.tool_links.clone(),
         version: crate::VERSION.to_owned(),
     }
 }

@@ -1,6 +1,6 @@
 //! Single sign-on (OIDC): the authorization code flow with PKCE.
 //!
-//! The browser keeps what a sign-in needs until it returns. So strangers cannot fill the memory, and the
+//! The browser keeps what a sign-in needs until it returns. So visitors cannot fill the memory, and the
 //! browser can return to any server of the fleet.
 
 use std::sync::Arc;
@@ -16,11 +16,12 @@ use serde::{Deserialize, Serialize};
 
 use super::session::{begin, redirect};
 use crate::Admin;
-use crate::auth::extract::{QueryParams, SignInFrom};
+use crate::auth::extract::SignInFrom;
 use crate::auth::sessions::LIFE;
 use crate::auth::{Actor, Proof};
 use crate::http::cookie::SSO;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
 use crate::settings::Rights;
 
@@ -62,7 +63,7 @@ pub(crate) struct Returned {
 }
 
 fn provider(admin: &Admin) -> ApiResult<&Provider> {
-    admin.sso.as_ref().ok_or_else(|| Refusal::not_found("page"))
+    admin.sso.as_ref().ok_or_else(|| ApiError::not_found("page"))
 }
 
 /// The redirect URI, as the browser knows this server.
@@ -80,12 +81,12 @@ pub(crate) async fn start(
     let provider = provider(&admin)?;
     let (url, started) = match provider.start(callback(&admin, &visitor)).await {
         Ok(started) => started,
-        Err(why) => return Ok(failed(&admin, &visitor, &Refusal::new(Code::Internal, why))),
+        Err(why) => return Ok(failed(&admin, &visitor, &ApiError::new(Code::Internal, why))),
     };
     let page = if is_page(&page) { page } else { "/".to_owned() };
     // Texts serialise.
     let sign_in = serde_json::to_vec(&SignIn { started, page }).unwrap_or_default();
-    let cookie = SSO.set(&admin, &visitor, &hex::encode(&sign_in), SIGN_IN_LIFE);
+    let cookie = SSO.set(&visitor, &hex::encode(&sign_in), SIGN_IN_LIFE);
     Ok(redirect(&url, [cookie]))
 }
 
@@ -108,24 +109,24 @@ pub(crate) async fn finish(
     let provider = provider(&admin)?;
     match sign_in(&admin, provider, &visitor, &headers, returned).await {
         Ok((page, session)) => {
-            let used = SSO.set(&admin, &visitor, "", Duration::ZERO);
+            let used = SSO.set(&visitor, "", Duration::ZERO);
             Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session]))
         }
-        Err(refusal) => {
+        Err(error) => {
             // Another page can send a browser here, too.
-            if SSO.read(&admin, &visitor, &headers).is_some() {
+            if SSO.read(&visitor, &headers).is_some() {
                 admin.rates.sign_ins.count(visitor.address);
             }
-            Ok(failed(&admin, &visitor, &refusal))
+            Ok(failed(&admin, &visitor, &error))
         }
     }
 }
 
 /// Sends the browser to the sign-in page, which says what to do. The log has the reason.
-fn failed(admin: &Admin, visitor: &Visitor, refusal: &Refusal) -> Response {
-    admin.access_log.rejected("sign-in with SSO failed", refusal, visitor, None);
-    let to = format!("{}/?sso={}", admin.settings.base_path, refusal.code.name());
-    redirect(&to, [SSO.set(admin, visitor, "", Duration::ZERO)])
+fn failed(admin: &Admin, visitor: &Visitor, error: &ApiError) -> Response {
+    admin.access_log.rejected("sign-in with SSO failed", error, visitor, None);
+    let to = format!("{}/?sso={}", admin.settings.base_path, error.code.name());
+    redirect(&to, [SSO.set(visitor, "", Duration::ZERO)])
 }
 
 /// Returns the page to return to, and the session's cookie.
@@ -136,24 +137,24 @@ async fn sign_in(
     headers: &HeaderMap,
     returned: Returned,
 ) -> ApiResult<(String, String)> {
-    let refused = |why: String| Refusal::new(Code::Unauthenticated, why);
-    let begun = SSO.read(admin, visitor, headers).and_then(|text| hex::decode(&text));
+    let unauthenticated = |why: String| ApiError::new(Code::Unauthenticated, why);
+    let begun = SSO.read(visitor, headers).and_then(|text| hex::decode(&text));
     let begun = begun.and_then(|text| serde_json::from_slice::<SignIn>(&text).ok());
     let Some(SignIn { started, page }) = begun.filter(|it| it.started.state == returned.state)
     else {
         let why = "The sign-in began in another browser, or more than 10 minutes ago.";
-        return Err(refused(why.to_owned()));
+        return Err(unauthenticated(why.to_owned()));
     };
     let Some(code) = returned.code else {
         let error: String = returned.error.unwrap_or_default().chars().take(100).collect();
-        return Err(refused(format!("The provider returned the error {error}.")));
+        return Err(unauthenticated(format!("The provider returned the error {error}.")));
     };
     let user = provider.finish(callback(admin, visitor), started, code).await;
-    let User { id, name, mut groups, life } = user.map_err(refused)?;
+    let User { id, name, mut groups, life } = user.map_err(unauthenticated)?;
     let rights = admin.access.rights(&groups);
     if rights.is_empty() {
         let why = format!("{name} is in no group of admin_oidc_groups.");
-        return Err(Refusal::new(Code::Forbidden, why));
+        return Err(ApiError::new(Code::Forbidden, why));
     }
     let name = crate::auth::names::of_sso_user(&name, &id);
     let actor = Actor::new(name.clone(), rights.clone(), true).at(visitor);

@@ -2,11 +2,11 @@
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::{Actor, Admin, audit};
 
 /// Makes the `change` of `subject`. If that fails, the log has only its intent.
-pub(crate) async fn audited<T, E: Into<Refusal>>(
+pub(crate) async fn audited<T, E: Into<ApiError>>(
     admin: &Admin,
     (actor, reason): (&Actor, &str),
     (action, subject, label): (Action, String, Option<String>),
@@ -22,7 +22,7 @@ pub(crate) async fn audited<T, E: Into<Refusal>>(
 }
 
 /// The same with an `entry` that the caller has filled in.
-pub(crate) async fn audited_as<T, E: Into<Refusal>>(
+pub(crate) async fn audited_as<T, E: Into<ApiError>>(
     Admin { driver, log, .. }: &Admin,
     entry: AuditEntry,
     change: impl Future<Output = Result<T, E>>,

@@ -1,6 +1,6 @@
 //! Appends to the audit log, and chains what is appended.
 //!
-//! Each append adds a link with the digests of its entries and of the link before, signed with the gateways'
+//! Each append adds a block with the digests of its entries and of the block before, signed with the gateways'
 //! secret. `docs/security.md` has the chain's ten rules.
 
 use std::sync::Arc;
@@ -8,17 +8,17 @@ use std::sync::Arc;
 use latchkey_api::audit::AuditEntry;
 use latchkey_state::{Collection, Driver, StoreError};
 
-use super::link::{Digest, Link, Reference, StoredLink, first_link_number};
+use super::block::{ChainBlock, Digest, Reference, StoredBlock, first_block_number};
 use crate::{GatewaySecrets, Signer};
 
 /// How often other servers may be faster.
 const ROUNDS_MAX: usize = 32;
 
-/// How many links are read at once. One can have 200 entries.
-pub(super) const LINKS_CHUNK: usize = 100;
+/// How many blocks are read at once. One can have 200 entries.
+pub(super) const BLOCKS_CHUNK: usize = 100;
 
-/// How many of the latest links show whether others sign the chain. A few commands may have lacked the secret too.
-const RECENT_LINKS: usize = 10;
+/// How many of the latest blocks show whether others sign the chain. A few commands may have lacked the secret too.
+const RECENT_BLOCKS: usize = 10;
 
 /// The audit log of a store.
 pub struct AuditLog {
@@ -48,15 +48,15 @@ impl AuditLog {
         let texts: Vec<_> = entries.iter().map(text).collect();
         let digests: Vec<_> = texts.iter().map(|text| Digest::of(text)).collect();
         let numbers = self.driver.append(texts).await?;
-        let mut link = Link::default();
+        let mut block = ChainBlock::default();
         for (&number, digest) in numbers.iter().zip(digests) {
-            link.entries.push(Reference { number, digest });
+            block.entries.push(Reference { number, digest });
         }
-        let link = String::from(self.add_link(link).await?);
+        let block = String::from(self.add_block(block).await?);
         // For log systems. The reason stays out, because it can name a client's key.
         for it in entries.iter().filter(|it| it.intent.is_some() || it.outcome.is_some()) {
             let (action, subject) = (<&str>::from(it.action), it.subject.as_deref());
-            tracing::info!(actor = it.actor, action, subject, outcome = ?it.outcome, link, "audit");
+            tracing::info!(actor = it.actor, action, subject, outcome = ?it.outcome, link = block, "audit");
         }
         Ok(numbers)
     }
@@ -71,24 +71,24 @@ impl AuditLog {
         if signer.has_secret() {
             return Ok(false);
         }
-        let rows = self.driver.log_rows(Collection::Chain, None, RECENT_LINKS).await?;
-        Ok(rows.iter().any(|row| StoredLink::read(row, &signer).has_signature))
+        let rows = self.driver.log_rows(Collection::Chain, None, RECENT_BLOCKS).await?;
+        Ok(rows.iter().any(|row| StoredBlock::read(row, &signer).has_signature))
     }
 
-    /// Signs `link`, adds it after the latest link, and returns its digest.
+    /// Signs `block`, adds it after the latest block, and returns its digest.
     ///
-    /// Two servers that see the same latest link compute the same number, so only one of them succeeds.
-    pub(super) async fn add_link(&self, mut link: Link) -> Result<Digest, StoreError> {
+    /// Two servers that see the same latest block compute the same number, so only one of them succeeds.
+    pub(super) async fn add_block(&self, mut block: ChainBlock) -> Result<Digest, StoreError> {
         let (signer, _turn) = (self.secrets.signer().await, self.turn.lock().await);
         for _ in 0..ROUNDS_MAX {
-            let latest = self.latest_link(&signer).await?;
+            let latest = self.latest_block(&signer).await?;
             let number = match &latest {
                 Some(latest) => latest.next_number(),
-                None => first_link_number(self.driver.moment().now.0),
+                None => first_block_number(self.driver.moment().now.0),
             };
-            link.previous = latest.map(|latest| latest.digest);
-            link.number = Some(number);
-            let text = signer.sign(serde_json::to_string(&link).unwrap_or_default());
+            block.previous = latest.map(|latest| latest.digest);
+            block.number = Some(number);
+            let text = signer.sign(serde_json::to_string(&block).unwrap_or_default());
             let digest = Digest::of(&text);
             if self.driver.add_link(number, text).await? {
                 return Ok(digest);
@@ -97,11 +97,11 @@ impl AuditLog {
         Err(StoreError::Busy("other servers keep writing the audit log. Try again".to_owned()))
     }
 
-    pub(super) async fn latest_link(
+    pub(super) async fn latest_block(
         &self,
         signer: &Signer,
-    ) -> Result<Option<StoredLink>, StoreError> {
+    ) -> Result<Option<StoredBlock>, StoreError> {
         let rows = self.driver.log_rows(Collection::Chain, None, 1).await?;
-        Ok(rows.first().map(|row| StoredLink::read(row, signer)))
+        Ok(rows.first().map(|row| StoredBlock::read(row, signer)))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::link::Link;
+use super::block::ChainBlock;
 
 /// How many flaws of each kind are listed, and how many ranges.
 const LISTED_MAX: usize = 100;
@@ -12,26 +12,27 @@ const LISTED_MAX: usize = 100;
 pub struct Verified {
     /// The result in one word.
     pub result: Integrity,
-    /// How many entries are covered, and are as their links say.
+    /// How many entries are covered, and are as their blocks say.
     pub entries: u64,
-    /// The digest of the latest link.
-    pub link: Option<String>,
+    /// The digest of the latest block.
+    #[serde(rename = "link")]
+    pub latest_block: Option<String>,
     /// Whether signatures were checked, which needs the gateways' secret.
     pub checked_signatures: bool,
-    /// Whether the chain has the link that you know, if you gave one.
+    /// Whether the chain has the block that you know, if you gave one.
     pub has_known: Option<bool>,
     /// How many flaws there are, also those that are not listed.
     pub failures: u64,
     /// The first flaws of each kind.
     pub flaws: Vec<Flaw>,
-    /// The latest entries that no signed link covers.
+    /// The latest entries that no signed block covers.
     pub uncovered: Vec<Uncovered>,
     /// With [`Integrity::NotCovered`]: a digest of all that is not covered. With it, a person accepts exactly
     /// what they have seen.
     pub accept_code: Option<String>,
-    /// What a signed link has to say so that all is covered.
+    /// What a signed block has to say so that all is covered.
     #[serde(skip)]
-    pub(super) acceptable: Link,
+    pub(super) acceptable: ChainBlock,
 }
 
 /// What a verification says about the log, from the best to the worst.
@@ -52,7 +53,7 @@ pub enum Integrity {
 pub struct Flaw {
     /// What it is.
     pub kind: FlawKind,
-    /// The number of the entry, which is its time in µs. For a link, that of its first entry.
+    /// The number of the entry, which is its time in µs. For a block, that of its first entry.
     pub number: u64,
     /// Always false. Scripts for version 0.3.0 read it.
     pub accepted: bool,
@@ -62,27 +63,27 @@ pub struct Flaw {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FlawKind {
-    /// A link names an entry that does not exist.
+    /// A block names an entry that does not exist.
     Missing,
-    /// An entry is not as its link says.
+    /// An entry is not as its block says.
     Changed,
-    /// This link is damaged, or the link before it is missing or changed.
+    /// This block is damaged, or the block before it is missing or changed.
     Broken,
-    /// An entry or a link is stored under another name than Latchkey gave it.
+    /// An entry or a block is stored under another name than Latchkey gave it.
     Moved,
     /// A branch of the chain ends here, and the chain goes on elsewhere, as after a loss of data.
     Restarted,
-    /// No link names the entry, as with an older or an interrupted server.
+    /// No block names the entry, as with an older or an interrupted server.
     Unchained,
-    /// None of the secrets has signed the link.
+    /// None of the secrets has signed the block.
     Unsigned,
-    /// The beginning of the log is gone before it has expired, and no signed link records that.
+    /// The beginning of the log is gone before it has expired, and no signed block records that.
     Trimmed,
     /// A token was created before the log's first entry.
     Emptied,
 }
 
-/// Entries in a row that no signed link covers.
+/// Entries in a row that no signed block covers.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Uncovered {
     /// The number of the earliest.

@@ -1,7 +1,7 @@
 //! Reads the audit log and its chain for a verification, while servers append and trim.
 //!
-//! Servers write an entry before its link, and record a trimming before they delete. So the order here is:
-//! links, entries, and then the links that were added meanwhile. It reads only lists, as the API does.
+//! Servers write an entry before its block, and record a trimming before they delete. So the order here is:
+//! blocks, entries, and then the blocks that were added meanwhile. It reads only lists, as the API does.
 //! A row that can be read by its name but is not listed counts as absent.
 
 use std::collections::HashSet;
@@ -12,30 +12,30 @@ use latchkey_state::{Collection, Driver, Name, StoreError};
 use tokio::time::Instant;
 
 use super::CHUNK;
-use super::chain::LINKS_CHUNK;
-use super::link::{Digest, StoredLink};
+use super::block::{Digest, StoredBlock};
+use super::chain::BLOCKS_CHUNK;
 use crate::Signer;
 use crate::auth::tokens;
 
-/// An entry of this age has its link, or never gets one, in µs.
+/// An entry of this age has its block, or never gets one, in µs.
 const YOUNG_US: u64 = 10_000_000;
 
-/// How often the links of young entries are looked for.
+/// How often the blocks of young entries are looked for.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Snapshot {
-    /// The links that existed before the entries were read, the latest first. Then those that came later.
-    pub(super) links: Vec<StoredLink>,
-    /// How many of the links existed before the entries were read.
-    pub(super) early_links: usize,
-    /// The link that a server would continue now.
-    pub(super) last_link: Option<Digest>,
+    /// The blocks that existed before the entries were read, the latest first. Then those that came later.
+    pub(super) blocks: Vec<StoredBlock>,
+    /// How many of the blocks existed before the entries were read.
+    pub(super) early_blocks: usize,
+    /// The block that a server would continue now.
+    pub(super) last_block: Option<Digest>,
     /// The latest first.
     pub(super) entries: Vec<StoredEntry>,
     /// When the tokens were created that have no entry for that, in µs.
     pub(super) unlogged_tokens_us: Vec<u64>,
-    link_names: HashSet<Name>,
+    block_names: HashSet<Name>,
 }
 
 pub(super) struct StoredEntry {
@@ -45,17 +45,17 @@ pub(super) struct StoredEntry {
 }
 
 impl Snapshot {
-    /// Waits up to `link_wait` for the links of young entries. `progress` gets the number of rows so far.
+    /// Waits up to `block_wait` for the blocks of young entries. `progress` gets the number of rows so far.
     pub(super) async fn read(
         driver: &Driver,
         signer: &Signer,
-        link_wait: Duration,
+        block_wait: Duration,
         mut progress: impl FnMut(usize),
     ) -> Result<Self, StoreError> {
         let mut snapshot = Self::default();
         let tokens = tokens::infos(driver).await?;
-        snapshot.read_new_links(driver, signer, &mut progress).await?;
-        snapshot.early_links = snapshot.links.len();
+        snapshot.read_new_blocks(driver, signer, &mut progress).await?;
+        snapshot.early_blocks = snapshot.blocks.len();
 
         let entries_read_at_us = driver.moment().now.0;
         let logged_tokens = snapshot.read_entries(driver, &mut progress).await?;
@@ -65,18 +65,18 @@ impl Snapshot {
             }
         }
 
-        let deadline = Instant::now() + link_wait;
+        let deadline = Instant::now() + block_wait;
         loop {
-            snapshot.read_new_links(driver, signer, &mut progress).await?;
-            if Instant::now() >= deadline || !snapshot.awaits_links(entries_read_at_us) {
+            snapshot.read_new_blocks(driver, signer, &mut progress).await?;
+            if Instant::now() >= deadline || !snapshot.awaits_blocks(entries_read_at_us) {
                 return Ok(snapshot);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Reads from the latest link back to one that was read before.
-    async fn read_new_links(
+    /// Reads from the latest block back to one that was read before.
+    async fn read_new_blocks(
         &mut self,
         driver: &Driver,
         signer: &Signer,
@@ -84,19 +84,19 @@ impl Snapshot {
     ) -> Result<(), StoreError> {
         let mut after = None;
         loop {
-            let rows = driver.log_rows(Collection::Chain, after, LINKS_CHUNK).await?;
+            let rows = driver.log_rows(Collection::Chain, after, BLOCKS_CHUNK).await?;
             for row in &rows {
-                if !self.link_names.insert(row.name) {
+                if !self.block_names.insert(row.name) {
                     return Ok(());
                 }
-                let stored = StoredLink::read(row, signer);
+                let stored = StoredBlock::read(row, signer);
                 if after.replace(row.name).is_none() {
-                    self.last_link = Some(stored.digest);
+                    self.last_block = Some(stored.digest);
                 }
-                self.links.push(stored);
+                self.blocks.push(stored);
             }
-            progress(self.links.len() + self.entries.len());
-            if rows.len() < LINKS_CHUNK {
+            progress(self.blocks.len() + self.entries.len());
+            if rows.len() < BLOCKS_CHUNK {
                 return Ok(());
             }
         }
@@ -125,22 +125,22 @@ impl Snapshot {
                     logged_tokens.extend(entry.subject);
                 }
             }
-            progress(self.links.len() + self.entries.len());
+            progress(self.blocks.len() + self.entries.len());
             if rows.len() < CHUNK {
                 return Ok(logged_tokens);
             }
         }
     }
 
-    /// Whether an entry from about `now_us` has no link.
-    fn awaits_links(&self, now_us: u64) -> bool {
+    /// Whether an entry from about `now_us` has no block.
+    fn awaits_blocks(&self, now_us: u64) -> bool {
         let mut waiting = HashSet::new();
         for entry in &self.entries {
             if entry.number.abs_diff(now_us) < YOUNG_US {
                 waiting.insert(entry.number);
             }
         }
-        for entry in self.links.iter().flat_map(|stored| &stored.link.entries) {
+        for entry in self.blocks.iter().flat_map(|stored| &stored.block.entries) {
             waiting.remove(&entry.number);
         }
         !waiting.is_empty()

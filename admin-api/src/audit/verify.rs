@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use latchkey_state::StoreError;
 
+use super::block::{Digest, Reference, StoredBlock, first_block_number};
 use super::chain::AuditLog;
-use super::link::{Digest, Reference, StoredLink, first_link_number};
 use super::report::{FlawKind, Integrity, Verified};
 use super::snapshot::Snapshot;
 
@@ -23,10 +23,10 @@ pub struct VerifyOptions<'a> {
     pub now_us: u64,
     /// How long servers keep entries.
     pub retention: Duration,
-    /// The digest of a link that you have kept outside the store.
+    /// The digest of a block that you have kept outside the store.
     pub known: Option<&'a str>,
-    /// How long to wait for the links of entries that were just written.
-    pub link_wait: Duration,
+    /// How long to wait for the blocks of entries that were just written.
+    pub block_wait: Duration,
 }
 
 impl AuditLog {
@@ -40,12 +40,12 @@ impl AuditLog {
         progress: impl FnMut(usize),
     ) -> Result<Verified, StoreError> {
         let signer = self.secrets.signer().await;
-        let snapshot = Snapshot::read(&self.driver, &signer, options.link_wait, progress).await?;
+        let snapshot = Snapshot::read(&self.driver, &signer, options.block_wait, progress).await?;
         let mut verification = Verification::new(&snapshot, options, signer.has_secret());
         verification.check_stored_entries();
         verification.check_absent_entries();
-        for stored in &snapshot.links {
-            verification.check_link(stored);
+        for stored in &snapshot.blocks {
+            verification.check_block(stored);
         }
         verification.check_ends();
         verification.check_tokens();
@@ -53,22 +53,22 @@ impl AuditLog {
     }
 }
 
-/// What the links say about a stored entry.
+/// What the blocks say about a stored entry.
 #[derive(Clone, Copy, Default)]
 struct Coverage {
-    /// Whether a link names the entry as it is.
-    has_link: bool,
-    has_trusted_link: bool,
-    /// Whether a link names it with another digest.
+    /// Whether a block names the entry as it is.
+    has_block: bool,
+    has_trusted_block: bool,
+    /// Whether a block names it with another digest.
     is_changed: bool,
 }
 
-/// An absent entry, or an absent link with all links before it.
+/// An absent entry, or an absent block with all blocks before it.
 #[derive(Clone, Copy)]
 struct Absence {
     /// The number of the latest absent entry, as the store has it. This decides only how bad the absence is.
     claimed_number: u64,
-    /// No absent entry has a higher number, as a link proves. Only this can excuse the absence.
+    /// No absent entry has a higher number, as a block proves. Only this can excuse the absence.
     proven_number: u64,
     /// What it is if no retention can explain it.
     kind: FlawKind,
@@ -78,16 +78,16 @@ struct Absence {
 
 struct Verification<'a> {
     snapshot: &'a Snapshot,
-    links: HashMap<Digest, &'a StoredLink>,
+    blocks: HashMap<Digest, &'a StoredBlock>,
     now_us: u64,
     /// Earlier entries have expired by your setting.
     expired_before: u64,
-    /// Earlier entries were deleted, as a trusted link records.
+    /// Earlier entries were deleted, as a trusted block records.
     trimmed_before: u64,
-    /// The same by a trusted link that was written at a time that has not come yet. The store's clock was
+    /// The same by a trusted block that was written at a time that has not come yet. The store's clock was
     /// wrong then, and its administrator can set that clock.
     trimmed_too_early_before: u64,
-    /// The same by any link. A secret that you have removed may have signed it.
+    /// The same by any block. A secret that you have removed may have signed it.
     claimed_trimmed_before: u64,
     /// The earliest entry from `trimmed_before` on. A restore can bring back earlier ones.
     earliest_entry: Option<u64>,
@@ -96,19 +96,20 @@ struct Verification<'a> {
 
 impl<'a> Verification<'a> {
     fn new(snapshot: &'a Snapshot, options: VerifyOptions<'_>, has_secret: bool) -> Self {
-        let links: HashMap<_, _> =
-            snapshot.links.iter().map(|stored| (stored.digest, stored)).collect();
-        let has_link = |text| Digest::parse(text).is_some_and(|digest| links.contains_key(&digest));
+        let blocks: HashMap<_, _> =
+            snapshot.blocks.iter().map(|stored| (stored.digest, stored)).collect();
+        let has_block =
+            |text| Digest::parse(text).is_some_and(|digest| blocks.contains_key(&digest));
         let retention_us = options.retention.as_secs().saturating_mul(1_000_000);
         let verified = Verified {
-            link: snapshot.links.first().map(|latest| latest.digest.into()),
+            latest_block: snapshot.blocks.first().map(|latest| latest.digest.into()),
             checked_signatures: has_secret,
-            has_known: options.known.map(has_link),
+            has_known: options.known.map(has_block),
             ..Verified::default()
         };
         let mut this = Self {
             snapshot,
-            links,
+            blocks,
             now_us: options.now_us,
             expired_before: options.now_us.saturating_sub(retention_us),
             trimmed_before: 0,
@@ -117,13 +118,13 @@ impl<'a> Verification<'a> {
             earliest_entry: None,
             verified,
         };
-        for stored in &snapshot.links {
-            let trimmed_before = stored.link.trimmed_before.unwrap_or(0);
+        for stored in &snapshot.blocks {
+            let trimmed_before = stored.block.trimmed_before.unwrap_or(0);
             this.claimed_trimmed_before = this.claimed_trimmed_before.max(trimmed_before);
             if !this.is_trusted(stored) {
                 continue;
             }
-            if stored.link.trimmed_at > Some(options.now_us.saturating_add(CLOCK_TOLERANCE_US)) {
+            if stored.block.trimmed_at > Some(options.now_us.saturating_add(CLOCK_TOLERANCE_US)) {
                 this.trimmed_too_early_before = this.trimmed_too_early_before.max(trimmed_before);
             } else {
                 this.trimmed_before = this.trimmed_before.max(trimmed_before);
@@ -134,9 +135,9 @@ impl<'a> Verification<'a> {
         this
     }
 
-    /// The link that you know makes no difference here. It may come from a server's log, so nobody may have
-    /// looked at the unsigned links before it.
-    const fn is_trusted(&self, stored: &StoredLink) -> bool {
+    /// The block that you know makes no difference here. It may come from a server's log, so nobody may have
+    /// looked at the unsigned blocks before it.
+    const fn is_trusted(&self, stored: &StoredBlock) -> bool {
         stored.is_signed || !self.verified.checked_signatures
     }
 
@@ -151,16 +152,16 @@ impl<'a> Verification<'a> {
         entries.get(place).filter(|entry| entry.number == number).map(|_| place)
     }
 
-    /// Each entry that the API can show needs a link, however old it claims to be.
+    /// Each entry that the API can show needs a block, however old it claims to be.
     fn check_stored_entries(&mut self) {
         let snapshot = self.snapshot;
         let mut coverages = vec![Coverage::default(); snapshot.entries.len()];
-        for stored in &snapshot.links {
-            for named in &stored.link.entries {
+        for stored in &snapshot.blocks {
+            for named in &stored.block.entries {
                 let Some(place) = self.place_of(named.number) else { continue };
                 if snapshot.entries[place].digest == named.digest {
-                    coverages[place].has_link = true;
-                    coverages[place].has_trusted_link |= self.is_trusted(stored);
+                    coverages[place].has_block = true;
+                    coverages[place].has_trusted_block |= self.is_trusted(stored);
                 } else {
                     coverages[place].is_changed = true;
                 }
@@ -173,10 +174,11 @@ impl<'a> Verification<'a> {
                 self.add(FlawKind::Moved, number);
             } else if coverage.is_changed {
                 self.add(FlawKind::Changed, number);
-            } else if coverage.has_trusted_link {
+            } else if coverage.has_trusted_block {
                 self.verified.entries += 1;
             } else {
-                let kind = if coverage.has_link { FlawKind::Unsigned } else { FlawKind::Unchained };
+                let kind =
+                    if coverage.has_block { FlawKind::Unsigned } else { FlawKind::Unchained };
                 self.add(kind, number);
                 self.verified.add_uncovered(number, later_entry);
                 self.verified.acceptable.entries.push(Reference { number, digest: entry.digest });
@@ -187,11 +189,11 @@ impl<'a> Verification<'a> {
 
     fn check_absent_entries(&mut self) {
         let snapshot = self.snapshot;
-        // After a rotation, two links name each entry.
+        // After a rotation, two blocks name each entry.
         let mut checked = HashSet::new();
-        // The entries of later links may have been written after the entries were read.
-        for stored in snapshot.links.iter().take(snapshot.early_links) {
-            for &Reference { number, .. } in &stored.link.entries {
+        // The entries of later blocks may have been written after the entries were read.
+        for stored in snapshot.blocks.iter().take(snapshot.early_blocks) {
+            for &Reference { number, .. } in &stored.block.entries {
                 if self.place_of(number).is_none() && checked.insert(number) {
                     self.check_absence(Absence {
                         claimed_number: number,
@@ -204,19 +206,19 @@ impl<'a> Verification<'a> {
         }
     }
 
-    /// Checks that the links before `stored` exist, and that its row has the number that they give it.
-    fn check_link(&mut self, stored: &StoredLink) {
-        let link = &stored.link;
-        let shown_number = link.first_entry().unwrap_or(stored.row_number);
+    /// Checks that the blocks before `stored` exist, and that its row has the number that they give it.
+    fn check_block(&mut self, stored: &StoredBlock) {
+        let block = &stored.block;
+        let shown_number = block.first_entry().unwrap_or(stored.row_number);
         if stored.is_damaged {
             return self.add(FlawKind::Broken, shown_number);
         }
-        let previous = link.previous.and_then(|digest| self.links.get(&digest).copied());
-        let expected_number = match (link.number, previous) {
+        let previous = block.previous.and_then(|digest| self.blocks.get(&digest).copied());
+        let expected_number = match (block.number, previous) {
             (Some(number), _) => number,
-            // Links of 0.3.0 do not sign their number.
+            // Blocks of 0.3.0 do not sign their number.
             (None, Some(previous)) => previous.next_number(),
-            (None, None) if link.previous.is_none() => first_link_number(link.latest_entry()),
+            (None, None) if block.previous.is_none() => first_block_number(block.latest_entry()),
             (None, None) => stored.row_number,
         };
         if !stored.has_valid_name || stored.row_number != expected_number {
@@ -229,14 +231,14 @@ impl<'a> Verification<'a> {
             kind: FlawKind::Broken,
             shown_number,
         };
-        if link.previous.is_some() && previous.is_none() {
-            // A link of 0.3.0 proves only that the absent entries came before its own.
-            let before_first_entry = link.first_entry().map(|first| first.saturating_sub(1));
-            let proven_number = link.number.or(before_first_entry).unwrap_or(u64::MAX);
+        if block.previous.is_some() && previous.is_none() {
+            // A block of 0.3.0 proves only that the absent entries came before its own.
+            let before_first_entry = block.first_entry().map(|first| first.saturating_sub(1));
+            let proven_number = block.number.or(before_first_entry).unwrap_or(u64::MAX);
             self.check_absence(absence(stored.row_number, proven_number));
         }
-        for join in &link.joins {
-            if !self.links.contains_key(&join.digest) {
+        for join in &block.joins {
+            if !self.blocks.contains_key(&join.digest) {
                 self.check_absence(absence(join.number, join.number));
             }
         }
@@ -273,21 +275,21 @@ impl<'a> Verification<'a> {
         acceptable.trimmed_before = acceptable.trimmed_before.max(trimmed_before);
     }
 
-    /// Checks the links that no other link names. Nothing shows whether more links once followed them, so
-    /// there must be only one: the last link.
+    /// Checks the blocks that no other block names. Nothing shows whether more blocks once followed them, so
+    /// there must be only one: the last block.
     fn check_ends(&mut self) {
         let snapshot = self.snapshot;
         let mut continued = HashSet::new();
-        for stored in &snapshot.links {
-            continued.extend(stored.link.previous);
+        for stored in &snapshot.blocks {
+            continued.extend(stored.block.previous);
             if self.is_trusted(stored) {
-                continued.extend(stored.link.joins.iter().map(|join| join.digest));
+                continued.extend(stored.block.joins.iter().map(|join| join.digest));
             }
         }
-        for stored in snapshot.links.iter().filter(|stored| !continued.contains(&stored.digest)) {
+        for stored in snapshot.blocks.iter().filter(|stored| !continued.contains(&stored.digest)) {
             let is_trusted = self.is_trusted(stored);
             let number = stored.next_number();
-            if Some(stored.digest) == snapshot.last_link {
+            if Some(stored.digest) == snapshot.last_block {
                 // Usually its entries are reported already.
                 if !is_trusted && self.verified.result == Integrity::Intact {
                     self.add(FlawKind::Unsigned, number);

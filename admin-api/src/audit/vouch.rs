@@ -7,11 +7,11 @@ use latchkey_api::audit::AuditEntry;
 use latchkey_state::{Collection, StoreError};
 use tokio::time::Instant;
 
-use super::chain::{AuditLog, LINKS_CHUNK};
-use super::link::{Digest, Link, StoredLink};
+use super::block::{ChainBlock, Digest, StoredBlock};
+use super::chain::{AuditLog, BLOCKS_CHUNK};
 use super::report::Verified;
 
-/// How many entries or branches one link names at most.
+/// How many entries or branches one block names at most.
 const REFERENCES_MAX: usize = 200;
 
 /// How often a server looks whether its secrets have changed.
@@ -63,7 +63,7 @@ impl AuditLog {
 
     /// Signs with the first secret what only the other secrets have signed. Returns the number of such entries.
     ///
-    /// It copies digests from signed links, and never reads an entry. So a changed entry stays changed.
+    /// It copies digests from signed blocks, and never reads an entry. So a changed entry stays changed.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call does the rest.
@@ -77,93 +77,94 @@ impl AuditLog {
         let mut after = None;
         let mut signed_entries = 0;
         loop {
-            let rows = self.driver.log_rows(Collection::Chain, after, LINKS_CHUNK).await?;
+            let rows = self.driver.log_rows(Collection::Chain, after, BLOCKS_CHUNK).await?;
             for row in &rows {
-                let stored = StoredLink::read(row, &all_secrets);
+                let stored = StoredBlock::read(row, &all_secrets);
                 let is_latest = after.replace(row.name).is_none();
                 if !rotation.follows(&stored, is_latest) || !stored.is_signed {
                     continue;
                 }
-                let is_signed_with_first_secret = StoredLink::read(row, &first_secret).is_signed;
-                // The chain must end with a signed link, also if that link has nothing new to say.
+                let is_signed_with_first_secret = StoredBlock::read(row, &first_secret).is_signed;
+                // The chain must end with a signed block, also if that block has nothing new to say.
                 if is_latest && !is_signed_with_first_secret {
-                    self.add_link(Link::default()).await?;
+                    self.add_block(ChainBlock::default()).await?;
                 }
-                rotation.add(stored.link, is_signed_with_first_secret);
+                rotation.add(stored.block, is_signed_with_first_secret);
             }
             for trimming in std::mem::take(&mut rotation.trimmings_to_sign) {
-                self.add_link(trimming).await?;
+                self.add_block(trimming).await?;
             }
             signed_entries += rotation.to_sign.entries.len();
             self.vouch_for(std::mem::take(&mut rotation.to_sign)).await?;
-            if rows.len() < LINKS_CHUNK {
+            if rows.len() < BLOCKS_CHUNK {
                 return Ok(signed_entries);
             }
         }
     }
 
-    /// Adds as many links as it takes to say all that `statement` says.
-    async fn vouch_for(&self, statement: Link) -> Result<(), StoreError> {
+    /// Adds as many blocks as it takes to say all that `statement` says.
+    async fn vouch_for(&self, statement: ChainBlock) -> Result<(), StoreError> {
         if statement.trimmed_before.is_some() {
             let trimmed_before = statement.trimmed_before;
-            self.add_link(Link { trimmed_before, ..Link::default() }).await?;
+            self.add_block(ChainBlock { trimmed_before, ..ChainBlock::default() }).await?;
         }
         for entries in statement.entries.chunks(REFERENCES_MAX) {
-            self.add_link(Link { entries: entries.to_vec(), ..Link::default() }).await?;
+            self.add_block(ChainBlock { entries: entries.to_vec(), ..ChainBlock::default() })
+                .await?;
         }
         for joins in statement.joins.chunks(REFERENCES_MAX) {
-            self.add_link(Link { joins: joins.to_vec(), ..Link::default() }).await?;
+            self.add_block(ChainBlock { joins: joins.to_vec(), ..ChainBlock::default() }).await?;
         }
         Ok(())
     }
 }
 
-/// A walk from the latest link to the earliest, which collects what the first secret has not signed.
+/// A walk from the latest block to the earliest, which collects what the first secret has not signed.
 #[derive(Default)]
 struct Rotation {
-    /// The links that later links name, and that the walk has not reached yet.
-    expected_links: HashSet<Digest>,
+    /// The blocks that later blocks name, and that the walk has not reached yet.
+    expected_blocks: HashSet<Digest>,
     /// What the first secret has signed, or is about to sign.
     covered_entries: HashSet<u64>,
     covered_joins: HashSet<Digest>,
     covered_trimming: Option<u64>,
-    to_sign: Link,
-    trimmings_to_sign: Vec<Link>,
+    to_sign: ChainBlock,
+    trimmings_to_sign: Vec<ChainBlock>,
 }
 
 impl Rotation {
-    /// Whether `stored` belongs to the chain. A link that was copied from another store with the same secret
+    /// Whether `stored` belongs to the chain. A block that was copied from another store with the same secret
     /// does not, and a new signature must not make it look as if it did.
-    fn follows(&mut self, stored: &StoredLink, is_latest: bool) -> bool {
-        if !is_latest && !self.expected_links.remove(&stored.digest) {
+    fn follows(&mut self, stored: &StoredBlock, is_latest: bool) -> bool {
+        if !is_latest && !self.expected_blocks.remove(&stored.digest) {
             return false;
         }
-        self.expected_links.extend(stored.link.previous);
+        self.expected_blocks.extend(stored.block.previous);
         if stored.is_signed {
-            self.expected_links.extend(stored.link.joins.iter().map(|join| join.digest));
+            self.expected_blocks.extend(stored.block.joins.iter().map(|join| join.digest));
         }
         true
     }
 
-    fn add(&mut self, link: Link, is_signed_with_first_secret: bool) {
+    fn add(&mut self, block: ChainBlock, is_signed_with_first_secret: bool) {
         let needs_signature = !is_signed_with_first_secret;
-        for entry in link.entries {
+        for entry in block.entries {
             if self.covered_entries.insert(entry.number) && needs_signature {
                 self.to_sign.entries.push(entry);
             }
         }
-        for join in link.joins {
+        for join in block.joins {
             if self.covered_joins.insert(join.digest) && needs_signature {
                 self.to_sign.joins.push(join);
             }
         }
-        if link.trimmed_before > self.covered_trimming {
-            self.covered_trimming = link.trimmed_before;
+        if block.trimmed_before > self.covered_trimming {
+            self.covered_trimming = block.trimmed_before;
             if needs_signature {
-                self.trimmings_to_sign.push(Link {
-                    trimmed_before: link.trimmed_before,
-                    trimmed_at: link.trimmed_at,
-                    ..Link::default()
+                self.trimmings_to_sign.push(ChainBlock {
+                    trimmed_before: block.trimmed_before,
+                    trimmed_at: block.trimmed_at,
+                    ..ChainBlock::default()
                 });
             }
         }

@@ -5,10 +5,10 @@ use latchkey_api::problem::Code;
 
 use super::Proof;
 use super::scope::Scope;
-use super::signature::Signature;
 use super::tokens::Token;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::http::visitor::Visitor;
+use crate::secrets::Signature;
 use crate::settings::Rights;
 
 /// The sender of a request.
@@ -91,7 +91,7 @@ impl Actor {
         }
         let why =
             "This concerns all namespaces, and you have only some. Ask an operator who has all.";
-        Err(Refusal::new(Code::Forbidden, why))
+        Err(ApiError::new(Code::Forbidden, why))
     }
 
     /// Rejects those who can neither record nor open responses, and says why.
@@ -116,7 +116,7 @@ impl Actor {
                     .to_owned()
             }
         };
-        Err(Refusal::new(Code::Forbidden, why))
+        Err(ApiError::new(Code::Forbidden, why))
     }
 
     fn scope(&self, counts: impl Fn(&&Rights) -> bool) -> Scope {

@@ -58,14 +58,14 @@ impl Access {
         match self.by_proof(driver, proof.clone()).await {
             Ok(Some(_)) => Ok(()),
             Ok(None) => Err(io::Error::other("the reader's token has ended")),
-            Err(refusal) => Err(io::Error::other(refusal.detail)),
+            Err(error) => Err(io::Error::other(error.detail)),
         }
     }
 
     async fn cached_author(&self, driver: &Driver, author: Author<'_>) -> ApiResult<Option<Actor>> {
         match author.proof {
             // The link's session ends with its server, but its work goes on until the first token.
-            Some(Proof::Link(_)) => self.by_proof(driver, self.by_link()).await,
+            Some(Proof::SignInLink(_)) => self.by_proof(driver, self.sign_in_link_proof()).await,
             Some(proof) => self.by_proof(driver, proof.clone()).await,
             None => self.author_by_name(driver, author).await,
         }
@@ -94,7 +94,7 @@ impl Access {
             return Ok(Some(Actor::new(name.to_owned(), rights, true)));
         }
         if name == LOCAL_USER {
-            return self.by_proof(driver, self.by_link()).await;
+            return self.by_proof(driver, self.sign_in_link_proof()).await;
         }
         Ok(None)
     }

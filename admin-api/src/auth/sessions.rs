@@ -11,9 +11,10 @@ use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use super::tokens::{digest, random_hex};
+use super::tokens::digest;
 use super::{Proof, lock};
 use crate::Signer;
+use crate::secrets::random::random_hex;
 
 /// How long a session lasts: a shift.
 pub(crate) const LIFE: Duration = Duration::from_secs(12 * 3600);

@@ -1,4 +1,4 @@
-//! Tokens' signatures, and how they follow a rotation of the gateways' secret.
+//! How tokens' signatures follow a rotation of the gateways' secret.
 //!
 //! A token can live for longer than a secret. So while a server has both secrets, it signs the tokens of
 //! the older one with its first one.
@@ -11,6 +11,7 @@ use latchkey_state::{Collection, Driver, Kept, StoreError};
 use tokio::time::{sleep, timeout};
 
 use super::tokens;
+use crate::secrets::Signature;
 use crate::{Admin, Signer};
 
 /// How often a server checks the signatures. Its file of secrets can change at any time.
@@ -18,37 +19,6 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time limit for one round, if the store hangs.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// With which of the server's secrets a stored text is signed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Signature {
-    FirstSecret,
-    OlderSecret,
-    UnknownSecret,
-    #[default]
-    Missing,
-}
-
-impl Signature {
-    /// The `stored` text without its signature, and what that is worth.
-    pub(super) fn split<'a>(stored: &'a str, signer: &Signer) -> (&'a str, Self) {
-        let (text, is_valid) = signer.verify(stored);
-        let signature = if text == stored {
-            Self::Missing
-        } else if !is_valid {
-            Self::UnknownSecret
-        } else if signer.sign(text.to_owned()) == stored {
-            Self::FirstSecret
-        } else {
-            Self::OlderSecret
-        };
-        (text, signature)
-    }
-
-    pub(super) const fn is_valid(self) -> bool {
-        matches!(self, Self::FirstSecret | Self::OlderSecret)
-    }
-}
 
 /// Never returns. A read-only server leaves the work to others.
 pub(crate) async fn keep_current(admin: Arc<Admin>) {

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::names;
-use super::signature::Signature;
-use crate::secrets::Signer;
+use crate::secrets::random::random_hex;
+use crate::secrets::{Signature, Signer};
 use crate::settings::Rights;
 
 /// What a token begins with, so that scanners for secrets know it.
@@ -215,23 +215,6 @@ pub(super) fn name_of(id: &str) -> Name {
 
 pub(super) fn digest(token: &[u8]) -> [u8; 32] {
     Sha256::digest(token).into()
-}
-
-/// Random bytes.
-///
-/// # Panics
-/// If the system has no random numbers. Tokens would not be safe without them.
-pub(crate) fn random<const BYTES: usize>() -> [u8; BYTES] {
-    let mut bytes = [0; BYTES];
-    if let Err(error) = getrandom::fill(&mut bytes) {
-        panic!("the system has no random numbers: {error}");
-    }
-    bytes
-}
-
-/// The same, in hexadecimal.
-pub(crate) fn random_hex<const BYTES: usize>() -> String {
-    hex::encode(&random::<BYTES>())
 }
 
 impl std::fmt::Debug for Token {

@@ -6,7 +6,6 @@ use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 
 use super::visitor::{Visitor, without_port};
-use crate::Admin;
 
 /// A cookie.
 pub(crate) struct Cookie {
@@ -23,13 +22,8 @@ pub(crate) const SSO: Cookie = Cookie { name: "latchkey_sso", same_site: "Lax" }
 
 impl Cookie {
     /// The cookie's value in `headers`.
-    pub(crate) fn read(
-        &self,
-        admin: &Admin,
-        visitor: &Visitor,
-        headers: &HeaderMap,
-    ) -> Option<String> {
-        let wanted = self.full_name(admin, visitor);
+    pub(crate) fn read(&self, visitor: &Visitor, headers: &HeaderMap) -> Option<String> {
+        let wanted = self.full_name(visitor);
         let lines = headers.get_all(COOKIE).into_iter().filter_map(|line| line.to_str().ok());
         let mut pairs =
             lines.flat_map(|line| line.split(';')).filter_map(|it| it.trim().split_once('='));
@@ -37,15 +31,9 @@ impl Cookie {
     }
 
     /// The value of `Set-Cookie`.
-    pub(crate) fn set(
-        &self,
-        admin: &Admin,
-        visitor: &Visitor,
-        value: &str,
-        life: Duration,
-    ) -> String {
-        let (name, same_site) = (self.full_name(admin, visitor), self.same_site);
-        let base = &admin.settings.base_path;
+    pub(crate) fn set(&self, visitor: &Visitor, value: &str, life: Duration) -> String {
+        let (name, same_site) = (self.full_name(visitor), self.same_site);
+        let base = &visitor.base_path;
         let path = if base.is_empty() { "/" } else { base };
         let secure = if visitor.is_secure { "; Secure" } else { "" };
         let life_s = life.as_secs();
@@ -56,8 +44,8 @@ impl Cookie {
 
     /// Browsers send cookies to all ports of a host. With the port in its name, the cookie of one
     /// server does not replace that of another.
-    fn full_name(&self, admin: &Admin, Visitor { host, is_secure, .. }: &Visitor) -> String {
-        let prefix = match (is_secure, admin.settings.base_path.is_empty()) {
+    fn full_name(&self, Visitor { host, is_secure, base_path, .. }: &Visitor) -> String {
+        let prefix = match (is_secure, base_path.is_empty()) {
             (false, _) => "",
             (true, true) => "__Host-",
             (true, false) => "__Secure-",

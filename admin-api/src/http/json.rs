@@ -1,59 +1,74 @@
 //! JSON bodies of requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::rejection::JsonRejection;
 use axum::extract::{DefaultBodyLimit, FromRequest, Json, Request};
 use axum::http::StatusCode;
 use latchkey_api::problem::Code;
-use latchkey_state::endpoint::{BodyError, Room};
+use latchkey_state::endpoint::{BodyError, BodyReader, Room};
 use serde::de::DeserializeOwned;
 
-use super::problem::Refusal;
-use crate::{Admin, BODY_TIMEOUT};
+use super::problem::ApiError;
 
 /// The longest body in bytes, unless a handler names another limit: a release of 200 keys.
 const BODY_BYTES_MAX: u32 = 128 << 10;
 
+/// How many bytes of request bodies the listener holds at once: eight of the longest.
+const BODIES_BYTES_MAX: usize = 32 << 20;
+
+/// How long a request's body may take.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What all requests to one listener share to read their bodies.
+pub(crate) fn body_reader() -> BodyReader {
+    BodyReader::new(BODIES_BYTES_MAX, BODY_TIMEOUT)
+}
+
 /// A JSON body, and the room that it takes up until the handler ends.
 pub(crate) struct Body<T, const BYTES_MAX: u32 = BODY_BYTES_MAX>(pub(crate) T, pub(crate) Room);
 
-impl<T: DeserializeOwned, const BYTES_MAX: u32> FromRequest<Arc<Admin>> for Body<T, BYTES_MAX> {
-    type Rejection = Refusal;
+impl<T, S, const BYTES_MAX: u32> FromRequest<Arc<S>> for Body<T, BYTES_MAX>
+where
+    T: DeserializeOwned,
+    S: AsRef<BodyReader> + Send + Sync,
+{
+    type Rejection = ApiError;
 
-    async fn from_request(request: Request, admin: &Arc<Admin>) -> Result<Self, Refusal> {
+    async fn from_request(request: Request, state: &Arc<S>) -> Result<Self, ApiError> {
         let (parts, body) = request.into_parts();
         let whole = Request::from_parts(parts.clone(), body);
-        let read = admin.bodies.read(whole, BYTES_MAX).await;
+        let read = S::as_ref(state).read(whole, BYTES_MAX).await;
         let (bytes, room) = read.map_err(|error| not_read(error, BYTES_MAX))?;
         let mut again = Request::from_parts(parts, bytes.into());
         DefaultBodyLimit::disable().apply(&mut again);
-        let body = Json::from_request(again, admin).await;
-        body.map(|Json(body)| Self(body, room)).map_err(|rejection| refused(&rejection))
+        let body = Json::from_request(again, state).await;
+        body.map(|Json(body)| Self(body, room)).map_err(|rejection| not_json(&rejection))
     }
 }
 
-fn not_read(error: BodyError, limit: u32) -> Refusal {
+fn not_read(error: BodyError, limit: u32) -> ApiError {
     match error {
         BodyError::TooLarge => {
-            Refusal::new(Code::TooLarge, format!("The limit for this request is {limit} bytes."))
+            ApiError::new(Code::TooLarge, format!("The limit for this request is {limit} bytes."))
         }
         BodyError::TooSlow => {
             let why = format!("The body did not arrive within {} s.", BODY_TIMEOUT.as_secs());
-            Refusal::new(Code::RequestTimeout, why)
+            ApiError::new(Code::RequestTimeout, why)
         }
         BodyError::NoRoom => {
-            Refusal::new(Code::Overloaded, "Too many large requests at once. Try again later.")
+            ApiError::new(Code::Overloaded, "Too many large requests at once. Try again later.")
         }
-        BodyError::Incomplete => Refusal::new(Code::BadRequest, "The body is incomplete."),
+        BodyError::Incomplete => ApiError::new(Code::BadRequest, "The body is incomplete."),
     }
 }
 
-fn refused(rejection: &JsonRejection) -> Refusal {
+fn not_json(rejection: &JsonRejection) -> ApiError {
     let code = match rejection.status() {
         StatusCode::UNPROCESSABLE_ENTITY => Code::Unprocessable,
         StatusCode::UNSUPPORTED_MEDIA_TYPE => Code::UnsupportedMediaType,
         _ => Code::BadRequest,
     };
-    Refusal::new(code, format!("{}.", rejection.body_text()))
+    ApiError::new(code, format!("{}.", rejection.body_text()))
 }

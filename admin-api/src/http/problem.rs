@@ -20,19 +20,23 @@ pub(crate) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
 
 /// Why a request is rejected.
 #[derive(Clone, Debug)]
-pub(crate) struct Refusal {
+pub(crate) struct ApiError {
     pub(crate) code: Code,
     pub(crate) detail: String,
 }
 
 /// What handlers return.
-pub(crate) type ApiResult<T> = Result<T, Refusal>;
+pub(crate) type ApiResult<T> = Result<T, ApiError>;
 
-// === impl Refusal ===
+// === impl ApiError ===
 
-impl Refusal {
+impl ApiError {
     pub(crate) fn new(code: Code, detail: impl Into<String>) -> Self {
         Self { code, detail: detail.into() }
+    }
+
+    pub(crate) fn unprocessable(detail: impl Into<String>) -> Self {
+        Self::new(Code::Unprocessable, detail)
     }
 
     pub(crate) fn not_found(what: &str) -> Self {
@@ -56,19 +60,19 @@ impl Refusal {
     }
 }
 
-impl IntoResponses for Refusal {
+impl IntoResponses for ApiError {
     fn responses() -> BTreeMap<String, RefOr<utoipa::openapi::Response>> {
         let problem = Ref::from_schema_name("Problem");
         let content = ContentBuilder::new().schema(Some(problem)).build();
-        let refused = ResponseBuilder::new()
+        let response = ResponseBuilder::new()
             .description("What went wrong, and what to do (RFC 9457).")
             .content(PROBLEM, content)
             .build();
-        BTreeMap::from([("default".to_owned(), refused.into())])
+        BTreeMap::from([("default".to_owned(), response.into())])
     }
 }
 
-impl From<StoreError> for Refusal {
+impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Damaged(why) => {
@@ -91,8 +95,8 @@ impl From<StoreError> for Refusal {
     }
 }
 
-/// The guard makes it a [`problem`](Refusal::problem).
-impl IntoResponse for Refusal {
+/// The guard makes it a [`problem`](ApiError::problem).
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         Extension(self).into_response()
     }

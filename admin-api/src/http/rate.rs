@@ -50,7 +50,7 @@ pub(crate) struct Rates {
 /// What was counted for each user. Only users with a valid token get here, so there are few.
 pub(crate) struct ByUser(Limit, Mutex<HashMap<String, Busy>>);
 
-/// Failures by address. Successes do not count, so that strangers cannot lock operators out.
+/// Failures by address. Successes do not count, so that a visitor cannot lock operators out.
 pub(crate) struct Failures {
     limit: Limit,
     by_address: Mutex<HashMap<Option<IpAddr>, Busy>>,

@@ -6,7 +6,21 @@ use axum::http::HeaderMap;
 use axum::http::header::HOST;
 use ipnet::IpNet;
 
-use crate::AdminSettings;
+/// A name of this machine that browsers know. Cookies ignore ports, so with `localhost` other local
+/// programs would get the session's cookie.
+pub const LOCAL_NAME: &str = "latchkey.localhost";
+
+/// A client's address, as its connection has it.
+#[derive(Clone, Copy, Debug)]
+pub struct Peer(pub Option<IpAddr>);
+
+/// How visitors reach this server.
+pub(crate) struct Site<'a> {
+    pub(crate) base_path: &'a str,
+    pub(crate) trusted_proxies: &'a [IpNet],
+    /// Whether browsers always use TLS.
+    pub(crate) is_secure: bool,
+}
 
 /// Where a request comes from. The guard adds it to every request.
 #[derive(Clone, Debug)]
@@ -17,6 +31,8 @@ pub(crate) struct Visitor {
     pub(crate) request: String,
     /// This server's name and port, as the browser knows them.
     pub(crate) host: String,
+    /// The prefix of every path on this server.
+    pub(crate) base_path: String,
     /// Whether the browser uses TLS.
     pub(crate) is_secure: bool,
 }
@@ -27,17 +43,18 @@ impl Visitor {
     pub(crate) fn new(
         peer: Option<IpAddr>,
         headers: &HeaderMap,
-        settings: &AdminSettings,
+        site: &Site<'_>,
         request: &str,
     ) -> Self {
         let text = |name| headers.get(name).and_then(|it| it.to_str().ok()).unwrap_or_default();
-        let trusted = &settings.trusted_proxies;
+        let trusted = site.trusted_proxies;
         let has_proxy = peer.is_some_and(|peer| is_trusted(trusted, peer.to_canonical()));
         Self {
             address: client_address(peer, headers, trusted),
             request: request.to_owned(),
             host: text(HOST.as_str()).to_owned(),
-            is_secure: settings.secure || has_proxy && text("x-forwarded-proto") == "https",
+            base_path: site.base_path.to_owned(),
+            is_secure: site.is_secure || has_proxy && text("x-forwarded-proto") == "https",
         }
     }
 

@@ -5,7 +5,8 @@ use latchkey_api::keys::retention::ExpiredKey;
 use latchkey_state::expiries::Expiry;
 use latchkey_state::{Driver, StoreError};
 
-use crate::{Actor, AuditLog, COMMAND_ADDRESS, audit};
+use crate::audit::COMMAND_ADDRESS;
+use crate::{Actor, AuditLog, audit};
 
 /// How many entries are written at once: as many as of a bulk change.
 const CHUNK: usize = latchkey_api::keys::operations::BULK_MAX;

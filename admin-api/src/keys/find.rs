@@ -6,26 +6,24 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
-use latchkey_api::problem::Code;
+use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeySummary};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{Record, Subject};
 
-use super::open::WaitingKeys;
+use super::deprecated::find::{FindRequest, FindResponse, one};
+use super::deprecated::unindexed;
+use super::names::{TEXT_MAX, read_key};
+use super::open::{WaitingKeys, open_keys};
+use super::view::View;
 use crate::Admin;
-use crate::auth::extract::{TEXT_MAX, Viewer, read_key};
+use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
-use crate::deprecated::find::{FindRequest, FindResponse, one};
-use crate::deprecated::unindexed;
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// How many keys are returned.
 const FOUND_MAX: usize = 50;
-
-/// The fewest digits by which an identity is found. An order number must not match one by chance.
-pub(crate) const DIGITS_MIN: usize = 8;
 
 /// How many completed keys with one name are read, and how many at once. Many clients can use a name.
 const READ_MAX: usize = 2_000;
@@ -38,7 +36,7 @@ const READ_AT_ONCE: usize = 32;
 /// or key is enough, and so are the first digits of the identity.
 #[utoipa::path(
     post, path = "/keys/find", tag = "keys", request_body = FindRequest,
-    responses((status = 200, body = FindResponse), Refusal),
+    responses((status = 200, body = FindResponse), ApiError),
 )]
 pub(crate) async fn find(
     State(admin): State<Arc<Admin>>,
@@ -65,7 +63,7 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
     let text = query.text.trim();
     if !(1..=TEXT_MAX).contains(&text.chars().count()) || text.contains(char::is_control) {
         let why = format!("text: use 1 to {TEXT_MAX} characters on one line.");
-        return Err(Refusal::new(Code::Unprocessable, why));
+        return Err(ApiError::unprocessable(why));
     }
     let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
     let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
@@ -82,7 +80,7 @@ async fn search_among(
     waiting: WaitingKeys,
 ) -> ApiResult<FoundKeys> {
     let Wanted { query, text, .. } = *wanted;
-    let open = admin.open_keys(waiting).await?;
+    let open = open_keys(admin, waiting).await?;
     let within: Vec<_> = open.within(&wanted.scope).collect();
     let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
     let indexed =
@@ -126,7 +124,7 @@ impl Wanted<'_> {
         let label = found.label.to_lowercase();
         let is_id =
             [&found.upstream_key, &found.request_id].iter().any(|it| it.eq_ignore_ascii_case(text));
-        let is_identity = text.len() >= DIGITS_MIN && found.identity.starts_with(lower);
+        let is_identity = text.len() >= IDENTITY_DIGITS_MIN && found.identity.starts_with(lower);
         if is_id || is_identity || label == *lower || keys.contains(&found.key) {
             return Some(Rank::Whole);
         }
@@ -143,7 +141,7 @@ async fn summaries(
 ) -> ApiResult<Vec<KeySummary>> {
     let read = identities.into_iter().map(async |identity| {
         let summary = |record: Record| {
-            let mut summary = admin.view().summary(&identity, &record);
+            let mut summary = View::now(admin).summary(&identity, &record);
             // A completed record does not have its key any more.
             let is_it = |key: &&String| {
                 Identity::of(&Subject { key: (*key).clone(), ..record.subject.clone() }) == identity

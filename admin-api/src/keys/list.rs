@@ -9,13 +9,13 @@ use axum::extract::State;
 use latchkey_api::Named as _;
 use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
-use latchkey_api::problem::Code;
 
-use super::open::WaitingKeys;
+use super::deprecated::cursor;
+use super::open::{WaitingKeys, open_keys, urgency};
 use crate::Admin;
-use crate::auth::extract::{QueryParams, Viewer};
-use crate::deprecated::cursor;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::{QueryParams, within};
 
 const LIMIT: usize = 50;
 
@@ -30,7 +30,7 @@ const GROUPS_MAX: usize = 50;
 /// Completed keys are not listed, because there are too many. Find them by name.
 #[utoipa::path(
     get, path = "/keys", operation_id = "list_keys", tag = "keys", params(KeyQuery),
-    responses((status = 200, body = KeyPage), Refusal),
+    responses((status = 200, body = KeyPage), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
@@ -39,7 +39,7 @@ pub(crate) async fn list(
 ) -> ApiResult<Json<KeyPage>> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
-    let open = admin.open_keys(waiting_keys(&query)).await?;
+    let open = open_keys(&admin, waiting_keys(&query)).await?;
     let all: Vec<_> = open.within(&actor.sees()).collect();
     let mut keys: Vec<_> =
         all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
@@ -70,16 +70,6 @@ const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
     }
 }
 
-pub(crate) fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {
-    if (1..=most).contains(&value) {
-        return Ok(value);
-    }
-    Err(Refusal::new(
-        Code::BadRequest,
-        format!("{name}: {value} is out of range. Use 1 to {most}."),
-    ))
-}
-
 fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
     let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
     query.state.is_none_or(|state| key.state == state)
@@ -91,11 +81,6 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
         && query.gateway.as_ref().is_none_or(|gateway| key.gateway == *gateway)
         && query.age_min_s.is_none_or(|least| age_s >= least)
         && query.attempt_min.is_none_or(|least| key.attempt >= least)
-}
-
-/// Stuck keys first, the oldest at the top. No two keys are equal, so pages never overlap.
-pub(crate) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
-    (Reverse(key.stuck), key.created_at_us, &key.identity)
 }
 
 fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {

@@ -1,5 +1,6 @@
 //! The keys without a final result. Concurrent requests share one read.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -10,8 +11,8 @@ use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
 use tokio::time::timeout;
 
-use super::list::urgency;
 use super::operations::proposal;
+use super::view::View;
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
@@ -52,8 +53,10 @@ pub(crate) struct OpenKeys {
     pub(crate) more: bool,
     /// The store's time.
     pub(crate) now_us: u64,
-    /// The numbers of all keys that were read, by namespace, and whether the store has even more.
-    counted: (BTreeMap<String, Open>, bool),
+    /// The numbers of all keys that were read, by namespace.
+    counted: BTreeMap<String, Open>,
+    /// Whether the store has keys that were not even counted.
+    has_unread_keys: bool,
     /// When reading began, and how long it took.
     began: Instant,
     took: Duration,
@@ -81,9 +84,8 @@ impl OpenKeys {
     }
 
     fn counted(&self, scope: &Scope) -> Open {
-        let (counted, more) = &self.counted;
-        let counted = counted.iter().filter(|(namespace, _)| scope.has(namespace));
-        counted.fold(Open { more: *more, ..Open::default() }, |all, (_, it)| Open {
+        let counted = self.counted.iter().filter(|(namespace, _)| scope.has(namespace));
+        counted.fold(Open { more: self.has_unread_keys, ..Open::default() }, |all, (_, it)| Open {
             in_progress: all.in_progress + it.in_progress,
             lost: all.lost + it.lost,
             retryable: all.retryable + it.retryable,
@@ -115,84 +117,88 @@ impl LastRead {
     }
 }
 
-impl Admin {
-    /// The keys without a final result, as they are now.
-    pub(crate) async fn open_keys(&self, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
-        let now = Instant::now();
-        self.open_unless(waiting, |last| last.began >= now).await
-    }
+/// The keys without a final result, as they are now.
+pub(crate) async fn open_keys(admin: &Admin, waiting: WaitingKeys) -> ApiResult<Arc<OpenKeys>> {
+    let now = Instant::now();
+    open_unless(admin, waiting, |last| last.began >= now).await
+}
 
-    /// The same as they were a moment ago.
-    pub(crate) async fn recent_keys(self: &Arc<Self>) -> ApiResult<Arc<OpenKeys>> {
-        let admin = Arc::clone(self);
-        let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
-        let mut reading =
-            tokio::spawn(async move { admin.open_unless(WaitingKeys::All, is_fresh).await });
-        let read = timeout(PATIENCE, &mut reading).await;
-        let read = match (read, self.open.all.get(|last| last.began.elapsed() < STALE)) {
-            (Ok(read), _) => read,
-            (Err(_), Some(open)) => return Ok(open),
-            (Err(_), None) => reading.await,
-        };
-        read.unwrap_or_else(|error| Err(StoreError::Down(error.to_string()).into()))
-    }
+/// The same as they were a moment ago.
+pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> {
+    let reader = Arc::clone(admin);
+    let is_fresh = |last: &OpenKeys| last.began.elapsed() < FRESH.max(10 * last.took);
+    let mut reading =
+        tokio::spawn(async move { open_unless(&reader, WaitingKeys::All, is_fresh).await });
+    let read = timeout(PATIENCE, &mut reading).await;
+    let read = match (read, admin.open.all.get(|last| last.began.elapsed() < STALE)) {
+        (Ok(read), _) => read,
+        (Err(_), Some(open)) => return Ok(open),
+        (Err(_), None) => reading.await,
+    };
+    read.unwrap_or_else(|error| Err(StoreError::Down(error.to_string()).into()))
+}
 
-    /// How many keys are open now, or were a moment ago.
-    pub(crate) async fn open(self: &Arc<Self>, scope: &Scope) -> ApiResult<Open> {
-        Ok(self.recent_keys().await?.counted(scope))
-    }
+/// How many keys are open now, or were a moment ago.
+pub(crate) async fn count_open_keys(admin: &Arc<Admin>, scope: &Scope) -> ApiResult<Open> {
+    Ok(recent_keys(admin).await?.counted(scope))
+}
 
-    /// Reads the keys, unless the last ones are fit.
-    async fn open_unless(
-        &self,
-        waiting: WaitingKeys,
-        is_fit: impl Fn(&OpenKeys) -> bool,
-    ) -> ApiResult<Arc<OpenKeys>> {
-        let reads = self.open.with(waiting);
-        let _turn = reads.turn.lock().await;
-        if let Some(open) = reads.get(is_fit) {
-            return Ok(open);
+/// Reads the keys, unless the last ones are fit.
+async fn open_unless(
+    admin: &Admin,
+    waiting: WaitingKeys,
+    is_fit: impl Fn(&OpenKeys) -> bool,
+) -> ApiResult<Arc<OpenKeys>> {
+    let reads = admin.open.with(waiting);
+    let _turn = reads.turn.lock().await;
+    if let Some(open) = reads.get(is_fit) {
+        return Ok(open);
+    }
+    let open = Arc::new(read_open(admin, waiting).await?);
+    let mut last = reads.last.lock().unwrap_or_else(PoisonError::into_inner);
+    *last = Some(Arc::clone(&open));
+    Ok(open)
+}
+
+async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
+    let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
+    let mut records = admin.driver.open_records(match waiting {
+        WaitingKeys::Skipped => ReadLimits::STUCK,
+        WaitingKeys::Some => ReadLimits::with_waiting(SOME_WAITING),
+        WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
+    });
+    let mut has_dropped_keys = false;
+    while let Some(page) = records.next().await? {
+        let view = View::now(admin);
+        let stuck: Vec<_> = page.iter().filter(|(_, record)| view.is_stuck(record)).collect();
+        let mut authors = proposal::authors(admin, &stuck).await?;
+        for (identity, record) in &page {
+            let mut key = view.summary(identity, record);
+            key.proposed_by = authors.remove(identity);
+            count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
+            keys.push(key);
         }
-        let open = Arc::new(self.read_open(waiting).await?);
-        let mut last = reads.last.lock().unwrap_or_else(PoisonError::into_inner);
-        *last = Some(Arc::clone(&open));
-        Ok(open)
-    }
-
-    async fn read_open(&self, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
-        let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
-        let mut records = self.driver.open_records(match waiting {
-            WaitingKeys::Skipped => ReadLimits::STUCK,
-            WaitingKeys::Some => ReadLimits::with_waiting(SOME_WAITING),
-            WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
-        });
-        let mut has_dropped_keys = false;
-        while let Some(page) = records.next().await? {
-            let view = self.view();
-            let stuck: Vec<_> = page.iter().filter(|(_, record)| view.is_stuck(record)).collect();
-            let mut authors = proposal::authors(self, &stuck).await?;
-            for (identity, record) in &page {
-                let mut key = view.summary(identity, record);
-                key.proposed_by = authors.remove(identity);
-                count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
-                keys.push(key);
-            }
-            if keys.len() > KEYS_MAX + SURPLUS {
-                has_dropped_keys |= keep_most_urgent(&mut keys);
-            }
+        if keys.len() > KEYS_MAX + SURPLUS {
+            has_dropped_keys |= keep_most_urgent(&mut keys);
         }
-        has_dropped_keys |= keep_most_urgent(&mut keys);
-        let has_unread_keys = records.lacks_stuck_keys()
-            || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
-        Ok(OpenKeys {
-            keys,
-            more: has_dropped_keys || has_unread_keys,
-            now_us: self.driver.moment().now.0,
-            counted: (counted, has_unread_keys),
-            began,
-            took: began.elapsed(),
-        })
     }
+    has_dropped_keys |= keep_most_urgent(&mut keys);
+    let has_unread_keys = records.lacks_stuck_keys()
+        || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
+    Ok(OpenKeys {
+        keys,
+        more: has_dropped_keys || has_unread_keys,
+        now_us: admin.driver.moment().now.0,
+        counted,
+        has_unread_keys,
+        began,
+        took: began.elapsed(),
+    })
+}
+
+/// Stuck keys first, the oldest at the top. No two keys are equal, so pages never overlap.
+pub(crate) fn urgency(key: &KeySummary) -> (Reverse<bool>, u64, &str) {
+    (Reverse(key.stuck), key.created_at_us, &key.identity)
 }
 
 /// The oldest stuck keys need you most, so the others make room. Returns whether any key had to.

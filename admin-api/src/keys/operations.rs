@@ -6,23 +6,19 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, SeenKey,
     Selected,
 };
-use latchkey_api::problem::Code;
-use latchkey_core::doubt::Decision;
-use latchkey_core::record::Outcome;
-use latchkey_state::StoreError;
-use latchkey_state::endpoint::STORE_TIMEOUT;
 
+use super::names::identity;
 use crate::Admin;
 use crate::auth::Actor;
-use crate::auth::extract::{Operator, identity};
+use crate::auth::extract::Operator;
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
+mod command;
 pub(crate) mod end_proposal;
 mod grounds;
 pub(crate) mod keep;
@@ -32,66 +28,15 @@ pub(crate) mod proposal;
 mod run;
 pub(crate) mod supplied;
 
+use command::Command;
+pub(crate) use command::What;
 pub(crate) use grounds::Grounds;
-pub(crate) use prepare::{Change, READ_AT_ONCE, check_secret, prepare};
+pub(crate) use prepare::{Change, check_secret, prepare};
 pub(crate) use run::commit;
 use run::run;
 
 /// The longest request to resolve a key, in bytes: the longest response, escaped.
 const RESOLVE_BYTES_MAX: u32 = 4 << 20;
-
-/// What an operator does to one or several keys.
-struct Command {
-    reason: String,
-    what: What,
-}
-
-/// A change to a key.
-pub(crate) enum What {
-    Release { force: bool, grounds: Grounds },
-    Resolve { outcome: Outcome, force: bool, grounds: Grounds },
-    Forget { grounds: Grounds },
-    Keep { days: u32 },
-}
-
-impl What {
-    /// Its name in the audit log, and whether it also changes keys with a running request.
-    const fn action(&self) -> (Action, bool) {
-        match self {
-            Self::Release { force, .. } => (Action::Release, *force),
-            Self::Resolve { force, .. } => (Action::Resolve, *force),
-            Self::Forget { .. } => (Action::Forget, false),
-            Self::Keep { .. } => (Action::Keep, false),
-        }
-    }
-
-    /// What it records.
-    const fn outcome(&self) -> Option<&Outcome> {
-        match self {
-            Self::Resolve { outcome, .. } => Some(outcome),
-            Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,
-        }
-    }
-
-    /// `None` if the change decides nothing.
-    const fn grounds(&self) -> Option<&Grounds> {
-        match self {
-            Self::Release { grounds, .. }
-            | Self::Resolve { grounds, .. }
-            | Self::Forget { grounds } => Some(grounds),
-            Self::Keep { .. } => None,
-        }
-    }
-
-    /// Deleting a key without a result lets its request run again, as a release does.
-    fn decision(&self) -> Decision {
-        self.outcome().map_or(Decision::Release, |it| Decision::Resolve { status: it.status() })
-    }
-}
-
-fn late() -> StoreError {
-    StoreError::Late(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
-}
 
 /// Release a key: let the next retry run
 ///
@@ -102,7 +47,7 @@ fn late() -> StoreError {
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
     responses(
         (status = 200, body = Operated), (status = 404, body = Operated),
-        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+        (status = 409, body = Operated), (status = 504, body = Operated), ApiError,
     ),
 )]
 pub(crate) async fn release(
@@ -124,7 +69,7 @@ pub(crate) async fn release(
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
     responses(
         (status = 200, body = Operated), (status = 404, body = Operated),
-        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+        (status = 409, body = Operated), (status = 504, body = Operated), ApiError,
     ),
 )]
 pub(crate) async fn resolve(
@@ -147,7 +92,7 @@ pub(crate) async fn resolve(
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
     responses(
         (status = 200, body = Operated), (status = 404, body = Operated),
-        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+        (status = 409, body = Operated), (status = 504, body = Operated), ApiError,
     ),
 )]
 pub(crate) async fn forget(
@@ -166,7 +111,7 @@ pub(crate) async fn forget(
 /// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
 #[utoipa::path(
     post, path = "/keys/release", tag = "operations", request_body = BulkRelease,
-    responses((status = 200, body = BulkOperated), Refusal),
+    responses((status = 200, body = BulkOperated), ApiError),
 )]
 pub(crate) async fn bulk_release(
     State(admin): State<Arc<Admin>>,
@@ -183,7 +128,7 @@ pub(crate) async fn bulk_release(
 /// response has an outcome for each key, even if some of them failed. Keys with `doubts` are refused.
 #[utoipa::path(
     post, path = "/keys/resolve", tag = "operations", request_body = BulkResolve,
-    responses((status = 200, body = BulkOperated), Refusal),
+    responses((status = 200, body = BulkOperated), ApiError),
 )]
 pub(crate) async fn bulk_resolve(
     State(admin): State<Arc<Admin>>,
@@ -210,7 +155,7 @@ async fn several(
 ) -> ApiResult<Json<BulkOperated>> {
     if keys.is_empty() || keys.len() > BULK_MAX {
         let why = format!("keys: {} is out of range. Select 1 to {BULK_MAX} keys.", keys.len());
-        return Err(Refusal::new(Code::Unprocessable, why));
+        return Err(ApiError::unprocessable(why));
     }
     let select = |it: Selected| Ok((identity(&it.identity)?, it.seen));
     let selected = keys.into_iter().map(select).collect::<ApiResult<_>>()?;
@@ -228,7 +173,7 @@ async fn one(
 ) -> ApiResult<Response> {
     let keys = vec![(identity(text)?, seen)];
     let mut results = run(admin, actor, keys, command).await?;
-    let operated = results.pop().ok_or_else(|| Refusal::not_found("key"))?;
+    let operated = results.pop().ok_or_else(|| ApiError::not_found("key"))?;
     let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::OK);
     Ok((status, Json(operated)).into_response())
 }

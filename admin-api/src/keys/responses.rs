@@ -1,16 +1,85 @@
 //! What operators see of stored responses.
 
-use latchkey_api::keys::{HeaderLine, OpenedResponse, StoredBody};
-use latchkey_core::record::{Outcome, Response};
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::keys::operations::OperationOutcome;
+use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody};
+use latchkey_api::problem::Code;
+use latchkey_core::record::{Outcome, Response, State as RecordState};
 use latchkey_core::request::headers::stored;
 
+use super::detail::visible_record;
+use super::names::{identity, read_key};
 use super::redact::{HIDDEN, redacted};
+use super::secret::response_cipher;
+use crate::auth::extract::Viewer;
+use crate::http::json::Body;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::{Admin, audit};
 
 /// How much of a body is shown, in bytes.
 const SHOWN_BYTES_MAX: usize = 64 << 10;
 
+/// Open a stored response
+///
+/// Responses are encrypted with the client's key, so you need that key, for example from the
+/// customer. You also need the permission to see bodies, and the audit log gets an entry, also for a wrong key. Fields that
+/// `admin_redact` names are redacted.
+#[utoipa::path(
+    post, path = "/keys/{identity}/response", tag = "keys", request_body = OpenResponse,
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = OpenedResponse), ApiError),
+)]
+pub(crate) async fn open_response(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    Path(text): Path<String>,
+    Body(OpenResponse { key }, _room): Body<OpenResponse>,
+) -> ApiResult<Json<OpenedResponse>> {
+    let identity = identity(&text)?;
+    let record = visible_record(&admin, &actor, identity).await?;
+    if !actor.opens().has(&record.subject.namespace) {
+        let why = format!(
+            "The token {:?} cannot see stored bodies. Create one with --bodies.",
+            actor.name
+        );
+        return Err(ApiError::new(Code::Forbidden, why));
+    }
+    let RecordState::Completed { outcome, .. } = &record.state else {
+        return Err(ApiError::new(Code::NotFound, "The key has no stored response."));
+    };
+    let key = read_key(&key);
+    let key = key.as_ref().map_or("", |key| key.as_str());
+    let opened = response_cipher(&admin, &actor, identity, &record).await?.open(outcome, key);
+    // The right key gets this too, or guessing would go on.
+    if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
+        return Err(ApiError::new(
+            Code::TooManyRequests,
+            "You have tried too many wrong keys. Wait a minute.",
+        ));
+    }
+    let entry = audit::entry(&admin.driver, &actor, Action::SeeBody);
+    let (subject, label) = (Some(identity.to_hex()), Some(record.subject.label));
+    let label = label.filter(|it| !it.is_empty());
+    let reason = if opened.is_none() { "wrong key" } else { "" }.to_owned();
+    let outcome = opened.is_none().then_some(OperationOutcome::Refused);
+    let (phase, namespaces) = (Phase::Outcome, vec![record.subject.namespace]);
+    admin
+        .log
+        .append(&[AuditEntry { phase, subject, label, reason, outcome, namespaces, ..entry }])
+        .await?;
+    let Some(outcome) = opened else {
+        let why = "key: this is not the client's key, or the response was changed.";
+        return Err(ApiError::unprocessable(why));
+    };
+    Ok(Json(shown_outcome(outcome, &admin.settings.redact)))
+}
+
 /// What operators see of `outcome`.
-pub(crate) fn opened(outcome: Outcome, redact: &[String]) -> OpenedResponse {
+fn shown_outcome(outcome: Outcome, redact: &[String]) -> OpenedResponse {
     match outcome {
         Outcome::Response(response) => OpenedResponse {
             headers: response.headers.iter().map(|(name, value)| line(name, value)).collect(),

@@ -8,18 +8,29 @@ use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
 use latchkey_state::statistics::Blocked;
 
+use crate::Admin;
+
 /// Digits of a fingerprint.
 const FINGERPRINT_DIGITS: usize = 16;
+
+/// The longest `key_prefix`, in characters.
+const PREFIX_MAX: usize = 8;
 
 /// The time at which a record is shown.
 #[derive(Clone, Copy)]
 pub(crate) struct View {
     pub(crate) moment: Moment,
     /// An execution in progress for longer is stuck, in µs.
-    pub(crate) stuck_after_us: u64,
+    stuck_after_us: u64,
 }
 
 impl View {
+    pub(crate) fn now(admin: &Admin) -> Self {
+        let stuck_after_us =
+            u64::try_from(admin.settings.stuck_after.as_micros()).unwrap_or(u64::MAX);
+        Self { moment: admin.driver.moment(), stuck_after_us }
+    }
+
     pub(crate) fn state(&self, record: &Record) -> KeyState {
         match &record.state {
             State::InProgress { .. } if self.lease_left_us(record) == Some(0) => KeyState::Lost,
@@ -98,7 +109,7 @@ impl View {
             listening_until_us: record.listening.until(self.moment.now).map(|until| until.0),
             fence: record.fence.0,
             revision: record.revision,
-            key_prefix: crate::deprecated::key_prefix(&subject.key),
+            key_prefix: key_prefix(&subject.key),
         }
     }
 
@@ -192,6 +203,12 @@ fn happenings(record: &Record) -> Vec<Happening> {
         }
     }
     all
+}
+
+/// For the deprecated `key_prefix`: at most half of `key`, because scripts may publish it.
+pub(super) fn key_prefix(key: &str) -> String {
+    let length = key.chars().count();
+    key.chars().take(if length >= 2 * PREFIX_MAX { PREFIX_MAX } else { length / 4 }).collect()
 }
 
 fn status_text(status: Option<u16>) -> String {

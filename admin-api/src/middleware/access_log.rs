@@ -7,7 +7,7 @@ use std::time::Duration;
 use latchkey_api::Named as _;
 use tracing::warn;
 
-use crate::http::problem::Refusal;
+use crate::http::problem::ApiError;
 use crate::http::rate::{Limit, Limited};
 use crate::http::visitor::Visitor;
 
@@ -17,11 +17,11 @@ const LINES: Limit = Limit { every: Duration::from_millis(200), at_once: 50 };
 /// How long lines are left out before the log says how many.
 const LEFT_OUT: Duration = Duration::from_secs(10);
 
-/// Signed-in users and strangers have limits of their own, so that strangers cannot hide what a user
-/// does.
+/// Signed-in users and anonymous visitors have limits of their own, so that a visitor cannot hide what a
+/// user does.
 #[derive(Default)]
 pub(crate) struct AccessLog {
-    strangers: Arc<Lines>,
+    anonymous: Arc<Lines>,
     users: Arc<Lines>,
 }
 
@@ -36,11 +36,11 @@ impl AccessLog {
     pub(crate) fn rejected(
         &self,
         what: &str,
-        Refusal { code, detail }: &Refusal,
+        ApiError { code, detail }: &ApiError,
         visitor: &Visitor,
         actor: Option<&str>,
     ) {
-        let lines = if actor.is_some() { &self.users } else { &self.strangers };
+        let lines = if actor.is_some() { &self.users } else { &self.anonymous };
         if lines.may_write() {
             let (address, actor) = (visitor.address(), actor.unwrap_or_default());
             warn!(address, actor, code = code.name(), detail, "{what}");

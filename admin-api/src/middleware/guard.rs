@@ -15,15 +15,17 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use latchkey_api::problem::Code;
 use latchkey_api::{IDLE_HEADER, PREFIX};
-use latchkey_state::endpoint::{Caller, bearer};
+use latchkey_state::endpoint::Caller;
 use tracing::{Instrument as _, debug, info_span};
 
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::sender::who;
 use crate::auth::sessions::Use;
-use crate::auth::{Actor, tokens};
 use crate::http::cookie::SESSION;
-use crate::http::problem::{ApiResult, Refusal};
-use crate::http::visitor::{Visitor, without_port};
-use crate::{Admin, LOCAL_NAME, Peer};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::visitor::{LOCAL_NAME, Peer, Site, Visitor, without_port};
+use crate::secrets::random::random_hex;
 
 /// Loopback's names.
 const LOOPBACK: [&str; 4] = ["localhost", "127.0.0.1", "[::1]", LOCAL_NAME];
@@ -53,9 +55,9 @@ const HEADERS: [(&str, &str); 7] = [
 /// `routes` behind the guard.
 pub(crate) fn around(routes: Router, admin: Arc<Admin>) -> Router {
     routes
-        .fallback(async || Refusal::not_found("page"))
+        .fallback(async || ApiError::not_found("page"))
         .method_not_allowed_fallback(async || {
-            Refusal::new(
+            ApiError::new(
                 Code::MethodNotAllowed,
                 "The OpenAPI document lists the methods of each path.",
             )
@@ -64,25 +66,30 @@ pub(crate) fn around(routes: Router, admin: Arc<Admin>) -> Router {
 }
 
 async fn guard(State(admin): State<Arc<Admin>>, mut request: Request, next: Next) -> Response {
-    let id = tokens::random_hex::<8>();
+    let id = random_hex::<8>();
     // Only the path: a query may contain a sign-in code.
     let path: String = request.uri().path().chars().take(PATH_LOGGED_MAX).collect();
     let span = info_span!("admin", request = id, method = %request.method(), path);
     async move {
         let peer = request.extensions().get::<Peer>().and_then(|peer| peer.0);
-        let visitor = Visitor::new(peer, request.headers(), &admin.settings, &id);
+        let site = Site {
+            base_path: &admin.settings.base_path,
+            trusted_proxies: &admin.settings.trusted_proxies,
+            is_secure: admin.settings.secure,
+        };
+        let visitor = Visitor::new(peer, request.headers(), &site, &id);
         request.extensions_mut().insert(visitor.clone());
         let has_credentials = request.headers().contains_key(AUTHORIZATION)
-            || SESSION.read(&admin, &visitor, request.headers()).is_some();
+            || SESSION.read(&visitor, request.headers()).is_some();
         let checked = check(&admin, &mut request, &visitor).await;
         let actor = request.extensions().get::<Actor>().map(|actor| actor.name.clone());
         let is_checked = checked.is_ok();
         let mut response = match checked {
             Ok(()) => next.run(request).await,
-            Err(refusal) => refusal.into_response(),
+            Err(error) => error.into_response(),
         };
-        if let Some(refusal) = response.extensions_mut().remove::<Refusal>() {
-            let what = match refusal.code.status() {
+        if let Some(error) = response.extensions_mut().remove::<ApiError>() {
+            let what = match error.code.status() {
                 // The guard lets you sign in without credentials.
                 401 if is_checked => Some("sign-in failed"),
                 401 if has_credentials => Some("invalid token or session"),
@@ -90,9 +97,9 @@ async fn guard(State(admin): State<Arc<Admin>>, mut request: Request, next: Next
                 _ => None,
             };
             if let Some(what) = what {
-                admin.access_log.rejected(what, &refusal, &visitor, actor.as_deref());
+                admin.access_log.rejected(what, &error, &visitor, actor.as_deref());
             }
-            response = refusal.problem(&id);
+            response = error.problem(&id);
         }
         // It holds for all ports, and other programs on loopback need plain HTTP (RFC 6797, 8.3).
         if visitor.is_secure && !LOOPBACK.contains(&without_port(&visitor.host)) {
@@ -120,7 +127,7 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
     let actor =
         match who(admin, headers, visitor, if is_idle { Use::Check } else { Use::Request }).await {
             // An expired token is no worse than none.
-            Err(refusal) if is_public && refusal.code == Code::Unauthenticated => None,
+            Err(error) if is_public && error.code == Code::Unauthenticated => None,
             actor => actor?,
         };
     if let Some(actor) = actor {
@@ -128,7 +135,7 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
         request.extensions_mut().insert(actor);
     } else if !is_public {
         let why = "Send a token as `Authorization: Bearer`, or sign in.";
-        return Err(Refusal::new(Code::Unauthenticated, why));
+        return Err(ApiError::new(Code::Unauthenticated, why));
     }
     Ok(())
 }
@@ -143,18 +150,18 @@ fn check_host(admin: &Admin, headers: &HeaderMap, uri: &Uri) -> ApiResult<()> {
     let why = format!(
         "This server does not answer as {name:?}. To allow the name, add it to admin_hosts."
     );
-    Err(Refusal::new(Code::WrongHost, why))
+    Err(ApiError::new(Code::WrongHost, why))
 }
 
 fn check_origin(headers: &HeaderMap) -> ApiResult<()> {
     let text = |name: HeaderName| headers.get(name).and_then(|it| it.to_str().ok());
-    let refused = || {
+    let cross_origin = || {
         let why = "Only this server's own pages and programs can make changes.";
-        Err(Refusal::new(Code::CrossOrigin, why))
+        Err(ApiError::new(Code::CrossOrigin, why))
     };
     match text(HeaderName::from_static("sec-fetch-site")) {
         Some("same-origin" | "none") => return Ok(()),
-        Some(_) => return refused(),
+        Some(_) => return cross_origin(),
         None => {}
     }
     // Browsers without `Sec-Fetch-Site` send `Origin`.
@@ -163,36 +170,8 @@ fn check_origin(headers: &HeaderMap) -> ApiResult<()> {
     if origin.is_some_and(|(_, authority)| Some(authority) == text(HOST)) {
         Ok(())
     } else {
-        refused()
+        cross_origin()
     }
-}
-
-/// Who sends the token or session in `headers`.
-pub(crate) async fn who(
-    admin: &Admin,
-    headers: &HeaderMap,
-    visitor: &Visitor,
-    use_of: Use,
-) -> ApiResult<Option<Actor>> {
-    let driver = &admin.driver;
-    let actor = if let Some(authorization) = headers.get(AUTHORIZATION) {
-        let Some(token) = bearer(authorization.as_bytes()) else { return Ok(None) };
-        admin.access.by_token(driver, token).await?.map(Actor::from)
-    } else if let Some(session) = SESSION.read(admin, visitor, headers) {
-        // Limit the reads from the store that made-up sessions cause.
-        let (known, unknown) = (&admin.access.sessions, &admin.rates.sessions);
-        if !known.know(&session) && !unknown.allow(visitor.address) {
-            return Ok(None);
-        }
-        let actor = admin.access.by_session(driver, &session, use_of).await?;
-        if actor.is_none() {
-            unknown.count(visitor.address);
-        }
-        actor
-    } else {
-        None
-    };
-    Ok(actor.map(|actor| actor.at(visitor)))
 }
 
 fn finish(mut response: Response, id: &str) -> Response {

@@ -9,17 +9,16 @@ use axum::extract::State;
 use futures_util::future::try_join_all;
 use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
-use latchkey_api::problem::Code;
 use latchkey_api::statistics::By;
 use latchkey_core::budget::{Account, AccountId, Limits};
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
 
 use crate::Admin;
 use crate::audit::audited::audited;
-use crate::auth::extract::{Operator, QueryParams, Viewer};
+use crate::auth::extract::{Operator, Viewer};
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
-use crate::keys::list::within;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::{QueryParams, within};
 
 /// The most budgets on a page.
 const LIMIT_MAX: usize = 1024;
@@ -33,7 +32,7 @@ const MINUTES_MAX: usize = 1440;
 /// Budgets that were used in the last day, with the numbers of all servers.
 #[utoipa::path(
     get, path = "/budgets", operation_id = "list_budgets", tag = "statistics", params(BudgetQuery),
-    responses((status = 200, body = BudgetList), Refusal),
+    responses((status = 200, body = BudgetList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
@@ -43,7 +42,7 @@ pub(crate) async fn list(
     let limit = within("limit", query.limit.unwrap_or(LIMIT_MAX), LIMIT_MAX)?;
     let page = within("page", query.page.unwrap_or(1), KNOWN_MAX)?;
     let scope = actor.sees();
-    let minute = admin.wholes(&scope, By::Client, 1).await?;
+    let minute = admin.statistics.wholes(&scope, By::Client, 1).await?;
     let mut rejected = HashMap::<_, u64>::new();
     for whole in &minute {
         for client in [None, Some(whole.client.as_str())] {
@@ -91,19 +90,19 @@ pub(crate) async fn list(
 /// The rule's own budget and that of each client allow more retries, in all of your namespaces. This replaces an earlier raise.
 #[utoipa::path(
     post, path = "/budgets/raise", operation_id = "raise_budget", tag = "operations", request_body = RaiseBudget,
-    responses((status = 200, body = BudgetRaise), Refusal),
+    responses((status = 200, body = BudgetRaise), ApiError),
 )]
 pub(crate) async fn raise(
     State(admin): State<Arc<Admin>>,
     Operator(actor): Operator,
     Body(RaiseBudget { rule, per_s, minutes, reason }, _room): Body<RaiseBudget>,
 ) -> ApiResult<Json<BudgetRaise>> {
-    let refused = |why: String| Err(Refusal::new(Code::Unprocessable, why));
+    let invalid = |why: String| Err(ApiError::unprocessable(why));
     if per_s > PER_S_MAX {
-        return refused(format!("per_s: {per_s} is out of range. Use 0 to {PER_S_MAX}."));
+        return invalid(format!("per_s: {per_s} is out of range. Use 0 to {PER_S_MAX}."));
     }
     if !(1..=MINUTES_MAX).contains(&(minutes as usize)) {
-        return refused(format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}."));
+        return invalid(format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}."));
     }
     let budgets = admin.endpoint.budgets();
     let (known, scope) = (budgets.known().await?.into_keys(), actor.changes());
@@ -112,7 +111,7 @@ pub(crate) async fn raise(
     if namespaces.is_empty() {
         let why =
             "rule: no budget of this rule was used in the last day. Check its name in the list.";
-        return refused(why.to_owned());
+        return invalid(why.to_owned());
     }
     let until_us = admin.driver.moment().now.0 + u64::from(minutes) * 60_000_000;
     let (raise, what) =

@@ -16,9 +16,10 @@ use latchkey_api::problem::Code;
 use serde::Deserialize;
 
 use crate::Admin;
-use crate::auth::extract::{QueryParams, Viewer};
+use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
 
 /// Where links lead. Their secret is in the query, which the server does not log.
@@ -35,7 +36,7 @@ struct Secret {
 /// their numbers within a minute.
 #[utoipa::path(
     get, path = "/report", operation_id = "show_report", tag = "statistics", params(ReportQuery),
-    responses((status = 200, body = ClientReport), Refusal),
+    responses((status = 200, body = ClientReport), ApiError),
 )]
 pub(crate) async fn show(
     State(admin): State<Arc<Admin>>,
@@ -51,9 +52,9 @@ pub(crate) async fn page(
     Extension(visitor): Extension<Visitor>,
     address: Uri,
 ) -> ApiResult<(StatusCode, Html<String>)> {
-    // Strangers can ask, and each request reads the store.
+    // Anyone can ask, and each request reads the store.
     if !admin.rates.sessions.allow(visitor.address) {
-        return Err(Refusal::new(
+        return Err(ApiError::new(
             Code::TooManyRequests,
             "Wait a few seconds, then reload the page.",
         ));

@@ -13,13 +13,13 @@ use latchkey_state::{Driver, StoreError};
 use crate::auth::Actor;
 use crate::auth::extract::{Operator, Viewer};
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::{Admin, AuditLog, audit};
 
 /// Show whether the store has lost data
 #[utoipa::path(
     get, path = "/store", tag = "store",
-    responses((status = 200, body = StoreStatus), Refusal),
+    responses((status = 200, body = StoreStatus), ApiError),
 )]
 pub(crate) async fn show_store(
     State(admin): State<Arc<Admin>>,
@@ -33,7 +33,7 @@ pub(crate) async fn show_store(
 /// If the response still has a loss, the store has lost more than you saw.
 #[utoipa::path(
     post, path = "/store/acknowledge", tag = "store", request_body = Acknowledge,
-    responses((status = 200, body = StoreStatus), Refusal),
+    responses((status = 200, body = StoreStatus), ApiError),
 )]
 pub(crate) async fn acknowledge_loss(
     State(admin): State<Arc<Admin>>,

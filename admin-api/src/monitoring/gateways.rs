@@ -10,12 +10,12 @@ use latchkey_state::endpoint::{GATEWAY_LIVE, GatewaySeen};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::http::problem::Refusal;
+use crate::http::problem::ApiError;
 
 /// List the gateways that called this server since it started
 #[utoipa::path(
     get, path = "/gateways", operation_id = "list_gateways", tag = "gateways",
-    responses((status = 200, body = GatewayList), Refusal),
+    responses((status = 200, body = GatewayList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,

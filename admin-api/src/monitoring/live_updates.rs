@@ -22,12 +22,13 @@ use tokio::sync::watch::Sender;
 
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
+use crate::auth::sender::who;
 use crate::auth::sessions::Use;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::http::rate::{Limit, Limited};
 use crate::http::slots::Slots;
 use crate::http::visitor::Visitor;
-use crate::middleware::guard::who;
+use crate::keys::open::count_open_keys;
 use crate::{Actor, Admin};
 
 /// How often the task checks for changes.
@@ -66,7 +67,7 @@ pub(crate) struct Events {
     get, path = "/events", tag = "statistics",
     responses(
         (status = 200, content_type = "text/event-stream", body = latchkey_api::live_updates::Event),
-        Refusal,
+        ApiError,
     ),
 )]
 pub(crate) async fn listen(
@@ -80,7 +81,7 @@ pub(crate) async fn listen(
     let slot = events.slots.take(&actor.name, LISTENERS_OF_ACTOR_MAX).filter(|_| !is_full);
     let Some(slot) = slot else {
         let why = "Too many event streams are open. Poll every few seconds instead.";
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     };
     let had = headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse::<u64>().ok());
     let receiver = events.last.subscribe();
@@ -110,7 +111,7 @@ async fn within(
     mut event: Event,
 ) -> Result<Sent, Infallible> {
     if scope != Scope::ALL {
-        event.open = admin.open(&scope).await.unwrap_or_default();
+        event.open = count_open_keys(&admin, &scope).await.unwrap_or_default();
         let gateways = admin.endpoint.gateways().list().into_iter();
         let own = gateways
             .filter(|it| scope.has(&it.namespace) && it.last_seen.elapsed() <= GATEWAY_LIVE);
@@ -174,7 +175,11 @@ async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
     let seen = async {
         let audit = admin.driver.log(None, 1).await?.first().map_or(0, |(number, _)| *number);
-        ApiResult::Ok((admin.open(&Scope::ALL).await?, audit, admin.driver.moment().now.0))
+        ApiResult::Ok((
+            count_open_keys(admin, &Scope::ALL).await?,
+            audit,
+            admin.driver.moment().now.0,
+        ))
     };
     match seen.await {
         Ok((open, audit, now_us)) => {

@@ -11,10 +11,10 @@ use latchkey_api::observations::{
 use latchkey_api::statistics::{By, Whole};
 use latchkey_state::reports::observations::{Listed, What};
 
-use super::statistics::MINUTES_MAX;
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::statistics::MINUTES_MAX;
 
 const CLIENTS_MAX: usize = 20;
 
@@ -23,7 +23,7 @@ const CLIENTS_MAX: usize = 20;
 /// What rules in observe mode would have done: duplicates, reused keys and rejected requests.
 #[utoipa::path(
     get, path = "/observations", operation_id = "list_observations", tag = "statistics",
-    responses((status = 200, body = ObservationList), Refusal),
+    responses((status = 200, body = ObservationList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
@@ -32,18 +32,23 @@ pub(crate) async fn list(
     let (mut listed, scope) =
         (admin.endpoint.observations().list(&admin.driver).await?, actor.sees());
     listed.retain(|it| scope.has(&it.namespace));
-    let day = admin.wholes(&scope, By::Total, MINUTES_MAX).await?.pop().map(|it| it.sums.observed);
+    let day = admin
+        .statistics
+        .wholes(&scope, By::Total, MINUTES_MAX)
+        .await?
+        .pop()
+        .map(|it| it.sums.observed);
     let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
     let mut list = ObservationList { day, requests, ..ObservationList::default() };
     let found = |it: &Observed| it.ran_twice() + it.would_reject() + it.blocked;
     if found(&day) > 0 {
-        let mut clients = admin.wholes(&scope, By::Client, MINUTES_MAX).await?;
+        let mut clients = admin.statistics.wholes(&scope, By::Client, MINUTES_MAX).await?;
         clients.retain(|it| found(&it.sums.observed) > 0);
         clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
         let client =
             |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
         list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
-        list.hours = admin.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
+        list.hours = admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
     }
     Ok(Json(list))
 }

@@ -20,11 +20,15 @@ use latchkey_state::statistics::{Counted, each};
 
 use detect::Point;
 
-use super::statistics::{Blocks, MINUTES_MAX, minutes};
+use super::statistics::minutes;
 use crate::Admin;
-use crate::auth::extract::{QueryParams, Viewer};
+use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
+use crate::keys::open::recent_keys;
+use crate::statistics::MINUTES_MAX;
+use crate::statistics::cache::PeriodCache;
 
 const OUTAGES_MAX: usize = 20;
 const CLIENTS_MAX: usize = 10;
@@ -33,32 +37,34 @@ const CLIENTS_MAX: usize = 10;
 const RECENT_MINUTES: u64 = 2;
 const SAMPLE: usize = 16;
 
-const BLOCK_S: u64 = 10 * 60;
+const PERIOD_S: u64 = 10 * 60;
 
 /// The points of each rule.
-pub(crate) type Points = Blocks<Scope, (String, Vec<Point>)>;
+pub(crate) type Points = PeriodCache<Scope, (String, Vec<Point>)>;
 
 /// List outages
 ///
 /// Times in which a rule's upstream was down, what the retry budgets did, and which clients still wait.
 #[utoipa::path(
     get, path = "/outages", operation_id = "list_outages", tag = "statistics", params(OutageQuery),
-    responses((status = 200, body = OutageList), Refusal),
+    responses((status = 200, body = OutageList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<OutageQuery>,
 ) -> ApiResult<Json<OutageList>> {
-    let (_, window) = admin.window(minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
+    let (_, window) = admin.statistics.window(minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
     let scope = actor.sees();
     let mut outages = of_the_day(&admin, &scope).await?;
     if outages.is_empty() {
         return Ok(Json(OutageList::default()));
     }
     outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
-    let (open, recent) =
-        (admin.recent_keys().await?, admin.wholes(&scope, By::Client, RECENT_MINUTES).await?);
+    let (open, recent) = (
+        recent_keys(&admin).await?,
+        admin.statistics.wholes(&scope, By::Client, RECENT_MINUTES).await?,
+    );
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(&scope).filter(|key| has_failed(key)) {
         // A key belongs to the last outage that it has met.
@@ -71,7 +77,7 @@ pub(crate) async fn list(
     }
     let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
-    let (total, minute) = (listed.len(), admin.wholes(&scope, By::Rule, 1).await?);
+    let (total, minute) = (listed.len(), admin.statistics.wholes(&scope, By::Rule, 1).await?);
     let mut outages = Vec::new();
     for (mut outage, keys) in listed.into_iter().take(OUTAGES_MAX) {
         let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
@@ -116,7 +122,8 @@ async fn clients(
 
 /// Whether one of `keys` was retried recently. Rejected retries change no key, so a sample is looked up.
 async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
-    let is_recent = |at_us: u64| at_us / 1_000_000 + 60 * RECENT_MINUTES >= admin.now_s();
+    let is_recent =
+        |at_us: u64| at_us / 1_000_000 + 60 * RECENT_MINUTES >= admin.statistics.now_s();
     if keys.iter().any(|key| key.attempt > 1 && is_recent(key.changed_at_us)) {
         return Ok(true);
     }
@@ -124,9 +131,9 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
         .chunks(keys.len().div_ceil(SAMPLE))
         .filter_map(|it| Identity::from_hex(&it[0].identity));
     for identity in sample.collect::<Vec<_>>() {
-        let blocked =
+        let perioded =
             admin.endpoint.statistics().rejections().of_key(&admin.driver, identity).await?;
-        if is_recent(blocked.last_at_us) {
+        if is_recent(perioded.last_at_us) {
             return Ok(true);
         }
     }
@@ -134,18 +141,18 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
 }
 
 async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
-    let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.now_s());
-    let add = |block: &[(String, Vec<Point>)]| {
-        block
+    let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.statistics.now_s());
+    let add = |period: &[(String, Vec<Point>)]| {
+        period
             .iter()
             .for_each(|(rule, points)| rules.entry(rule.clone()).or_default().extend(points));
         Ok(())
     };
-    let (_, day) = admin.window(MINUTES_MAX);
-    let day = day.start.next_multiple_of(BLOCK_S)..day.end;
+    let (_, day) = admin.statistics.window(MINUTES_MAX);
+    let day = day.start.next_multiple_of(PERIOD_S)..day.end;
     admin
-        .points
-        .each((scope, BLOCK_S), (day, now_s), |range| points(admin, scope, range), add)
+        .outage_points
+        .each(scope, PERIOD_S, day, now_s, |range| points(admin, scope, range), add)
         .await?;
     Ok(rules.iter().flat_map(|(rule, points)| detect::outages(rule, points, now_s)).collect())
 }

@@ -12,15 +12,16 @@ use latchkey_api::statistics::StatisticsQuery;
 
 use super::{budgets, gateways, observations, outages, refused_events, statistics};
 use crate::Admin;
-use crate::auth::extract::{QueryParams, Viewer};
-use crate::http::problem::{ApiResult, Refusal};
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
 
 const OBSERVED_MAX: usize = 50;
 
 /// Get what the dashboard's overview shows
 #[utoipa::path(
     get, path = "/overview", operation_id = "show_overview", tag = "statistics", params(StatisticsQuery),
-    responses((status = 200, body = Overview), Refusal),
+    responses((status = 200, body = Overview), ApiError),
 )]
 pub(crate) async fn show(
     admin: State<Arc<Admin>>,

@@ -9,14 +9,14 @@ use latchkey_state::reports::refused_events::{Refusals, Refused};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// List refused events
 ///
 /// Events that did not reach the service, because no retry can pass or their sender does not retry.
 #[utoipa::path(
     get, path = "/refused-events", operation_id = "list_refused_events", tag = "statistics",
-    responses((status = 200, body = RefusedEventList), Refusal),
+    responses((status = 200, body = RefusedEventList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,

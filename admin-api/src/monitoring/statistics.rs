@@ -1,7 +1,4 @@
-//! Statistics: sums by time, rule and client, with rates and latencies.
-
-mod blocks;
-mod sums;
+//! The handlers for statistics, saved retries and conflicts.
 
 use std::sync::Arc;
 
@@ -14,19 +11,14 @@ use latchkey_api::statistics::{
 use latchkey_core::record::counter::Counts;
 use latchkey_state::statistics::Clash;
 
-pub(crate) use blocks::Blocks;
-pub(crate) use sums::Question;
-use sums::Wholes;
-
 use crate::Admin;
-use crate::auth::extract::{QueryParams, Viewer};
-use crate::auth::scope::Scope;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
+use crate::keys::open::count_open_keys;
+use crate::statistics::{MINUTES_MAX, Question, Wholes};
 
 const MINUTES: u64 = 15;
-
-/// Statistics are kept for a day.
-pub(crate) const MINUTES_MAX: u64 = 1440;
 
 /// The most spans in a response: a day of 70 clients, in 60 MB.
 const SPANS_MAX: usize = 100_000;
@@ -37,7 +29,7 @@ const SPANS_MAX: usize = 100_000;
 /// numbers of open keys. Requests of the last second may be missing.
 #[utoipa::path(
     get, path = "/statistics", operation_id = "show_statistics", tag = "statistics", params(StatisticsQuery),
-    responses((status = 200, body = Statistics), Refusal),
+    responses((status = 200, body = Statistics), ApiError),
 )]
 pub(crate) async fn show(
     State(admin): State<Arc<Admin>>,
@@ -45,7 +37,7 @@ pub(crate) async fn show(
     QueryParams(query): QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Statistics>> {
     let StatisticsQuery { by, rule, client, spans_from_s, .. } = query;
-    let (width, range) = admin.window(minutes(query.minutes.unwrap_or(MINUTES))?);
+    let (width, range) = admin.statistics.window(minutes(query.minutes.unwrap_or(MINUTES))?);
     let has_spans = query.spans.unwrap_or(true);
     let by = by.unwrap_or(By::Rule);
     let question =
@@ -60,18 +52,18 @@ pub(crate) async fn show(
                 "The response would have more than {SPANS_MAX} spans. Send spans=false, fewer minutes, \
                  a rule or a client."
             );
-            return Err(Refusal::new(Code::BadRequest, why));
+            return Err(ApiError::new(Code::BadRequest, why));
         }
         Ok(())
     };
-    admin.spans(&question, range.clone(), take).await?;
+    admin.statistics.spans(&question, range.clone(), take).await?;
     Ok(Json(Statistics {
         width_s: width.seconds(),
         from_s: range.start,
         to_s: range.end,
         wholes: wholes.list(),
         spans,
-        open: admin.open(&question.scope).await?,
+        open: count_open_keys(&admin, &question.scope).await?,
         ever: ever(&admin.driver.counts().await?),
         now_us: admin.driver.moment().now.0,
     }))
@@ -82,43 +74,15 @@ pub(crate) async fn show(
 /// Replays in each of the last 24 hours.
 #[utoipa::path(
     get, path = "/savings", tag = "statistics",
-    responses((status = 200, body = Savings), Refusal),
+    responses((status = 200, body = Savings), ApiError),
 )]
 pub(crate) async fn savings(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Savings>> {
-    Ok(Json(Savings { hours: admin.hours(&actor.sees(), |span| span.sums.replays).await? }))
-}
-
-impl Admin {
-    /// A number of all rules for each of the last 24 hours, the latest at the end.
-    pub(crate) async fn hours(
-        &self,
-        scope: &Scope,
-        number: fn(&Span) -> u64,
-    ) -> ApiResult<Vec<u64>> {
-        let ((width, range), mut hours) = (self.window(MINUTES_MAX), vec![0; 24]);
-        let (from_s, question) = (
-            range.start,
-            Question {
-                scope: scope.clone(),
-                by: By::Total,
-                rule: None,
-                client: None,
-                width: Some(width),
-            },
-        );
-        let add = |spans: &[Span]| {
-            for span in spans {
-                let hour = hours.get_mut(((span.start_s - from_s) / 3_600) as usize);
-                hour.into_iter().for_each(|sum| *sum += number(span));
-            }
-            Ok(())
-        };
-        self.spans(&question, range, add).await?;
-        Ok(hours)
-    }
+    Ok(Json(Savings {
+        hours: admin.statistics.hours(&actor.sees(), |span| span.sums.replays).await?,
+    }))
 }
 
 /// List keys whose requests were rejected
@@ -127,14 +91,14 @@ impl Admin {
 /// run twice. Other servers add theirs within seconds.
 #[utoipa::path(
     get, path = "/conflicts", tag = "statistics", params(ConflictQuery),
-    responses((status = 200, body = ConflictList), Refusal),
+    responses((status = 200, body = ConflictList), ApiError),
 )]
 pub(crate) async fn conflicts(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<ConflictQuery>,
 ) -> ApiResult<Json<ConflictList>> {
-    let (_, window) = admin.window(minutes(query.minutes.unwrap_or(60))?);
+    let (_, window) = admin.statistics.window(minutes(query.minutes.unwrap_or(60))?);
     let key = |(identity, clash): (String, Clash)| {
         let Clash { rule, client, label, conflicts, mismatches, duplicates, last_at_us, .. } =
             clash;
@@ -160,7 +124,7 @@ pub(crate) async fn conflicts(
 pub(crate) fn minutes(minutes: u64) -> ApiResult<u64> {
     if !(1..=MINUTES_MAX).contains(&minutes) {
         let why = format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}.");
-        return Err(Refusal::new(Code::BadRequest, why));
+        return Err(ApiError::new(Code::BadRequest, why));
     }
     Ok(minutes)
 }

@@ -8,9 +8,9 @@ use latchkey_core::record::{Outcome, Response};
 use latchkey_core::seal::{Lock, Sealed};
 use latchkey_state::Name;
 
-use crate::Admin;
-use crate::auth::tokens::random;
-use crate::http::problem::{ApiResult, Refusal};
+use super::GatewaySecrets;
+use super::random::random;
+use crate::http::problem::{ApiError, ApiResult};
 
 /// Encrypts with the gateways' secrets, for one entry of the store.
 pub(crate) struct Cipher {
@@ -20,9 +20,9 @@ pub(crate) struct Cipher {
 }
 
 impl Cipher {
-    pub(crate) async fn new(admin: &Admin, name: Name) -> ApiResult<Self> {
-        let text = admin.settings.secrets.read().await.map_err(|error| {
-            Refusal::new(
+    pub(crate) async fn new(secrets: &GatewaySecrets, name: Name) -> ApiResult<Self> {
+        let text = secrets.read().await.map_err(|error| {
+            ApiError::new(
                 Code::NoSecret,
                 format!("The server cannot read its secret_file: {error}."),
             )

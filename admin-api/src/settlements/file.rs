@@ -14,7 +14,6 @@ pub(crate) mod reader;
 pub(crate) mod template;
 mod text;
 pub(crate) mod time;
-pub(crate) mod upload;
 mod value;
 pub(crate) mod words;
 mod zip;

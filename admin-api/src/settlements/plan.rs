@@ -1,8 +1,12 @@
 //! Decides what each line of a file does to which key. In doubt, it does nothing.
 //!
 //! `matching` finds each line's key, and `history` reads the lines of one key together. The changes of
-//! a new plan are only candidates until `evidence` has looked for doubts.
+//! a new plan are only candidates until `doubts` has checked them.
+//!
+//! A plan only reads the store. It knows nothing of how a settlement is stored or carried out.
 
+pub(super) mod doubts;
+mod entry;
 pub(crate) mod evidence;
 pub(crate) mod guess;
 pub(crate) mod history;
@@ -13,6 +17,7 @@ pub(crate) mod meaning;
 pub(crate) mod preview;
 pub(crate) mod response;
 pub(crate) mod rows;
+mod ruling;
 pub(crate) mod verdict;
 pub(crate) mod width;
 
@@ -20,7 +25,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::settlements::{MissingChoice, SettleChoices};
-use latchkey_core::doubt::Evidence;
 use latchkey_core::time::StoreTime;
 
 use super::file::Table;
@@ -28,11 +32,13 @@ use evidence::Statements;
 
 use super::file::time;
 use super::file::time::LineTimes;
-use history::{Entry, Histories};
+use entry::Entry;
+use history::LineHistories;
 use keys::OpenKey;
 use matching::{Match, Matches};
 use meaning::{Meanings, Role};
-use response::{Paid, ResponseTemplate};
+use response::ResponseTemplate;
+use ruling::Ruling;
 use verdict::{Tally, Verdict};
 
 /// What paid keys get unless the operator chooses another status.
@@ -51,17 +57,6 @@ pub(crate) struct Plan {
     pub(crate) missing: BTreeSet<MissingChoice>,
     /// The names that have several payments, but no open key whose rule could say whether that is right.
     pub(crate) paid_twice_without_key: Vec<String>,
-}
-
-/// What one line does.
-pub(crate) struct Ruling {
-    pub(crate) verdict: Verdict,
-    pub(crate) detail: String,
-    /// The place of the one key that the line names, or nearly names.
-    pub(crate) key: Option<usize>,
-    pub(crate) paid: Option<Paid>,
-    /// What a change rests on.
-    pub(crate) evidence: Option<Evidence>,
 }
 
 impl Plan {
@@ -120,7 +115,7 @@ impl Plan {
 
     fn rule_lines(&mut self, statements: Statements) -> Result<(), String> {
         let status = self.choices.status.unwrap_or(DEFAULT_STATUS);
-        let mut histories = Histories {
+        let mut histories = LineHistories {
             meanings: &self.meanings,
             statements,
             response: ResponseTemplate::parse(status, self.choices.response.as_ref(), &self.table)?,
@@ -216,16 +211,5 @@ impl Plan {
             }
             Match::NoName(why) => Ruling::new(Verdict::Ignored, *why),
         }
-    }
-}
-
-impl Ruling {
-    pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> Self {
-        Self { verdict, detail: detail.into(), key: None, paid: None, evidence: None }
-    }
-
-    /// The place of the key that the line resolves or releases.
-    pub(crate) fn changed_key(&self) -> Option<usize> {
-        self.key.filter(|_| matches!(self.verdict, Verdict::ToResolve | Verdict::ToRelease))
     }
 }

@@ -58,7 +58,7 @@ fn body(path: &str) -> Option<Value> {
         "/report/links/{id}/revoke" => json!({ "reason": "a test" }),
         "/tokens/{id}/revoke" | "/sessions/{id}/end" => json!({ "reason": "a test" }),
         "/session" => json!({ "token": "lk_none" }),
-        _ => return super::settle::body(path),
+        _ => return super::settlements::body(path),
     })
 }
 
@@ -99,7 +99,7 @@ impl Operation {
 async fn world() -> World {
     let world = World::start().await;
     world.complete(KEY).await;
-    super::outages::use_budget(&world, "acme").await;
+    super::monitoring::outages::use_budget(&world, "acme").await;
     world
 }
 
@@ -188,7 +188,7 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
 #[tokio::test]
 async fn no_endpoint_shows_or_changes_anything_of_another_namespace() {
     let world = World::start().await;
-    super::namespaces::fill(&world, KEY).await;
+    super::auth::namespaces::fill(&world, KEY).await;
     let rights =
         Rights { namespaces: vec!["cards".to_owned()], ..Rights::everywhere(Role::Operator, true) };
     let outsider = world.for_user("otto", rights).await;

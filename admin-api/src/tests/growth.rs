@@ -6,7 +6,7 @@ use latchkey_core::seal::Sealed;
 use latchkey_state::statistics::Statistic;
 use serde_json::json;
 
-use super::outages::use_budget;
+use super::monitoring::outages::use_budget;
 use super::world::{SECOND_US, World, claim, fail};
 
 const CLIENTS: u64 = 2_000;

@@ -266,7 +266,7 @@ fn responses_to_any_request_match_the_document() {
 /// A world with a key that most requests are about.
 async fn ready() -> World {
     let world = World::start().await;
-    super::outages::use_budget(&world, "acme").await;
+    super::monitoring::outages::use_budget(&world, "acme").await;
     world.complete("a").await;
     world
 }

@@ -57,7 +57,7 @@ pub(super) fn defaults() -> AdminSettings {
         trusted_proxies: Vec::new(),
         environment: String::new(),
         stuck_after: std::time::Duration::from_secs(300),
-        links: Vec::new(),
+        tool_links: Vec::new(),
         secrets: GatewaySecrets::Text(SECRET.to_owned()),
         redact: crate::REDACTED.split(',').map(str::to_owned).collect(),
         dashboard: crate::Dashboard {

@@ -90,28 +90,28 @@ impl History {
         self.wait(1_000).await;
     }
 
-    /// As a server before 0.3.0 does it, or one that crashes before it adds the link.
-    pub(crate) async fn append_without_link(&self) -> (u64, String) {
+    /// As a server before 0.3.0 does it, or one that crashes before it adds the block.
+    pub(crate) async fn append_without_block(&self) -> (u64, String) {
         let text = serde_json::to_string(&self.entry(Action::Release)).unwrap();
         let numbers = self.driver.append(vec![text.clone()]).await.unwrap();
         self.wait(1_000).await;
         (numbers[0], text)
     }
 
-    /// Its links have no number, and it reads nothing but the entries of a later version's link.
+    /// Its blocks have no number, and it reads nothing but the entries of a later version's block.
     pub(crate) async fn append_as_0_3_0(&self) {
-        let (entry_number, text) = self.append_without_link().await;
-        self.add_link_as_0_3_0(entry_number, &text).await;
+        let (entry_number, text) = self.append_without_block().await;
+        self.add_block_as_0_3_0(entry_number, &text).await;
     }
 
-    pub(crate) async fn add_link_as_0_3_0(&self, entry_number: u64, text: &str) {
+    pub(crate) async fn add_block_as_0_3_0(&self, entry_number: u64, text: &str) {
         let latest = self.rows(Collection::Chain).await.into_iter().next();
         let number = latest.as_ref().map_or(entry_number / 10_000_000 * 10_000_000, next_number);
         let previous = latest.map(|row| digest(&row.text));
-        let link = json!({ "previous": previous, "entries": [[entry_number, digest(text)]] });
+        let block = json!({ "previous": previous, "entries": [[entry_number, digest(text)]] });
         let secret = self.secrets.split(' ').next().unwrap();
-        let signature = Secret::new(String::new(), secret.as_bytes()).sign(&link.to_string());
-        let signed = format!("{link}\n{}", hex::encode(&signature));
+        let signature = Secret::new(String::new(), secret.as_bytes()).sign(&block.to_string());
+        let signed = format!("{block}\n{}", hex::encode(&signature));
         assert!(self.driver.add_link(number, signed).await.unwrap());
     }
 
@@ -123,12 +123,12 @@ impl History {
         self.log().trim(self.expired_before_us()).await.unwrap();
     }
 
-    /// It records nothing, and keeps the latest link with an expired number.
+    /// It records nothing, and keeps the latest block with an expired number.
     pub(crate) async fn trim_as_0_3_0(&self) {
         let before = self.expired_before_us();
         self.driver.drop_log_before(before, 100_000).await.unwrap();
-        let links = self.rows(Collection::Chain).await;
-        let expired = links.iter().filter(|row| row.number < before).skip(1);
+        let blocks = self.rows(Collection::Chain).await;
+        let expired = blocks.iter().filter(|row| row.number < before).skip(1);
         self.driver.drop_links(&expired.map(|row| row.name).collect::<Vec<_>>()).await.unwrap();
     }
 
@@ -167,15 +167,15 @@ impl History {
 
     /// As `latchkey store restore` does it: it adds what the store lacks.
     pub(crate) async fn restore(&self, backup: &[Entry]) {
-        let mut displaced_links = Vec::new();
+        let mut displaced_blocks = Vec::new();
         let keep_present = |entry: &Entry, _: &latchkey_state::Value| {
-            displaced_links.push(entry.clone());
+            displaced_blocks.push(entry.clone());
             false
         };
         put(&*self.store, backup.to_vec(), keep_present).await.unwrap();
-        for link in displaced_links {
-            assert_eq!(link.collection, Collection::Chain);
-            self.driver.add_displaced_link(&link).await.unwrap();
+        for block in displaced_blocks {
+            assert_eq!(block.collection, Collection::Chain);
+            self.driver.add_displaced_link(&block).await.unwrap();
         }
     }
 
@@ -197,7 +197,7 @@ impl History {
             now_us,
             retention: Duration::from_micros(self.retention_days * DAY_US),
             known,
-            link_wait: Duration::ZERO,
+            block_wait: Duration::ZERO,
         };
         self.log().verify(options, drop).await.unwrap()
     }
@@ -222,11 +222,11 @@ pub(crate) fn digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text))
 }
 
-/// The number of the link after `row`, as 0.3.0 computes it.
+/// The number of the block after `row`, as 0.3.0 computes it.
 pub(crate) fn next_number(row: &LogRow) -> u64 {
     let json = row.text.lines().next().unwrap_or_default();
-    let link: Value = serde_json::from_str(json).unwrap_or_default();
-    let entries = link["entries"].as_array().into_iter().flatten();
+    let block: Value = serde_json::from_str(json).unwrap_or_default();
+    let entries = block["entries"].as_array().into_iter().flatten();
     let latest_entry = entries.filter_map(|entry| entry[0].as_u64()).max();
     latest_entry.unwrap_or(0).max(row.number + 1)
 }

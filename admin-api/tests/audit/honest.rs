@@ -51,7 +51,7 @@ async fn random_histories_with_mishaps_are_never_broken_and_can_be_accepted() {
         for step in 0..50 {
             let backup = random.usize(..backups.len());
             match random.u8(0..20) {
-                0 => drop(history.append_without_link().await),
+                0 => drop(history.append_without_block().await),
                 1 => history.create_token("").await,
                 2 => history.secrets = format!("replaced-at-once-{}", random.u64(..)),
                 3 | 4 if loses_data => backups.push(history.backup().await),
@@ -77,22 +77,22 @@ async fn random_histories_with_mishaps_are_never_broken_and_can_be_accepted() {
 #[tokio::test]
 async fn entries_of_older_servers_are_not_covered_until_a_person_accepts_them() {
     let history = History::start().await;
-    let (first, _) = history.append_without_link().await;
-    let (second, _) = history.append_without_link().await;
+    let (first, _) = history.append_without_block().await;
+    let (second, _) = history.append_without_block().await;
     history.append(1).await;
-    let (during_rollout, _) = history.append_without_link().await;
+    let (during_rollout, _) = history.append_without_block().await;
     history.append(1).await;
 
-    let latest_link = history.verify(None).await.link;
-    let verified = history.verify(latest_link.as_deref()).await;
+    let latest_block = history.verify(None).await.latest_block;
+    let verified = history.verify(latest_block.as_deref()).await;
     let ranges: Vec<_> = verified.uncovered.iter().map(|it| (it.first, it.last)).collect();
     assert_eq!(ranges, [(during_rollout, during_rollout), (first, second)]);
     assert_eq!(history.findings().await, (NotCovered, vec![Unchained]));
-    assert_eq!(verified.result, NotCovered, "no link fixes these entries");
+    assert_eq!(verified.result, NotCovered, "no block fixes these entries");
 
     history.append(1).await;
     assert_eq!(history.verify(None).await.accept_code, verified.accept_code);
-    history.append_without_link().await;
+    history.append_without_block().await;
     assert_ne!(history.verify(None).await.accept_code, verified.accept_code);
 
     history.accept().await;
@@ -100,14 +100,14 @@ async fn entries_of_older_servers_are_not_covered_until_a_person_accepts_them() 
 }
 
 #[tokio::test]
-async fn a_command_without_the_secret_is_not_covered_whichever_link_you_know() {
+async fn a_command_without_the_secret_is_not_covered_whichever_block_you_know() {
     let history = History::of_days(1).await;
-    let earlier_link = history.verify(None).await.link;
+    let earlier_block = history.verify(None).await.latest_block;
     history.create_token("").await;
     history.append(1).await;
-    let later_link = history.verify(None).await.link;
+    let later_block = history.verify(None).await.latest_block;
     assert_eq!(history.findings().await, (NotCovered, vec![Unsigned]));
-    for known in [earlier_link, later_link] {
+    for known in [earlier_block, later_block] {
         let verified = history.verify(known.as_deref()).await;
         assert_eq!((verified.result, verified.entries), (NotCovered, 2));
     }
@@ -186,7 +186,7 @@ async fn trimming_without_the_secret_passes_only_with_the_retention_that_explain
 }
 
 #[tokio::test(start_paused = true)]
-async fn trimming_leaves_few_links_and_writes_nothing_while_no_entry_expires() {
+async fn trimming_leaves_few_blocks_and_writes_nothing_while_no_entry_expires() {
     let history = History::start().await;
     for _ in 0..250 {
         history.append(3).await;
@@ -208,7 +208,7 @@ async fn a_rotation_signs_each_entry_once_also_in_a_long_log() {
     for _ in 0..250 {
         history.append(3).await;
     }
-    let known = history.verify(None).await.link;
+    let known = history.verify(None).await.latest_block;
     let both = history.log_with(&format!("the-new-secret {SECRET}"));
     assert_eq!((both.sign_again().await, both.sign_again().await), (Ok(750), Ok(0)));
     // A server that has not been restarted yet.
@@ -221,7 +221,7 @@ async fn a_rotation_signs_each_entry_once_also_in_a_long_log() {
 }
 
 #[tokio::test]
-async fn a_restore_into_a_chain_that_went_on_from_an_earlier_link_makes_a_second_branch() {
+async fn a_restore_into_a_chain_that_went_on_from_an_earlier_block_makes_a_second_branch() {
     let history = History::of_days(2).await;
     let earlier = history.backup().await;
     history.append(1).await;
@@ -239,44 +239,44 @@ async fn a_restore_into_a_chain_that_went_on_from_an_earlier_link_makes_a_second
 #[tokio::test]
 async fn a_copy_that_caught_only_some_of_the_latest_rows_is_completed() {
     let history = History::of_days(3).await;
-    let link_number = latest_link_number(&*history.store).await.unwrap();
+    let block_number = latest_link_number(&*history.store).await.unwrap();
     let mut scanned = history.backup().await;
     for _ in 0..300 {
         history.append(1).await;
     }
-    let is_link = |entry: &latchkey_state::Entry| entry.collection == Collection::Chain;
-    scanned.extend(history.backup().await.into_iter().find(is_link));
+    let is_block = |entry: &latchkey_state::Entry| entry.collection == Collection::Chain;
+    scanned.extend(history.backup().await.into_iter().find(is_block));
     let copy = History::start().await;
     copy.restore(&scanned).await;
     assert_eq!(copy.verify(None).await.result, NotIntact);
 
-    copy_log_since(&*history.store, &*copy.store, link_number).await.unwrap();
+    copy_log_since(&*history.store, &*copy.store, block_number).await.unwrap();
     let verified = copy.verify(None).await;
     assert_eq!((verified.result, verified.entries), (Intact, 303));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_verification_waits_for_the_link_of_a_young_entry() {
+async fn a_verification_waits_for_the_block_of_a_young_entry() {
     let mut history = History::of_days(1).await;
     history.secrets = String::new();
-    let (number, text) = history.append_without_link().await;
+    let (number, text) = history.append_without_block().await;
     let options = VerifyOptions {
         now_us: history.clock.now().0,
         retention: Duration::from_secs(400 * 86_400),
         known: None,
-        link_wait: Duration::from_secs(10),
+        block_wait: Duration::from_secs(10),
     };
     let log = history.log();
     assert_eq!(log.verify(options, drop).await.unwrap().result, NotCovered);
 
-    let add_link_late = async {
+    let add_block_late = async {
         tokio::time::sleep(Duration::from_secs(5)).await;
         let latest = history.rows(Collection::Chain).await.remove(0);
         let entries = [(number, digest(&text))];
-        let link = serde_json::json!({ "previous": digest(&latest.text), "entries": entries });
-        history.driver.add_link(next_number(&latest), link.to_string()).await.unwrap();
+        let block = serde_json::json!({ "previous": digest(&latest.text), "entries": entries });
+        history.driver.add_link(next_number(&latest), block.to_string()).await.unwrap();
     };
-    let (verified, ()) = tokio::join!(log.verify(options, drop), add_link_late);
+    let (verified, ()) = tokio::join!(log.verify(options, drop), add_block_late);
     assert_eq!(verified.unwrap().result, Intact);
 }
 

@@ -36,7 +36,7 @@ async fn a_missing_or_changed_entry_is_found_at_any_place() {
         change_actor(&history, place).await;
         assert_eq!(history.findings().await, (NotIntact, vec![Changed]));
 
-        let known = history.verify(None).await.link;
+        let known = history.verify(None).await.latest_block;
         let is_earliest = place == 4;
         history.delete(Audit, place).await;
         let expected =
@@ -46,7 +46,7 @@ async fn a_missing_or_changed_entry_is_found_at_any_place() {
         history.delete(Chain, place).await;
         let (result, kinds) = history.findings().await;
         match place {
-            0 => assert_eq!(result, Intact, "only a known link shows that the end is gone"),
+            0 => assert_eq!(result, Intact, "only a known block shows that the end is gone"),
             4 => assert_eq!((result, kinds), (NotCovered, vec![Trimmed])),
             _ => assert_eq!((result, kinds[0]), (NotIntact, Broken)),
         }
@@ -65,20 +65,20 @@ async fn no_retention_explains_that_the_first_entry_of_today_is_gone() {
 }
 
 #[tokio::test]
-async fn a_link_that_is_moved_back_in_time_does_not_excuse_the_links_before_it() {
+async fn a_block_that_is_moved_back_in_time_does_not_excuse_the_blocks_before_it() {
     for (is_of_0_3_0, expected) in [(false, (NotIntact, Moved)), (true, (NotCovered, Trimmed))] {
         let history = History::of_days(3).await;
         if is_of_0_3_0 {
             history.append_as_0_3_0().await;
         }
-        let links = history.rows(Chain).await;
-        for _ in 1..links.len() {
+        let blocks = history.rows(Chain).await;
+        for _ in 1..blocks.len() {
             history.delete(Audit, 1).await;
             history.delete(Chain, 1).await;
         }
         history.delete(Chain, 0).await;
-        write(&history, Chain, Driver::log_name(1), &links[0].text).await;
-        let verified = history.verify(Some(&digest(&links[0].text))).await;
+        write(&history, Chain, Driver::log_name(1), &blocks[0].text).await;
+        let verified = history.verify(Some(&digest(&blocks[0].text))).await;
         assert_eq!((verified.result, verified.flaws[0].kind), expected);
     }
 }
@@ -114,7 +114,7 @@ async fn a_chain_that_begins_again_does_not_cover_the_entries_before_it() {
 async fn an_added_entry_is_found_whatever_time_it_claims() {
     for age_us in [0, 1_000_000, 2 * DAY_US + 7, 500 * DAY_US] {
         let history = History::of_days(3).await;
-        let known = history.verify(None).await.link;
+        let known = history.verify(None).await.latest_block;
         let genuine = history.rows(Audit).await.remove(0);
         let number = history.clock.now().0 + 2_000_000 - age_us;
         write(&history, Audit, Driver::log_name(number), &genuine.text).await;
@@ -157,7 +157,7 @@ async fn an_emptied_log_of_a_store_with_tokens_does_not_pass() {
 async fn entries_that_expired_because_the_stores_clock_was_set_ahead_are_reported() {
     let mut history = History::of_days(3).await;
     history.append(1).await;
-    let (true_time_us, known) = (history.clock.now().0, history.verify(None).await.link);
+    let (true_time_us, known) = (history.clock.now().0, history.verify(None).await.latest_block);
     history.wait(500 * DAY_US).await;
     history.trim().await;
     assert!(history.rows(Audit).await.is_empty());
@@ -176,7 +176,7 @@ async fn fields_and_actions_that_this_version_does_not_know_are_covered_too() {
     let mut history = History::of_days(1).await;
     let text = json!({ "action": "of_a_later_version", "despite": ["a doubt"] }).to_string();
     let number = history.driver.append(vec![text.clone()]).await.unwrap()[0];
-    history.add_link_as_0_3_0(number, &text).await;
+    history.add_block_as_0_3_0(number, &text).await;
     history.rotate("the-second-secret").await;
     assert_eq!(history.findings().await, (Intact, vec![]));
     write(&history, Audit, Driver::log_name(number), &text.replace("a doubt", "")).await;
@@ -213,25 +213,25 @@ impl SqliteFile {
         self.0.execute(statement, params![collection as u8, row.name.0]).unwrap();
     }
 
-    /// Adds a link after `previous`, with the right number and digests, but without a signature.
-    fn forge_link(&self, previous: Option<&LogRow>, entry_number: u64, entry_text: &str) {
+    /// Adds a block after `previous`, with the right number and digests, but without a signature.
+    fn forge_block(&self, previous: Option<&LogRow>, entry_number: u64, entry_text: &str) {
         let number = previous.map_or(entry_number, next_number);
-        let link = json!({
+        let block = json!({
             "previous": previous.map(|row| digest(&row.text)),
             "entries": [[entry_number, digest(entry_text)]],
             "number": number,
             "trimmed_before": entry_number,
         });
-        self.write(Chain, Driver::log_name(number), link.to_string().as_bytes());
+        self.write(Chain, Driver::log_name(number), block.to_string().as_bytes());
     }
 }
 
 async fn change_at_random(history: &History, file: &SqliteFile, random: &mut fastrand::Rng) {
-    let (entries, links) = (history.rows(Audit).await, history.rows(Chain).await);
-    if entries.is_empty() || links.is_empty() {
+    let (entries, blocks) = (history.rows(Audit).await, history.rows(Chain).await);
+    if entries.is_empty() || blocks.is_empty() {
         return;
     }
-    let (collection, rows) = if random.bool() { (Audit, &entries) } else { (Chain, &links) };
+    let (collection, rows) = if random.bool() { (Audit, &entries) } else { (Chain, &blocks) };
     let (place, other) = (random.usize(..rows.len()), random.choice(rows).unwrap());
     let row = &rows[place];
     let entry = random.choice(&entries).unwrap();
@@ -264,32 +264,32 @@ async fn change_at_random(history: &History, file: &SqliteFile, random: &mut fas
         6 => file.write(Audit, Driver::log_name(any_number), forged.as_bytes()),
         7 => {
             file.write(Audit, Driver::log_name(any_number), forged.as_bytes());
-            file.forge_link(links.first(), any_number, &forged);
+            file.forge_block(blocks.first(), any_number, &forged);
         }
         // The beginning, the end, and a new chain for a changed entry.
         8 | 9 => {
             let later_entries = entries.partition_point(|row| row.number > entry.number);
-            let later_links = links.partition_point(|row| row.number >= entry.number);
+            let later_blocks = blocks.partition_point(|row| row.number >= entry.number);
             if random.bool() {
                 file.delete(Audit, &entries[later_entries..]);
-                file.delete(Chain, &links[later_links..]);
+                file.delete(Chain, &blocks[later_blocks..]);
             } else {
                 file.delete(Audit, &entries[..later_entries]);
-                file.delete(Chain, &links[..later_links]);
+                file.delete(Chain, &blocks[..later_blocks]);
             }
         }
         10 => {
-            file.delete(Chain, &links);
+            file.delete(Chain, &blocks);
             file.write(Audit, entry.name, forged.as_bytes());
             if random.bool() {
-                file.forge_link(None, entry.number, &forged);
+                file.forge_block(None, entry.number, &forged);
             }
         }
         _ => file.delete(collection, &rows[place..]),
     }
 }
 
-/// A log with links of both versions, a rotation and a trimming. None of its entries has expired.
+/// A log with blocks of both versions, a rotation and a trimming. None of its entries has expired.
 async fn varied_history(random: &mut fastrand::Rng) -> History {
     let mut history = History::start().await;
     history.retention_days = 10;
@@ -338,7 +338,7 @@ async fn random_changes_of_a_sqlite_file_pass_only_if_they_cut_off_the_end() {
             change_at_random(&history, &file, &mut random).await;
         }
         let shown = shown_entries(&history).await;
-        // Servers go on, and must not make the change look genuine. They fail if a hidden link has their number.
+        // Servers go on, and must not make the change look genuine. They fail if a hidden block has their number.
         if random.bool() {
             let _ = history.log().append(&[history.entry(Action::Release)]).await;
         }
@@ -348,13 +348,13 @@ async fn random_changes_of_a_sqlite_file_pass_only_if_they_cut_off_the_end() {
             history.secrets = "the-third-secret".to_owned();
         }
 
-        if history.verify(untouched.link.as_deref()).await.result == Intact {
+        if history.verify(untouched.latest_block.as_deref()).await.result == Intact {
             assert_eq!(shown, genuine, "seed {seed}");
         }
         let verified = history.verify(None).await;
-        // A link that a server has logged after the change must not excuse the change.
-        let with_later_link = history.verify(verified.link.as_deref()).await;
-        assert_eq!(with_later_link.result, verified.result, "seed {seed}");
+        // A block that a server has logged after the change must not excuse the change.
+        let with_later_block = history.verify(verified.latest_block.as_deref()).await;
+        assert_eq!(with_later_block.result, verified.result, "seed {seed}");
         if verified.result == Intact {
             assert!(genuine.starts_with(&shown), "seed {seed}");
             cut_off += usize::from(shown != genuine);

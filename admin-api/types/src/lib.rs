@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+mod action;
 pub mod audit;
 pub mod budgets;
 pub mod client_reports;

@@ -17,8 +17,8 @@ use crate::config::{process_variables, resolve_audit_retention};
 
 const PROGRESS: Duration = Duration::from_secs(2);
 
-/// After this time, an entry has its link or never gets one.
-const LINK_WAIT: Duration = Duration::from_secs(10);
+/// After this time, an entry has its block or never gets one.
+const BLOCK_WAIT: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
     let retention = retention(arguments)?;
@@ -39,10 +39,12 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
     );
     match verified.result {
         Integrity::Intact => Ok(()),
-        Integrity::NotCovered if verified.link.is_none() => Err(Failure::NotCovered(format!(
-            "The audit log in {location} has no chain yet, so it cannot be verified. Versions before 0.3.0 \
+        Integrity::NotCovered if verified.latest_block.is_none() => {
+            Err(Failure::NotCovered(format!(
+                "The audit log in {location} has no chain yet, so it cannot be verified. Versions before 0.3.0 \
              write no chain. If this log had a chain before, someone deleted it. {advice}"
-        ))),
+            )))
+        }
         Integrity::NotCovered => Err(Failure::NotCovered(format!(
             "The signed chain does not cover all of the audit log in {location}. Findings: {count}. An older \
              server, a missing secret, a crash or a restore can cause that, and so can tampering. {advice}"
@@ -120,7 +122,7 @@ async fn verify(
     };
     let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros().try_into().unwrap_or(0);
     let known = arguments.known.as_deref();
-    let options = VerifyOptions { now_us, retention, known, link_wait: LINK_WAIT };
+    let options = VerifyOptions { now_us, retention, known, block_wait: BLOCK_WAIT };
     let verified = log.verify(options, progress).await;
     let verified = verified.map_err(|error| Failure::Unreachable(format!("{error}.")))?;
     if !verified.checked_signatures {
@@ -133,7 +135,7 @@ async fn verify(
 
 fn report(verified: &Verified) -> String {
     let mut report = format!("Entries that match the chain: {}\n", verified.entries);
-    report.extend(verified.link.iter().map(|link| format!("Latest link: {link}\n")));
+    report.extend(verified.latest_block.iter().map(|link| format!("Latest link: {link}\n")));
     if verified.has_known == Some(false) {
         report += "The chain lacks your link. Its latest entries were deleted or rewritten, or the link has expired.\n";
     }

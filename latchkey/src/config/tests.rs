@@ -60,7 +60,7 @@ fn defaults_use_a_file_in_the_home_directory() {
                     trusted_proxies: [],
                     environment: "",
                     stuck_after: 300s,
-                    links: [],
+                    tool_links: [],
                     secrets: no secrets,
                     redact: [
                         "account_number",

@@ -27,7 +27,7 @@ use crate::settings::SsoSettings;
 /// How long a request to the provider may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the provider's addresses and keys are kept. Strangers can ask for them.
+/// How long the provider's addresses and keys are kept. Anyone can ask for them.
 const FRESH: Duration = Duration::from_secs(60);
 
 /// The same if the provider did not answer.

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 use crate::Admin;
 use crate::auth::scope::Scope;
-use crate::keys::operations::READ_AT_ONCE;
+use crate::keys::READ_AT_ONCE;
 
 /// The time limit for a search, and what it grows by with each key.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,7 +30,7 @@ pub(crate) enum Search {
     /// Everywhere, for a decision that names its keys in this way.
     Whole(NamedBy),
     /// Only in the labels' histories. That finds each key that has run since a whole search.
-    Histories,
+    LabelHistories,
 }
 
 /// What the index has for one key.
@@ -94,7 +94,7 @@ async fn find(
             let searched = timeout(index_limit, search_index(admin, &subjects, by)).await;
             searched.ok().and_then(Result::ok).unwrap_or_default()
         }
-        Search::Histories => Vec::new(),
+        Search::LabelHistories => Vec::new(),
     };
 
     let mut identities = BTreeSet::new();

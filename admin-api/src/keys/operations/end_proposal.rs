@@ -10,10 +10,11 @@ use latchkey_api::problem::Code;
 
 use super::proposal::{self, Removal};
 use crate::audit::audited::audited_as;
-use crate::auth::extract::{Operator, identity};
+use crate::auth::extract::Operator;
 use crate::auth::{Actor, names};
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::names::identity;
 use crate::{Admin, audit};
 
 /// Withdraw your proposal
@@ -23,7 +24,7 @@ use crate::{Admin, audit};
     post, path = "/keys/{identity}/proposal/withdraw", operation_id = "withdraw_proposal",
     tag = "operations", request_body = EndProposal,
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
-    responses((status = 200, body = Proposal), Refusal),
+    responses((status = 200, body = Proposal), ApiError),
 )]
 pub(crate) async fn withdraw(
     State(admin): State<Arc<Admin>>,
@@ -41,7 +42,7 @@ pub(crate) async fn withdraw(
     post, path = "/keys/{identity}/proposal/decline", operation_id = "decline_proposal",
     tag = "operations", request_body = EndProposal,
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
-    responses((status = 200, body = Proposal), Refusal),
+    responses((status = 200, body = Proposal), ApiError),
 )]
 pub(crate) async fn decline(
     State(admin): State<Arc<Admin>>,
@@ -63,11 +64,11 @@ async fn end(
     let reason = audit::reason(&request.reason)?;
     let record = admin.driver.get(identity).await?;
     let record = record.filter(|record| actor.sees().has(&record.subject.namespace));
-    let record = record.ok_or_else(|| Refusal::not_found("key"))?;
+    let record = record.ok_or_else(|| ApiError::not_found("key"))?;
     let namespace = &record.subject.namespace;
     if !actor.changes().has(namespace) {
         let why = format!("You can read the namespace {namespace:?}, but not end its proposals.");
-        return Err(Refusal::new(Code::Forbidden, why));
+        return Err(ApiError::new(Code::Forbidden, why));
     }
     let waiting = proposal::read(admin, identity, &record).await?;
     let waiting = waiting.filter(|waiting| waiting.id == request.proposal).ok_or_else(gone)?;
@@ -79,7 +80,7 @@ async fn end(
         } else {
             "Only its author can withdraw a proposal. Decline it instead."
         };
-        return Err(Refusal::new(Code::Unprocessable, why));
+        return Err(ApiError::unprocessable(why));
     }
 
     let entry = AuditEntry {
@@ -98,7 +99,7 @@ async fn end(
             Removal::BeingApproved => {
                 let why = "Too late: another operator has just approved this proposal. Check the \
                            key. If the proposal still waits in a minute, try again.";
-                Err(Refusal::new(Code::NotFound, why))
+                Err(ApiError::new(Code::NotFound, why))
             }
         }
     };
@@ -107,7 +108,7 @@ async fn end(
     Ok(Proposal { response: None, ..waiting })
 }
 
-fn gone() -> Refusal {
+fn gone() -> ApiError {
     let why = "This proposal no longer waits: it was approved, has ended, or was replaced. Check the key.";
-    Refusal::new(Code::NotFound, why)
+    ApiError::new(Code::NotFound, why)
 }

@@ -46,7 +46,7 @@ impl Grounds {
     }
 
     /// Why nothing was changed, and what to do.
-    pub(super) fn refusal(&self, standing: &[Doubt]) -> String {
+    pub(super) fn objection(&self, standing: &[Doubt]) -> String {
         let facts: Vec<_> = standing.iter().map(|doubt| doubt.fact.as_str()).collect();
         let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
         let how = match self {

@@ -7,13 +7,13 @@ use axum::extract::{Path, State};
 use axum::response::Response;
 use latchkey_api::keys::operations::{BulkOperated, Operated};
 use latchkey_api::keys::retention::{BulkKeep, KEEP_DAYS_MAX, Keep};
-use latchkey_api::problem::Code;
 
-use super::{Command, What, one, several};
+use super::command::Command;
+use super::{What, one, several};
 use crate::Admin;
 use crate::auth::extract::Operator;
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// Keep a stuck key longer
 ///
@@ -24,7 +24,7 @@ use crate::http::problem::{ApiResult, Refusal};
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
     responses(
         (status = 200, body = Operated), (status = 404, body = Operated),
-        (status = 409, body = Operated), (status = 504, body = Operated), Refusal,
+        (status = 409, body = Operated), (status = 504, body = Operated), ApiError,
     ),
 )]
 pub(crate) async fn keep(
@@ -42,7 +42,7 @@ pub(crate) async fn keep(
 /// response has an outcome for each key, even if some of them failed.
 #[utoipa::path(
     post, path = "/keys/keep", tag = "operations", request_body = BulkKeep,
-    responses((status = 200, body = BulkOperated), Refusal),
+    responses((status = 200, body = BulkOperated), ApiError),
 )]
 pub(crate) async fn bulk_keep(
     State(admin): State<Arc<Admin>>,
@@ -57,7 +57,7 @@ fn command(reason: String, days: u32) -> ApiResult<Command> {
         let why = format!(
             "days: {days} is out of range. Use 1 to {KEEP_DAYS_MAX}. You can keep the key again later."
         );
-        return Err(Refusal::new(Code::Unprocessable, why));
+        return Err(ApiError::unprocessable(why));
     }
     Ok(Command { reason, what: What::Keep { days } })
 }

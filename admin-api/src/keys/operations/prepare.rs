@@ -17,16 +17,15 @@ use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
 use super::super::doubts::{Search, of_case, other_keys};
-use super::{What, outcome, proposal, supplied};
+use super::command::{What, late};
+use super::{outcome, proposal, supplied};
 use crate::Admin;
 use crate::auth::{Actor, Proof};
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::secret::response_cipher;
 
 /// The time limit for reading keys after a change. Browsers give up after 15 s in total.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How many keys are read at once. Records may hold large responses.
-pub(crate) const READ_AT_ONCE: usize = 16;
 
 /// A change to one key, which was not made yet.
 pub(crate) struct Change {
@@ -102,7 +101,7 @@ pub(super) async fn prepare_with(
         name: String::new(),
     };
     let read = timeout_at(deadline, admin.driver.get(identity)).await;
-    let record = match read.unwrap_or_else(|_| Err(super::late())) {
+    let record = match read.unwrap_or_else(|_| Err(late())) {
         // One part of a store that is away must not hold up the release of other keys.
         Err(error) if what.outcome().is_none() => {
             return Ok(Change { step: Step::Skip(Err(error)), ..change });
@@ -116,7 +115,7 @@ pub(super) async fn prepare_with(
             "You can read the namespace {:?}, but not change its keys. Nothing was changed.",
             subject.namespace
         );
-        return Err(Refusal::new(Code::Forbidden, why));
+        return Err(ApiError::new(Code::Forbidden, why));
     }
     change.namespace = Some(subject.namespace.clone());
     change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
@@ -127,7 +126,7 @@ pub(super) async fn prepare_with(
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
         What::Resolve { outcome, .. } => {
             let outcome =
-                admin.settings.secrets.seal(actor, &identity, &record, outcome.clone()).await?;
+                response_cipher(admin, actor, identity, &record).await?.seal(outcome.clone())?;
             OperatorEvent::Resolve { outcome, force }
         }
     };
@@ -138,14 +137,14 @@ pub(super) async fn prepare_with(
         return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
     };
     // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
-    let refusal = refusal(admin, record.clone(), &event);
-    if refusal.is_none() {
+    let unchanged = reply_if_unchanged(admin, record.clone(), &event);
+    if unchanged.is_none() {
         let others = match others {
             Some(others) => others,
             None => {
                 // A settlement's plan has searched the index for the keys of its file.
                 let search = match grounds.evidence() {
-                    Some(_) => Search::Histories,
+                    Some(_) => Search::LabelHistories,
                     None => Search::Whole(NamedBy::Label),
                 };
                 let keys = [(identity, &record)];
@@ -158,13 +157,13 @@ pub(super) async fn prepare_with(
             Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
         let weighed = grounds.weigh(of_case(admin, &case), force);
         if !weighed.standing.is_empty() {
-            let detail = grounds.refusal(&weighed.standing);
+            let detail = grounds.objection(&weighed.standing);
             let step = Step::Doubted { doubts: weighed.standing, detail };
             return Ok(Change { step, ..change });
         }
         change.despite = weighed.overridden;
     }
-    if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) = refusal {
+    if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) = unchanged {
         // These two pass with time alone, so the store could make a change whose doubts nobody has checked.
         return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
     }
@@ -177,7 +176,7 @@ pub(super) async fn prepare_with(
     let id = String::new();
     let own = Proposal { id, actor, reason, action, seen, force, status, response, despite };
     let first = proposal::read(admin, identity, &record).await?;
-    change.step = match (first, refusal) {
+    change.step = match (first, unchanged) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {
             Step::Propose(Box::new(own), outcome::REPLACED)
         }
@@ -195,7 +194,7 @@ pub(super) async fn prepare_with(
 }
 
 /// The reply if `event` would change nothing now.
-fn refusal(admin: &Admin, record: Record, event: &Event) -> Option<Reply> {
+fn reply_if_unchanged(admin: &Admin, record: Record, event: &Event) -> Option<Reply> {
     let env = Env::from(admin.driver.moment());
     Some(transition::apply(Some(record), event, &env)).filter(|it| !it.changed).map(|it| it.reply)
 }
@@ -208,5 +207,5 @@ pub(crate) async fn check_secret(
 ) -> ApiResult<()> {
     let Some(record) = admin.driver.get(identity).await? else { return Ok(()) };
     let outcome = Outcome::Tombstone { status: 200, location: None };
-    admin.settings.secrets.seal(actor, &identity, &record, outcome).await.map(drop)
+    response_cipher(admin, actor, identity, &record).await?.seal(outcome).map(drop)
 }

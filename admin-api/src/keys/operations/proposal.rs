@@ -19,7 +19,7 @@ use super::outcome::ChangeError;
 use crate::Admin;
 use crate::auth::author::Author;
 use crate::auth::{Proof, names};
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::cipher::Cipher;
 
 /// How long a proposal waits: over a weekend.
@@ -75,7 +75,7 @@ pub(crate) async fn read(
     let Some(text) = admin.driver.side_data().text(Collection::Proposals, name).await? else {
         return Ok(None);
     };
-    let cipher = Cipher::new(admin, name).await?;
+    let cipher = Cipher::new(&admin.settings.secrets, name).await?;
     waiting(admin, &cipher, &text, record).await
 }
 
@@ -90,7 +90,9 @@ pub(crate) async fn authors(
     let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
     let Some(first_name) = names.first() else { return Ok(authors) };
     // Lists must work while the secret's file is missing. Nobody can approve during that time.
-    let Ok(mut cipher) = Cipher::new(admin, *first_name).await else { return Ok(authors) };
+    let Ok(mut cipher) = Cipher::new(&admin.settings.secrets, *first_name).await else {
+        return Ok(authors);
+    };
     let only_read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
     let texts = admin.driver.side_data().update_all(Collection::Proposals, &names, only_read).await;
     for ((identity, record), text) in keys.into_iter().zip(texts) {
@@ -137,8 +139,8 @@ pub(super) async fn write(
     proof: Option<&Proof>,
 ) -> Result<(), ChangeError> {
     let name = Name(identity.0);
-    let unprepared = |problem: Refusal| ChangeError::Unprepared(problem.detail);
-    let cipher = Cipher::new(admin, name).await.map_err(unprepared)?;
+    let unprepared = |problem: ApiError| ChangeError::Unprepared(problem.detail);
+    let cipher = Cipher::new(&admin.settings.secrets, name).await.map_err(unprepared)?;
     let tokens =
         admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
     let put = |earlier: Option<&str>, moment: Moment| {
@@ -165,7 +167,7 @@ pub(super) async fn begin_approval(
     proposal: &Proposal,
 ) -> ApiResult<bool> {
     let name = Name(identity.0);
-    let cipher = Cipher::new(admin, name).await?;
+    let cipher = Cipher::new(&admin.settings.secrets, name).await?;
     let note = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it)) {
         Some((until_us, tokens, mut stored)) if id(&stored.proposal) == proposal.id => {
             stored.approving_until_us = moment.now.plus(APPROVAL_US).0;
@@ -183,7 +185,7 @@ pub(super) async fn remove(
     proposal: &Proposal,
 ) -> ApiResult<Removal> {
     let name = Name(identity.0);
-    let cipher = Cipher::new(admin, name).await?;
+    let cipher = Cipher::new(&admin.settings.secrets, name).await?;
     let delete = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it))
     {
         Some((_, _, stored)) if id(&stored.proposal) == proposal.id => {

@@ -21,11 +21,14 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::doubts::{Search, other_keys};
+use super::command::{Command, late};
 use super::outcome::ChangeError;
 use super::prepare::{READ_TIMEOUT, Step, prepare_with};
-use super::{Change, Command, READ_AT_ONCE, late, outcome, proposal};
+use super::{Change, outcome, proposal};
 use crate::auth::Actor;
 use crate::http::problem::ApiResult;
+use crate::keys::READ_AT_ONCE;
+use crate::keys::view::View;
 use crate::{Admin, audit};
 
 /// A change that is in the audit log, and was not made yet.
@@ -203,7 +206,7 @@ fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Ope
 }
 
 async fn summary(admin: &Admin, identity: Identity) -> ApiResult<Option<KeySummary>> {
-    let view = admin.view();
+    let view = View::now(admin);
     let record = admin.driver.get(identity).await?;
     Ok(record.map(|record| view.summary(&identity, &record)))
 }

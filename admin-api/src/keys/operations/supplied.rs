@@ -3,12 +3,11 @@
 use latchkey_api::audit::RecordedResponse;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
-use latchkey_api::problem::Code;
 use latchkey_core::hex;
 use latchkey_core::record::{Outcome, Response};
 use sha2::{Digest as _, Sha256};
 
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use headers::{check, media_type};
 
 mod headers;
@@ -24,7 +23,7 @@ const POLICY: &str = "content-security-policy";
 
 /// The outcome that an operator supplies.
 pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiResult<Outcome> {
-    let wrong = |why: String| Err(Refusal::new(Code::Unprocessable, why));
+    let wrong = |why: String| Err(ApiError::unprocessable(why));
     if !(200..=599).contains(&status) {
         return wrong(format!("status: {status} is not from 200 to 599."));
     }

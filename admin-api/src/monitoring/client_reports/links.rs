@@ -26,10 +26,10 @@ use crate::audit::audited::audited_as;
 use crate::auth::author::Author;
 use crate::auth::extract::{Operator, OperatorRole};
 use crate::auth::scope::Scope;
-use crate::auth::tokens::random_hex;
 use crate::auth::{Actor, Proof};
 use crate::http::json::Body;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::secrets::random::random_hex;
 use crate::{Admin, audit, namespaces};
 
 const LIFE_US: u64 = 7 * 24 * 60 * 60 * 1_000_000;
@@ -49,7 +49,7 @@ const REVOKED: &str = "revoked";
 
 /// A link as the store has it.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Link {
+pub(super) struct StoredReportLink {
     /// Without a namespace, which servers of 0.3.0 would reject. They go by `scope` too.
     pub(super) query: ReportQuery,
     /// Its namespace. If none was known, and in 0.3.0, all in which its author could change keys.
@@ -69,7 +69,7 @@ struct Origin {
     created_at_us: u64,
 }
 
-impl Link {
+impl StoredReportLink {
     fn into_info(self, name: Name) -> ReportLinkInfo {
         let Origin { actor, reason, .. } = self.origin.unwrap_or_default();
         ReportLinkInfo {
@@ -106,18 +106,18 @@ fn name(secret: &str) -> Name {
 }
 
 /// The link that has this secret, unless it has ended.
-pub(super) async fn open(admin: &Admin, secret: &str) -> ApiResult<Option<Link>> {
+pub(super) async fn open(admin: &Admin, secret: &str) -> ApiResult<Option<StoredReportLink>> {
     let Some(link) = read(admin, name(secret)).await? else { return Ok(None) };
     Ok(link.works(admin).await?.then_some(link))
 }
 
-async fn read(admin: &Admin, name: Name) -> ApiResult<Option<Link>> {
+async fn read(admin: &Admin, name: Name) -> ApiResult<Option<StoredReportLink>> {
     let text = admin.driver.side_data().text(Collection::Links, name).await?;
     Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
 }
 
 /// The listed links, also those that have ended.
-async fn all(admin: &Admin) -> ApiResult<Vec<(Name, Link)>> {
+async fn all(admin: &Admin) -> ApiResult<Vec<(Name, StoredReportLink)>> {
     let (mut links, mut after) = (Vec::new(), None);
     loop {
         let page = admin.driver.side_data().texts(Collection::Links, after, PAGE).await?;
@@ -139,7 +139,7 @@ async fn all(admin: &Admin) -> ApiResult<Vec<(Name, Link)>> {
 /// if your token does.
 #[utoipa::path(
     post, path = "/report/links", operation_id = "share_report", tag = "operations", request_body = ShareReport,
-    responses((status = 200, body = ReportLink), Refusal),
+    responses((status = 200, body = ReportLink), ApiError),
 )]
 pub(crate) async fn share(
     State(admin): State<Arc<Admin>>,
@@ -149,7 +149,7 @@ pub(crate) async fn share(
     for (field, name) in [("client", Some(&client)), ("namespace", namespace.as_ref())] {
         if name.is_some_and(|name| name.chars().count() > NAME_BYTES_MAX) {
             let why = format!("{field}: a name has at most {NAME_BYTES_MAX} bytes.");
-            return Err(Refusal::new(Code::Unprocessable, why));
+            return Err(ApiError::new(Code::Unprocessable, why));
         }
     }
     let reason = audit::reason(&reason)?.to_owned();
@@ -165,7 +165,7 @@ pub(crate) async fn share(
         created_at_us,
     };
     let query = ReportQuery { client, namespace: None, language };
-    let link = Link { query, scope, expires_at_us, origin: Some(origin) };
+    let link = StoredReportLink { query, scope, expires_at_us, origin: Some(origin) };
     let secret = random_hex::<16>();
     // Texts and numbers serialise.
     let text = serde_json::to_string(&link).unwrap_or_default();
@@ -185,7 +185,7 @@ async fn choose_namespace(
     if let Some(namespace) = asked.or(own.single()) {
         if !own.has(namespace) {
             let why = format!("You are no operator of the namespace {namespace:?}.");
-            return Err(Refusal::new(Code::Forbidden, why));
+            return Err(ApiError::new(Code::Forbidden, why));
         }
         return Ok(Scope::one(namespace));
     }
@@ -206,7 +206,7 @@ async fn choose_namespace(
                  command line, with one of: {}.",
                 several.join(", ")
             );
-            Err(Refusal::new(Code::Unprocessable, why))
+            Err(ApiError::new(Code::Unprocessable, why))
         }
     }
 }
@@ -228,7 +228,7 @@ async fn make_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
             "Too many links: a namespace can have {NAMESPACE_LINKS_MAX}, and all together {LINKS_MAX}. \
              Revoke some, or wait until they expire."
         );
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     }
     Ok(())
 }
@@ -238,7 +238,7 @@ async fn make_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
 /// You need the role `operator` in a link's namespace.
 #[utoipa::path(
     get, path = "/report/links", operation_id = "list_report_links", tag = "operations",
-    responses((status = 200, body = ReportLinkList), Refusal),
+    responses((status = 200, body = ReportLinkList), ApiError),
 )]
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
@@ -261,7 +261,7 @@ pub(crate) async fn list(
 #[utoipa::path(
     post, path = "/report/links/{id}/revoke", operation_id = "revoke_report_link", tag = "operations",
     request_body = EndAccess, params(("id" = String, Path)),
-    responses((status = 200, body = ReportLinkInfo), Refusal),
+    responses((status = 200, body = ReportLinkInfo), ApiError),
 )]
 pub(crate) async fn revoke(
     State(admin): State<Arc<Admin>>,
@@ -271,7 +271,7 @@ pub(crate) async fn revoke(
 ) -> ApiResult<Json<ReportLinkInfo>> {
     let not_found = || {
         let why = "No such link in your namespaces. It may have ended. `latchkey report-link list` shows all.";
-        Refusal::new(Code::NotFound, why)
+        ApiError::new(Code::NotFound, why)
     };
     let reason = audit::reason(&reason)?.to_owned();
     let digest = hex::decode(&id).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
@@ -287,7 +287,13 @@ pub(crate) async fn revoke(
     Ok(Json(link.into_info(name)))
 }
 
-fn entry(admin: &Admin, actor: &Actor, action: Action, link: &Link, reason: String) -> AuditEntry {
+fn entry(
+    admin: &Admin,
+    actor: &Actor,
+    action: Action,
+    link: &StoredReportLink,
+    reason: String,
+) -> AuditEntry {
     AuditEntry {
         reason,
         subject: Some(link.query.client.clone()),

@@ -43,7 +43,7 @@ const END_OF_TEXT: u8 = b'T';
 /// The last record of a workbook.
 const END_OF_WORKBOOK: u8 = b'B';
 /// The last record of a file that cannot be read. The text says why.
-const REFUSAL: u8 = b'R';
+const INVALID_FILE: u8 = b'R';
 
 /// The kinds of files.
 #[derive(Clone, Copy)]
@@ -159,7 +159,7 @@ impl<'a> CellWriter<'a> {
         match result {
             Ok(Format::Text { separator }) => self.write(END_OF_TEXT, separator.into(), "")?,
             Ok(Format::Workbook) => self.write(END_OF_WORKBOOK, 0, "")?,
-            Err(why) => self.write(REFUSAL, 0, &shortened(&why))?,
+            Err(why) => self.write(INVALID_FILE, 0, &shortened(&why))?,
         }
         self.output.flush().map_err(|why| why.to_string())
     }
@@ -255,7 +255,7 @@ pub(crate) fn read(records: &[u8]) -> Result<Content, String> {
                 return Ok(Content { format, sheets });
             }
             END_OF_WORKBOOK => return Ok(Content { format: Format::Workbook, sheets }),
-            REFUSAL => return Err(shortened(text)),
+            INVALID_FILE => return Err(shortened(text)),
             _ => return Err(invalid()),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! The server starts its own program as `latchkey read-upload MEMORY_MIB PROCESSOR_S`. That reader
 //! limits itself, takes the file in Base64 from standard input, and writes the file's cells as records
-//! to standard output. If it exceeds a limit, the kernel ends it, and the server refuses the file.
+//! to standard output. If it exceeds a limit, the kernel ends it, and the server rejects the file.
 
 use std::io;
 use std::os::unix::process::ExitStatusExt as _;
@@ -26,7 +26,7 @@ const COMMAND: &str = "read-upload";
 const EXIT_PANIC: i32 = 101;
 
 /// Ends a reader that gets no processor. The limit for a file is its processor time, so that a
-/// busy machine does not refuse an ordinary file.
+/// busy machine does not reject an ordinary file.
 const WALL_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// What a reader may use.
@@ -102,7 +102,7 @@ fn command(limits: Limits) -> io::Result<Command> {
     // The server's variables have its secrets.
     command.env_clear();
     // Otherwise the allocator maps an arena of 1 GiB before `main` runs, and no later limit applies to
-    // it. Also, memory that is freed in an arena would still count, and refuse an xls file of 8 MiB.
+    // it. Also, memory that is freed in an arena would still count, and reject an xls file of 8 MiB.
     command.env("MIMALLOC_DISALLOW_ARENA_ALLOC", "1").env("MIMALLOC_ARENA_EAGER_COMMIT", "0");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     Ok(command)

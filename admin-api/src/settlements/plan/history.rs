@@ -6,18 +6,18 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use latchkey_api::settlements::{MatchBy, MissingChoice};
-use latchkey_core::doubt::{Evidence, TimeRange};
-use latchkey_core::time::StoreTime;
+use latchkey_core::doubt::Evidence;
 
-use super::Ruling;
+use super::entry::Entry;
 use super::evidence::Statements;
 use super::instalments::Earlier;
 use super::keys::OpenKey;
 use super::meaning::{Kind, Meaning, Meanings, Role};
 use super::response::{Paid, ResponseTemplate};
+use super::ruling::Ruling;
 use super::verdict::Verdict;
+use crate::settlements::file::plain;
 use crate::settlements::file::words::clipped;
-use crate::settlements::file::{Line, plain};
 
 /// All responses of a file together, in bytes.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
@@ -25,22 +25,8 @@ const RESPONSES_BYTES_MAX: usize = 32 << 20;
 /// Values with which payments begin. Only these are taken for an earlier step if no time says so.
 const FIRST_STEPS: [&str; 5] = ["received", "created", "initiated", "open", "pending"];
 
-/// A line, with what it says.
-pub(crate) struct Entry<'a> {
-    /// Its place in the table.
-    pub(crate) place: usize,
-    pub(crate) line: &'a Line,
-    pub(crate) role: Role,
-    /// Its cell in the column with the result.
-    pub(crate) value: &'a str,
-    pub(crate) time: Option<TimeRange>,
-    pub(crate) has_unreadable_time: bool,
-    /// The provider's id for the payment. Empty if the file has none.
-    pub(crate) payment_id: &'a str,
-}
-
 /// Decides the histories of one file.
-pub(crate) struct Histories<'a> {
+pub(crate) struct LineHistories<'a> {
     pub(crate) meanings: &'a Meanings,
     pub(crate) statements: Statements,
     pub(crate) response: ResponseTemplate,
@@ -57,7 +43,7 @@ enum Conclusion<'a> {
         evidence: Evidence,
     },
     /// This line would change the key, but something speaks against it.
-    Refusal {
+    Objection {
         entry: &'a Entry<'a>,
         verdict: Verdict,
         why: String,
@@ -66,7 +52,7 @@ enum Conclusion<'a> {
     Nothing,
 }
 
-impl Histories<'_> {
+impl LineHistories<'_> {
     /// One ruling for each of `entries`. `blocked` says why the key must not change.
     pub(crate) fn decide(
         &mut self,
@@ -81,9 +67,10 @@ impl Histories<'_> {
             return Err(why.to_owned());
         }
         if let (Conclusion::Change { entry, .. }, Some(why)) = (&conclusion, blocked) {
-            conclusion = Conclusion::Refusal { entry, verdict: Verdict::Unsafe, why: why.clone() };
+            conclusion =
+                Conclusion::Objection { entry, verdict: Verdict::Unsafe, why: why.clone() };
         }
-        let is_open = matches!(conclusion, Conclusion::Refusal { .. } | Conclusion::Nothing);
+        let is_open = matches!(conclusion, Conclusion::Objection { .. } | Conclusion::Nothing);
         if is_open && entries.iter().any(|entry| self.lacks_meaning(entry)) {
             self.missing.insert(MissingChoice::Meaning);
         }
@@ -122,7 +109,7 @@ impl Histories<'_> {
         }
         let why = "The line could be about another key, because its payment may have begun before \
                    this request. Match by the upstream's key.";
-        Conclusion::Refusal { entry: first_paid, verdict: Verdict::Unsafe, why: why.to_owned() }
+        Conclusion::Objection { entry: first_paid, verdict: Verdict::Unsafe, why: why.to_owned() }
     }
 
     /// None of `entries` is paid.
@@ -132,7 +119,7 @@ impl Histories<'_> {
         if let Some(latest) = unpaid.iter().copied().rev().max_by_key(|entry| entry.at()) {
             let objection = self.objection_to_release(entries, latest);
             if let Some(why) = objection.or_else(|| unreadable_time(&unpaid)) {
-                return Conclusion::Refusal { entry: latest, verdict: Verdict::Unsafe, why };
+                return Conclusion::Objection { entry: latest, verdict: Verdict::Unsafe, why };
             }
             let evidence = Evidence {
                 is_other_operation: self.meanings.kind(latest.line).is_other_operation(),
@@ -153,7 +140,7 @@ impl Histories<'_> {
                 };
                 let why =
                     format!("The line does not look like a payment, because {sign}. {remedy}");
-                return Conclusion::Refusal { entry, verdict: Verdict::Unsafe, why };
+                return Conclusion::Objection { entry, verdict: Verdict::Unsafe, why };
             }
         }
         Conclusion::Nothing
@@ -165,7 +152,7 @@ impl Histories<'_> {
         // Lines without a time come last, so that an old payment cannot hide behind one.
         paid.sort_by_key(|entry| (entry.at().is_none(), entry.at()));
         let earliest = paid[0];
-        let refusal = |verdict, why| Conclusion::Refusal { entry: earliest, verdict, why };
+        let objection = |verdict, why| Conclusion::Objection { entry: earliest, verdict, why };
 
         if let Some((one, other)) = two_payments(&paid) {
             let both = format!("Lines {} and {}", one.line.number, other.line.number);
@@ -174,7 +161,7 @@ impl Histories<'_> {
                     "{both} are two payments, and either could be this request. Match by the \
                      upstream's key."
                 );
-                return refusal(Verdict::Unsafe, why);
+                return objection(Verdict::Unsafe, why);
             }
             return Conclusion::PaidTwice(format!(
                 "{both} are two payments for one order. Check with your provider whether to refund \
@@ -187,21 +174,21 @@ impl Histories<'_> {
                 failure.line.number,
                 clipped(failure.value)
             );
-            return refusal(Verdict::Conflict, why);
+            return objection(Verdict::Conflict, why);
         }
         if let Some(why) = self.objection_to_resolve(entries, &paid) {
-            return refusal(Verdict::Unsafe, why);
+            return objection(Verdict::Unsafe, why);
         }
         // The upstream's key names one request, however old the line is.
         if self.statements.by != MatchBy::UpstreamKey
             && let Some(why) = unreadable_time(&paid)
         {
-            return refusal(Verdict::Unsafe, why);
+            return objection(Verdict::Unsafe, why);
         }
 
         let response = match self.fill(earliest) {
             Ok(response) => response,
-            Err(why) => return refusal(Verdict::Invalid, why),
+            Err(why) => return objection(Verdict::Invalid, why),
         };
         // Without ids, only their responses can show that two steps belong to different payments.
         for other in &paid[1..] {
@@ -211,7 +198,7 @@ impl Histories<'_> {
                     "Line {} is paid too, but gives another response. Ignore one of their values.",
                     other.line.number
                 );
-                return refusal(Verdict::Conflict, why);
+                return objection(Verdict::Conflict, why);
             }
         }
         let evidence = self.statements.evidence(earliest.time);
@@ -321,15 +308,15 @@ impl Histories<'_> {
                 let evidence = Some(*evidence);
                 return Ruling { paid: paid.clone(), evidence, ..Ruling::new(verdict, "") };
             }
-            Conclusion::Refusal { entry: refused, verdict, why }
-                if refused.place == entry.place =>
+            Conclusion::Objection { entry: doubted, verdict, why }
+                if doubted.place == entry.place =>
             {
                 return Ruling::new(*verdict, why);
             }
             Conclusion::PaidTwice(why) if entry.role == Role::Paid => {
                 return Ruling::new(Verdict::PaidTwice, why);
             }
-            Conclusion::Change { entry, .. } | Conclusion::Refusal { entry, .. } => Some(entry),
+            Conclusion::Change { entry, .. } | Conclusion::Objection { entry, .. } => Some(entry),
             Conclusion::PaidTwice(_) | Conclusion::Nothing => None,
         };
         let ignored = |why: &str| Ruling::new(Verdict::Ignored, why);
@@ -402,20 +389,4 @@ fn failure_of_payment<'a>(entries: &[&'a Entry<'a>], paid: &[&Entry<'_>]) -> Opt
             failure.payment_id == latest_paid.payment_id && !latest_paid.is_later_than(failure)
         }
     })
-}
-
-impl Entry<'_> {
-    /// The lines of one file have the same zone, so this orders them even if that zone is unknown.
-    fn at(&self) -> Option<StoreTime> {
-        self.time.map(|range| range.earliest)
-    }
-
-    fn is_later_than(&self, other: &Entry<'_>) -> bool {
-        self.at().zip(other.at()).is_some_and(|(own, other)| own > other)
-    }
-
-    fn is_copy_of(&self, other: &Entry<'_>) -> bool {
-        let width = self.line.cells.len().max(other.line.cells.len());
-        (0..width).all(|column| self.line.cell(column) == other.line.cell(column))
-    }
 }

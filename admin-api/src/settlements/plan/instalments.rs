@@ -6,8 +6,8 @@ use std::collections::HashSet;
 
 use latchkey_core::record::Record;
 
+use super::entry::Entry;
 use super::evidence::is_before_request;
-use super::history::Entry;
 use super::meaning::Role;
 use crate::settlements::file::plain;
 

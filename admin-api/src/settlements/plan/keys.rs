@@ -8,10 +8,11 @@ use latchkey_core::record::Record;
 use latchkey_state::driver::ReadLimits;
 
 use crate::auth::scope::Scope;
-use crate::http::problem::ApiResult;
+use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::open::SOME_WAITING;
-use crate::settlements::file::upload::Lane;
+use crate::keys::view::View;
 use crate::settlements::file::words::clipped;
+use crate::settlements::upload::Lane;
 use crate::{Admin, OPEN_READ_MAX};
 
 /// A file decides stuck keys, and can be about keys that may have had an effect. The other waiting keys only
@@ -35,7 +36,7 @@ pub(crate) async fn open(
 ) -> ApiResult<Vec<OpenKey>> {
     let (mut keys, mut open_records) = (Vec::new(), admin.driver.open_records(LIMITS));
     while let Some(records) = open_records.next().await? {
-        let view = admin.view();
+        let view = View::now(admin);
         let wanted = records.into_iter().filter(|(_, it)| {
             scope.has(&it.subject.namespace) && (rule.is_empty() || it.subject.rule == rule)
         });
@@ -50,7 +51,7 @@ pub(crate) async fn open(
         let why = format!(
             "More than {OPEN_READ_MAX} keys are stuck or running. Decide some in the list first."
         );
-        return Err(crate::settlements::invalid(why));
+        return Err(ApiError::unprocessable(why));
     }
     Ok(keys)
 }

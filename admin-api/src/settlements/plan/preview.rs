@@ -11,8 +11,9 @@ use super::keys::OpenKey;
 use super::matching::Match;
 use super::response::Paid;
 use super::rows::Rows;
+use super::ruling::Ruling;
 use super::verdict::{Verdict, count};
-use super::{DEFAULT_STATUS, Plan, Ruling};
+use super::{DEFAULT_STATUS, Plan};
 use crate::settlements::file::{Line, plain};
 
 const VALUES_MAX: usize = 30;

@@ -7,7 +7,7 @@ use super::progress::Progress;
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::author::Author;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// The actor with the rights that they have now. Fails if these are not enough for `part`.
 pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) -> ApiResult<Actor> {
@@ -22,7 +22,7 @@ pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) ->
             "It has stopped because the token or the rights of {name} have ended. Check the file. If \
              you continue, it changes keys in your name."
         );
-        return Err(Refusal::new(Code::Forbidden, why));
+        return Err(ApiError::new(Code::Forbidden, why));
     };
     if part.steps().any(|step| step.paid.is_some()) {
         actor.check_signed()?;

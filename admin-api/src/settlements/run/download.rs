@@ -12,7 +12,7 @@ use super::parts;
 use super::progress::Progress;
 use crate::Admin;
 use crate::auth::{Actor, Proof};
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slot;
 
 /// How many results one operator can download at once.
@@ -30,7 +30,7 @@ struct Download {
 pub(crate) async fn start(admin: Arc<Admin>, actor: &Actor, progress: Progress) -> ApiResult<Body> {
     let Some(slot) = admin.settlements.downloads.take(&actor.name, DOWNLOADS_MAX) else {
         let why = "Your other downloads are still running. Wait until one ends, or cancel it.";
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     };
     // Once the response has begun, it can only break off, and cannot say that a part is missing.
     for number in 0..progress.parts {
@@ -49,7 +49,7 @@ impl Download {
         self.admin.access.check_reader(&self.admin.driver, self.proof.as_ref()).await?;
         let (part, _) = parts::read(&self.admin, &self.progress, self.next_part)
             .await
-            .map_err(|refusal| io::Error::other(refusal.detail))?;
+            .map_err(|error| io::Error::other(error.detail))?;
         let mut text = if self.next_part == 0 { BYTE_ORDER_MARK.to_owned() } else { String::new() };
         part.print(&mut text);
         self.next_part += 1;

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::progress::{Progress, name};
 use crate::Admin;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::cipher::Cipher;
 use crate::settlements::file::time::to_the_second;
 use crate::settlements::plan::Plan;
@@ -161,7 +161,7 @@ impl Part {
 
 impl Step {
     pub(crate) fn identity(&self) -> ApiResult<Identity> {
-        crate::auth::extract::identity(&self.identity)
+        crate::keys::names::identity(&self.identity)
     }
 }
 
@@ -200,7 +200,8 @@ pub(crate) async fn write(
 
 async fn stored_text(admin: &Admin, name: Name, part: &Part, is_signed: bool) -> ApiResult<String> {
     let text = serde_json::to_string(part).unwrap_or_default();
-    let text = Cipher::new(admin, name).await?.seal(&text, is_signed).unwrap_or(text);
+    let text =
+        Cipher::new(&admin.settings.secrets, name).await?.seal(&text, is_signed).unwrap_or(text);
     let mark = if part.steps().next().is_some() { OPEN } else { "" };
     Ok(format!("{mark}{text}"))
 }
@@ -213,15 +214,17 @@ pub(crate) async fn read(
 ) -> ApiResult<(Part, bool)> {
     let name = name(&progress.id, Some(number));
     let Some(text) = admin.driver.side_data().text(Collection::Settlements, name).await? else {
-        return Err(Refusal::new(Code::NotFound, "The store has lost the file. Settle it again."));
+        return Err(ApiError::new(Code::NotFound, "The store has lost the file. Settle it again."));
     };
     let text = text.strip_prefix(OPEN).unwrap_or(&text);
-    let (json, is_signed) =
-        Cipher::new(admin, name).await?.open(text).unwrap_or((text.into(), false));
+    let (json, is_signed) = Cipher::new(&admin.settings.secrets, name)
+        .await?
+        .open(text)
+        .unwrap_or((text.into(), false));
     let part = serde_json::from_slice(&json).map_err(|_| {
         let why = "The file was stored with another secret than this server has. Correct \
                    LATCHKEY_SECRET or secret_file, or settle the file again.";
-        Refusal::new(Code::NoSecret, why)
+        ApiError::new(Code::NoSecret, why)
     })?;
     Ok((part, is_signed))
 }

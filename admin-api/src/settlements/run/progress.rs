@@ -11,9 +11,9 @@ use sha2::{Digest as _, Sha256};
 use super::{parts, room};
 use crate::Admin;
 use crate::auth::scope::Scope;
-use crate::auth::tokens::random_hex;
 use crate::auth::{Actor, Proof};
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
+use crate::secrets::random::random_hex;
 use crate::settlements::plan::verdict::{Tally, Verdict};
 
 const RETENTION_US: u64 = 7 * 86_400_000_000;
@@ -120,9 +120,9 @@ pub(crate) fn name(id: &str, part: Option<usize>) -> Name {
     Name(Sha256::digest(format!("{id}/{part}")).into())
 }
 
-fn not_found() -> Refusal {
+fn not_found() -> ApiError {
     let why = "Settlement not found. The server keeps up to 20 for each namespace, for 7 days.";
-    Refusal::new(Code::NotFound, why)
+    ApiError::new(Code::NotFound, why)
 }
 
 /// All settlements, oldest first.
@@ -152,7 +152,7 @@ pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     added.map(drop).map_err(|error| {
         let why =
             format!("The settlement may have started: {error}. Check the list of settlements.");
-        Refusal::new(Code::Internal, why)
+        ApiError::new(Code::Internal, why)
     })
 }
 

@@ -1,14 +1,14 @@
 //! How many settlements the store keeps.
 //!
 //! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
-//! other shares have filled the room for all, the new one is refused.
+//! other shares have filled the room for all, the new one is rejected.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
 
 use super::progress::{self, Progress};
 use crate::Admin;
-use crate::http::problem::{ApiResult, Refusal};
+use crate::http::problem::{ApiError, ApiResult};
 
 /// An amount of settlements, and of their parts. 1,024 parts are about 200 MB.
 #[derive(Clone, Copy)]
@@ -65,12 +65,12 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     }
     if !share.fits(share_max) {
         let why = "Too many settlements are running. Wait until one ends.";
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     }
     if !total.fits(TOTAL_MAX) {
         let why = "The store has no room for this settlement, because all namespaces together keep too \
                    many. Ask an operator of all namespaces to delete finished ones, or split the file.";
-        return Err(Refusal::new(Code::TooManyRequests, why));
+        return Err(ApiError::new(Code::TooManyRequests, why));
     }
     for old in to_delete {
         progress::delete(admin, old).await?;

@@ -19,10 +19,10 @@ use super::parts::{self, Part, Step};
 use super::progress::{self, Progress};
 use crate::Admin;
 use crate::auth::Actor;
-use crate::auth::tokens::random_hex;
-use crate::http::problem::{ApiResult, Refusal};
-use crate::keys::operations;
+use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::operations::{Grounds, What, supplied};
+use crate::keys::{READ_AT_ONCE, operations};
+use crate::secrets::random::random_hex;
 use crate::settlements::plan::verdict::Verdict;
 
 const LEASE_US: u64 = 5_000_000;
@@ -80,12 +80,12 @@ async fn next_part(admin: &Arc<Admin>, me: &str) -> ApiResult<bool> {
 async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
     let (mut part, is_signed) = match parts::read(admin, taken, taken.next).await {
         Ok(read) => read,
-        Err(refusal) => return stop(admin, taken, refusal).await,
+        Err(error) => return stop(admin, taken, error).await,
     };
     if part.steps().next().is_some() {
         let mut actor = match actor::for_part(admin, taken, &part).await {
             Ok(actor) => actor,
-            Err(refusal) => return stop(admin, taken, refusal).await,
+            Err(error) => return stop(admin, taken, error).await,
         };
         // The store's administrators can write a part, but cannot sign it.
         actor.is_signed &= is_signed;
@@ -109,20 +109,20 @@ async fn run(admin: &Arc<Admin>, taken: &Progress) -> ApiResult<()> {
 }
 
 /// Stops the settlement before it has begun its part, unless waiting for the store is enough.
-async fn stop(admin: &Admin, taken: &Progress, refusal: Refusal) -> ApiResult<()> {
-    if refusal.code == Code::StoreUnavailable {
-        return Err(refusal);
+async fn stop(admin: &Admin, taken: &Progress, error: ApiError) -> ApiResult<()> {
+    if error.code == Code::StoreUnavailable {
+        return Err(error);
     }
     let stop = |progress: &mut Progress, _| {
         // Another operator may have continued it in the meantime, with rights of their own.
         (progress.actor == taken.actor && progress.next == taken.next).then(|| {
             progress.state = SettlementState::Stopped;
-            progress.problem = Some(refusal.detail.clone());
+            progress.problem = Some(error.detail.clone());
             progress.tries = progress.tries.saturating_sub(1);
         })
     };
     if let (_, true) = progress::update(admin, &taken.id, stop).await? {
-        tracing::warn!(id = taken.id, detail = refusal.detail, "a settlement has stopped");
+        tracing::warn!(id = taken.id, detail = error.detail, "a settlement has stopped");
     }
     Ok(())
 }
@@ -139,7 +139,7 @@ async fn change(
     let preparing: Vec<_> =
         lines.iter().map(|(step, _)| prepare(admin, (actor, &taken.reason), step)).collect();
     let prepared: Vec<_> =
-        futures_util::stream::iter(preparing).buffered(operations::READ_AT_ONCE).collect().await;
+        futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
     let (mut changes, mut changed) = (Vec::new(), Vec::new());
     for ((step, line), prepared) in lines.iter_mut().zip(prepared) {
         line.planned = Some(line.verdict);
@@ -148,17 +148,17 @@ async fn change(
                 changes.push(change);
                 changed.push((&*step, line));
             }
-            Err(refusal) if refusal.code == Code::StoreUnavailable && taken.tries < TRIES_MAX => {
-                return Err(refusal);
+            Err(error) if error.code == Code::StoreUnavailable && taken.tries < TRIES_MAX => {
+                return Err(error);
             }
-            Err(refusal) => (line.verdict, line.detail) = (Verdict::Failed, refusal.detail),
+            Err(error) => (line.verdict, line.detail) = (Verdict::Failed, error.detail),
         }
     }
     let results =
         operations::commit(Arc::clone(admin), actor, &taken.reason, changes, true).await?;
     for ((step, line), result) in changed.into_iter().zip(results) {
         if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
-            return Err(Refusal::new(Code::StoreUnavailable, result.detail));
+            return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
         (line.verdict, line.detail) = (Verdict::of(result.outcome), result.detail);
         let is_new = matches!(line.verdict, Verdict::Resolved | Verdict::Released);

@@ -3,7 +3,7 @@
 //! The dashboard and the command line show it. The server's tests compare it with what really
 //! happens.
 
-use crate::keys::KeyState;
+use super::summary::KeyState;
 
 /// What an operator does to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-use crate::keys::{Cause, KeyState, KeySummary};
+use super::summary::{Cause, KeyState, KeySummary};
 
 /// The maximum of keys on a page.
 pub const PAGE_MAX: usize = 10_000;

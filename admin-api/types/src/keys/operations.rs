@@ -7,8 +7,9 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 
 use super::actions::KeyAction;
 use super::doubts::{Doubt, DoubtKind};
-use crate::audit::Action;
-use crate::keys::{HeaderLine, KeySummary};
+use super::responses::HeaderLine;
+use super::summary::KeySummary;
+use crate::action::Action;
 
 /// The most keys in one bulk operation.
 pub const BULK_MAX: usize = 200;

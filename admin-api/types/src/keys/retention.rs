@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::operations::{SeenKey, Selected};
-use crate::keys::KeySummary;
+use super::summary::KeySummary;
 
 /// The most days for which one request keeps a key. You can ask again later.
 pub const KEEP_DAYS_MAX: u32 = 90;

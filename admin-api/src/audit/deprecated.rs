@@ -1,0 +1,23 @@
+//! Command lines up to 0.3.0 reject a whole page of the audit log if one of its actions is new to them.
+
+use axum::http::HeaderMap;
+use axum::http::header::USER_AGENT;
+use latchkey_api::audit::Action;
+
+/// The actions that those versions do not know.
+const NEWER_ACTIONS: [Action; 6] = [
+    Action::Keep,
+    Action::Expire,
+    Action::AcceptAudit,
+    Action::WithdrawProposal,
+    Action::DeclineProposal,
+    Action::RevokeReportLink,
+];
+
+/// Whether the sender of `headers` can read an entry with `action`. Newer command lines call
+/// themselves `latchkey-cli`.
+pub(crate) fn can_read(headers: &HeaderMap, action: Action) -> bool {
+    let is_older =
+        headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"latchkey/"));
+    !(is_older && NEWER_ACTIONS.contains(&action))
+}

@@ -1,0 +1,40 @@
+//! Finds the actor of a request by its token or its session.
+
+use axum::http::HeaderMap;
+use axum::http::header::AUTHORIZATION;
+use latchkey_state::endpoint::bearer;
+
+use super::Actor;
+use super::sessions::Use;
+use crate::Admin;
+use crate::http::cookie::SESSION;
+use crate::http::problem::ApiResult;
+use crate::http::visitor::Visitor;
+
+/// Who sends the token or session in `headers`.
+pub(crate) async fn who(
+    admin: &Admin,
+    headers: &HeaderMap,
+    visitor: &Visitor,
+    use_of: Use,
+) -> ApiResult<Option<Actor>> {
+    let driver = &admin.driver;
+    let actor = if let Some(authorization) = headers.get(AUTHORIZATION) {
+        let Some(token) = bearer(authorization.as_bytes()) else { return Ok(None) };
+        admin.access.by_token(driver, token).await?.map(Actor::from)
+    } else if let Some(session) = SESSION.read(visitor, headers) {
+        // Limit the reads from the store that made-up sessions cause.
+        let (known, unknown) = (&admin.access.sessions, &admin.rates.sessions);
+        if !known.know(&session) && !unknown.allow(visitor.address) {
+            return Ok(None);
+        }
+        let actor = admin.access.by_session(driver, &session, use_of).await?;
+        if actor.is_none() {
+            unknown.count(visitor.address);
+        }
+        actor
+    } else {
+        None
+    };
+    Ok(actor.map(|actor| actor.at(visitor)))
+}

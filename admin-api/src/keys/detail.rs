@@ -1,0 +1,112 @@
+//! One key, with its timeline, its doubts and its proposal.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use latchkey_api::Named as _;
+use latchkey_api::audit::{Action, AuditEntry, Phase};
+use latchkey_api::keys::{Happening, KeyDetail, What};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Record;
+
+use super::doubts;
+use super::names::identity;
+use super::operations::proposal;
+use super::view::View;
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::{Actor, Admin, audit};
+
+/// How many entries of the audit log are read at once for a key's timeline.
+const ACTS_CHUNK: usize = 2_000;
+
+/// The longest delay between an event and its entry, in µs.
+const WRITTEN_LATE_US: u64 = 60_000_000;
+
+/// Get a key by its identity
+#[utoipa::path(
+    get, path = "/keys/{identity}", operation_id = "show_key", tag = "keys",
+    params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),
+    responses((status = 200, body = KeyDetail), ApiError),
+)]
+pub(crate) async fn show(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    Path(text): Path<String>,
+) -> ApiResult<Json<KeyDetail>> {
+    detail(&admin, &actor, identity(&text)?).await.map(Json)
+}
+
+/// Keys of other namespaces do not exist for `actor`.
+pub(super) async fn visible_record(
+    admin: &Admin,
+    actor: &Actor,
+    identity: Identity,
+) -> ApiResult<Record> {
+    let record = admin.driver.get(identity).await?;
+    record
+        .filter(|it| actor.sees().has(&it.subject.namespace))
+        .ok_or_else(|| ApiError::not_found("key"))
+}
+
+pub(super) async fn detail(
+    admin: &Admin,
+    actor: &Actor,
+    identity: Identity,
+) -> ApiResult<KeyDetail> {
+    let record = visible_record(admin, actor, identity).await?;
+    let acts = acts(admin, &identity, record.created_at.0).await?;
+    let blocked = admin.endpoint.statistics().rejections().of_key(&admin.driver, identity).await?;
+    // A deleted key may have had this identity.
+    let blocked = Some(blocked).filter(|it| it.last_at_us >= record.created_at.0);
+    let mut proposal = proposal::read(admin, identity, &record).await?;
+    if let Some(it) = &mut proposal {
+        it.response
+            .take_if(|_| !actor.is_signed || !actor.changes().has(&record.subject.namespace));
+    }
+    let mut detail = View::now(admin).detail(&identity, &record, acts, blocked.unwrap_or_default());
+    detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
+    Ok(KeyDetail {
+        proposal,
+        doubts: doubts::of_key(admin, &actor.sees(), identity, &record).await,
+        ..detail
+    })
+}
+
+/// What operators did to a key since it was created.
+async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResult<Vec<Happening>> {
+    let subject = identity.to_hex();
+    let since_us = created_at_us.saturating_sub(WRITTEN_LATE_US);
+    let (mut acts, mut before) = (Vec::new(), None);
+    loop {
+        let entries = audit::read(admin, before, ACTS_CHUNK).await?;
+        let oldest = entries.last().filter(|it| it.at_us >= since_us);
+        before = oldest.filter(|_| entries.len() == ACTS_CHUNK).map(|it| it.number);
+        let of_key = entries
+            .into_iter()
+            .filter(|it| it.subject.as_ref() == Some(&subject) && it.phase == Phase::Outcome);
+        acts.extend(of_key.map(happening));
+        if before.is_none() {
+            return Ok(acts);
+        }
+    }
+}
+
+fn happening(entry: AuditEntry) -> Happening {
+    let outcome = entry.outcome.map_or("done", |outcome| outcome.name());
+    let approved = match entry.proposed_by {
+        Some(author) if entry.action == Action::DeclineProposal => format!(", against {author}"),
+        Some(author) => format!(", as {author} proposed"),
+        None => String::new(),
+    };
+    let despite: String = entry.despite.iter().map(|it| format!(" Despite: {}", it.fact)).collect();
+    Happening {
+        at_us: entry.at_us,
+        what: What::Operator,
+        execution: None,
+        fence: entry.seen.map(|seen| seen.fence),
+        actor: Some(entry.actor),
+        detail: format!("{}: {outcome}{approved}. {}{despite}", entry.action.name(), entry.reason),
+    }
+}

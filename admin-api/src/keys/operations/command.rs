@@ -1,0 +1,63 @@
+//! What an operator asks for: a release, a result, a deletion, or more time.
+
+use latchkey_api::audit::Action;
+use latchkey_core::doubt::Decision;
+use latchkey_core::record::Outcome;
+use latchkey_state::StoreError;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+
+use super::grounds::Grounds;
+
+/// What an operator does to one or several keys.
+pub(super) struct Command {
+    pub(super) reason: String,
+    pub(super) what: What,
+}
+
+/// A change to a key.
+pub(crate) enum What {
+    Release { force: bool, grounds: Grounds },
+    Resolve { outcome: Outcome, force: bool, grounds: Grounds },
+    Forget { grounds: Grounds },
+    Keep { days: u32 },
+}
+
+impl What {
+    /// Its name in the audit log, and whether it also changes keys with a running request.
+    pub(super) const fn action(&self) -> (Action, bool) {
+        match self {
+            Self::Release { force, .. } => (Action::Release, *force),
+            Self::Resolve { force, .. } => (Action::Resolve, *force),
+            Self::Forget { .. } => (Action::Forget, false),
+            Self::Keep { .. } => (Action::Keep, false),
+        }
+    }
+
+    /// What it records.
+    pub(super) const fn outcome(&self) -> Option<&Outcome> {
+        match self {
+            Self::Resolve { outcome, .. } => Some(outcome),
+            Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,
+        }
+    }
+
+    /// `None` if the change decides nothing.
+    pub(super) const fn grounds(&self) -> Option<&Grounds> {
+        match self {
+            Self::Release { grounds, .. }
+            | Self::Resolve { grounds, .. }
+            | Self::Forget { grounds } => Some(grounds),
+            Self::Keep { .. } => None,
+        }
+    }
+
+    /// Deleting a key without a result lets its request run again, as a release does.
+    pub(super) fn decision(&self) -> Decision {
+        self.outcome().map_or(Decision::Release, |it| Decision::Resolve { status: it.status() })
+    }
+}
+
+/// The error if the store does not answer a command in time.
+pub(super) fn late() -> StoreError {
+    StoreError::Late(format!("no answer within {} s", STORE_TIMEOUT.as_secs()))
+}

@@ -1,0 +1,87 @@
+//! Gives each planned change to [`latchkey_core::doubt`], with the line that asks for it. A file never
+//! overrides a doubt.
+
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
+use latchkey_api::settlements::MissingChoice;
+use latchkey_core::doubt;
+use latchkey_core::doubt::{Case, Decision, OtherKeys};
+
+use super::Plan;
+use super::evidence::named_by;
+use super::ruling::Ruling;
+use super::verdict::Verdict;
+use crate::Admin;
+use crate::auth::scope::Scope;
+use crate::keys::doubts::{Search, of_case, other_keys};
+
+/// For how many keys the store is searched at once. Claims get their turn in between.
+const KEYS_AT_ONCE: usize = 500;
+
+/// How many doubts a line repeats. The key's page has all.
+const FACTS_MAX: usize = 3;
+
+/// A change whose doubts are still to be found.
+struct Candidate {
+    line: usize,
+    key: usize,
+}
+
+/// Takes each change with a doubt out of `plan`. Other keys count as far as `scope` sees them.
+pub(crate) async fn drop_doubted_changes(admin: &Admin, scope: &Scope, plan: &mut Plan) {
+    let mut candidates = Vec::new();
+    for (line, ruling) in plan.rulings.iter().enumerate() {
+        candidates.extend(ruling.changed_key().map(|key| Candidate { line, key }));
+    }
+    let search = Search::Whole(named_by(plan.choices.by));
+    for chunk in candidates.chunks(KEYS_AT_ONCE) {
+        let mut keys = Vec::new();
+        for candidate in chunk {
+            let key = &plan.keys[candidate.key];
+            keys.push((key.identity, &key.record));
+        }
+        let all_others = other_keys(admin, scope, &keys, search).await;
+        for (candidate, others) in chunk.iter().zip(&all_others) {
+            drop_if_doubted(admin, plan, candidate, others);
+        }
+    }
+}
+
+fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others: &OtherKeys) {
+    let ruling = &plan.rulings[candidate.line];
+    let decision = match &ruling.paid {
+        Some(paid) => Decision::Resolve { status: paid.status },
+        None => Decision::Release,
+    };
+    let record = &plan.keys[candidate.key].record;
+    let case = Case { record, decision, evidence: ruling.evidence, others };
+    let doubts = of_case(admin, &case);
+    if doubts.is_empty() {
+        return;
+    }
+    let line = &plan.table.lines[candidate.line];
+    let lacks_zone = plan.times.as_ref().is_some_and(|times| times.lacks_zone(line));
+    plan.missing.extend(remedies(&case, &doubts, lacks_zone));
+    let facts: Vec<&str> = doubts.iter().take(FACTS_MAX).map(|doubt| doubt.fact.as_str()).collect();
+    plan.rulings[candidate.line] = Ruling::new(Verdict::Unsafe, facts.join(" "));
+    plan.rulings[candidate.line].key = Some(candidate.key);
+}
+
+/// The choices that could end one of `doubts`.
+fn remedies(case: &Case<'_>, doubts: &[Doubt], lacks_zone: bool) -> Vec<MissingChoice> {
+    let has = |kind| doubts.iter().any(|doubt| doubt.kind == kind);
+    let mut remedies = Vec::new();
+    if let Some(evidence) = case.evidence
+        && case.decision == Decision::Release
+        && has(DoubtKind::OldEvidence)
+        && evidence.exported_at.is_none()
+        && evidence.line_time.is_none_or(|line| line.latest >= doubt::last_claim(case.record))
+    {
+        remedies.push(MissingChoice::ExportedAt);
+        remedies.extend(lacks_zone.then_some(MissingChoice::TimeZone));
+    }
+    let has_other_owner = case.others.keys.iter().any(|it| !it.is_same_client || !it.is_same_rule);
+    if has(DoubtKind::LineFitsOtherKey) && has_other_owner {
+        remedies.push(MissingChoice::ClientOrRule);
+    }
+    remedies
+}

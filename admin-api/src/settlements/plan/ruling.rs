@@ -1,0 +1,28 @@
+//! What one line of a file does to which key.
+
+use latchkey_core::doubt::Evidence;
+
+use super::response::Paid;
+use super::verdict::Verdict;
+
+/// What one line does.
+pub(crate) struct Ruling {
+    pub(crate) verdict: Verdict,
+    pub(crate) detail: String,
+    /// The place of the one key that the line names, or nearly names.
+    pub(crate) key: Option<usize>,
+    pub(crate) paid: Option<Paid>,
+    /// What a change rests on.
+    pub(crate) evidence: Option<Evidence>,
+}
+
+impl Ruling {
+    pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> Self {
+        Self { verdict, detail: detail.into(), key: None, paid: None, evidence: None }
+    }
+
+    /// The place of the key that the line resolves or releases.
+    pub(crate) fn changed_key(&self) -> Option<usize> {
+        self.key.filter(|_| matches!(self.verdict, Verdict::ToResolve | Verdict::ToRelease))
+    }
+}

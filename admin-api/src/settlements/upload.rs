@@ -1,0 +1,203 @@
+//! Whose file the server works on, and with how much memory.
+//!
+//! Payments need the same server, which the chart limits to 512 MiB. So a file is read in
+//! [a process of its own](super::file::reader), and only in a lane. Every file begins in one of the small
+//! lanes. A file that needs more memory or time than these allow waits for the only large lane, and is
+//! read again. So a slow file holds a small lane for a second, and then delays only other large files.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use latchkey_api::problem::Code;
+use latchkey_api::settlements::SettleChoices;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
+
+use super::file::reader;
+use super::file::reader::{Limits, ReadError};
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::extract::Operator;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::settlements::file;
+
+const SMALL_LANES: usize = 2;
+
+const SMALL: Limits = Limits { memory_mib: 32, processor_s: 1, records_bytes: 2 << 20 };
+
+/// With the second in a small lane, a file is rejected within 8 s.
+const LARGE: Limits =
+    Limits { memory_mib: 192, processor_s: 7, records_bytes: file::RECORDS_BYTES_MAX };
+
+/// What the server's own table and plan may cost in a small lane, in bytes.
+const SMALL_PLAN_BYTES_MAX: usize = 16 << 20;
+
+/// What the server keeps for a line besides its cells, in bytes.
+const LINE_BYTES: usize = 512;
+
+/// What it keeps for an open key, in bytes: its record, and its names in the indexes.
+const KEY_BYTES: usize = 2_048;
+
+/// How long a file waits for its operator's previous file, or for a lane.
+const WAIT: Duration = Duration::from_secs(20);
+
+/// What the uploads of one server share.
+pub(crate) struct Uploads {
+    small_lanes: Arc<Semaphore>,
+    large_lane: Arc<Semaphore>,
+    /// One turn for each operator who has a request, by name.
+    turns: Mutex<HashMap<String, Weak<Semaphore>>>,
+}
+
+/// An operator whose turn it is. Each operator has one file at a time, so nobody takes all lanes. A
+/// request waits for its turn before its body is read, and so takes no room from other requests.
+pub(crate) struct Uploader {
+    pub(crate) actor: Actor,
+    pub(crate) turn: OwnedSemaphorePermit,
+}
+
+/// The right to keep a file's table and plan in memory, until this is dropped.
+pub(crate) struct Lane {
+    permit: OwnedSemaphorePermit,
+    /// The lane to move to. `None` if this is the large lane.
+    large_lane: Option<Arc<Semaphore>>,
+    /// The estimated cost of the file in a small lane, in bytes.
+    file_bytes: usize,
+}
+
+/// A response that keeps its operator's turn until it is sent. A preview can have the whole table, and
+/// previews that nobody reads must not pile up.
+struct Unsent {
+    json: Vec<u8>,
+    _turn: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
+}
+
+pub(crate) fn keep_turn_until_sent(json: Vec<u8>, turn: OwnedSemaphorePermit) -> Bytes {
+    Bytes::from_owner(Unsent { json, _turn: turn })
+}
+
+impl Default for Uploads {
+    fn default() -> Self {
+        Self {
+            small_lanes: Arc::new(Semaphore::new(SMALL_LANES)),
+            large_lane: Arc::new(Semaphore::new(1)),
+            turns: Mutex::default(),
+        }
+    }
+}
+
+impl Uploads {
+    /// Reads a file in Base64. Returns the records for [`file::table`], and the lane to use them in.
+    pub(crate) async fn read(
+        &self,
+        base64: String,
+        choices: &SettleChoices,
+    ) -> ApiResult<(Vec<u8>, Lane)> {
+        let base64 = Bytes::from(base64);
+        let permit = wait_for(&self.small_lanes).await?;
+        let records_of_small_lane = match reader::read(base64.clone(), SMALL).await {
+            Ok(records) => {
+                // Each line can get its own copy of the templates.
+                let templates_bytes = serde_json::to_string(choices).map_or(0, |json| json.len());
+                let file_bytes = file::cost(&records, LINE_BYTES + templates_bytes);
+                if file_bytes <= SMALL_PLAN_BYTES_MAX {
+                    let large_lane = Some(Arc::clone(&self.large_lane));
+                    return Ok((records, Lane { permit, large_lane, file_bytes }));
+                }
+                Some(records)
+            }
+            Err(ReadError::Memory | ReadError::Time) => None,
+            Err(error) => return Err(not_read(error)),
+        };
+        // Small files go on while this one waits.
+        drop(permit);
+        let permit = wait_for(&self.large_lane).await?;
+        let records = match records_of_small_lane {
+            Some(records) => records,
+            None => reader::read(base64, LARGE).await.map_err(not_read)?,
+        };
+        Ok((records, Lane { permit, large_lane: None, file_bytes: 0 }))
+    }
+
+    fn turn_of(&self, operator: &str) -> Arc<Semaphore> {
+        // Nothing panics while it is locked.
+        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        if let Some(turn) = turns.get(operator).and_then(Weak::upgrade) {
+            return turn;
+        }
+        let turn = Arc::new(Semaphore::new(1));
+        turns.insert(operator.to_owned(), Arc::downgrade(&turn));
+        turn
+    }
+}
+
+impl Lane {
+    /// Moves to the large lane if the file and this many keys do not fit into a small one.
+    pub(crate) async fn make_room_for_keys(&mut self, keys: usize) -> ApiResult<()> {
+        let bytes = self.file_bytes.saturating_add(keys * KEY_BYTES);
+        if bytes > SMALL_PLAN_BYTES_MAX
+            && let Some(large_lane) = &self.large_lane
+        {
+            self.permit = wait_for(large_lane).await?;
+            self.large_lane = None;
+        }
+        Ok(())
+    }
+}
+
+impl FromRequestParts<Arc<Admin>> for Uploader {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, admin: &Arc<Admin>) -> ApiResult<Self> {
+        let Operator(actor) = Operator::from_request_parts(parts, admin).await?;
+        let turn = admin.settlements.uploads.turn_of(&actor.name);
+        let turn = wait_for(&turn).await.map_err(|_| {
+            let why = "The server is still working on your other files. Send one file at a time.";
+            ApiError::new(Code::TooManyRequests, why)
+        })?;
+        Ok(Self { actor, turn })
+    }
+}
+
+async fn wait_for(permits: &Arc<Semaphore>) -> ApiResult<OwnedSemaphorePermit> {
+    match timeout(WAIT, Arc::clone(permits).acquire_owned()).await {
+        Ok(Ok(permit)) => Ok(permit),
+        Ok(Err(_)) | Err(_) => {
+            let why = "The server is busy with other files. Nothing was changed. Try again later.";
+            Err(ApiError::new(Code::Overloaded, why))
+        }
+    }
+}
+
+fn not_read(error: ReadError) -> ApiError {
+    let too_costly = |cost: String| {
+        tracing::warn!(cost, "refused a file that is too costly to read");
+        ApiError::unprocessable(format!(
+            "Reading the file takes more than {cost}. Save it as CSV, or split it."
+        ))
+    };
+    match error {
+        ReadError::Memory => too_costly(format!("{} MiB of memory", LARGE.memory_mib)),
+        ReadError::Time => too_costly(format!("{} s", LARGE.processor_s)),
+        ReadError::Panic => ApiError::unprocessable(file::damaged(&"its structure is invalid")),
+        ReadError::Process(why) => {
+            tracing::warn!(why, "the process that reads a file has failed");
+            let why = format!(
+                "The process that reads the file has failed: {why}. Nothing was changed. Try again, \
+                 and check that the server may start processes."
+            );
+            ApiError::new(Code::Overloaded, why)
+        }
+    }
+}

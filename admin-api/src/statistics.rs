@@ -1,0 +1,227 @@
+//! Adds up the stored statistics while they are read, by time, rule and client.
+//!
+//! It has no handlers, and knows neither keys nor the pages that show the sums.
+
+pub(crate) mod cache;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use latchkey_api::latency::{BOUNDS_MS, BUCKETS, percentile};
+use latchkey_api::statistics::{By, Span, Sums, Whole};
+use latchkey_state::Driver;
+use latchkey_state::statistics::{Counted, Width, each};
+
+use crate::auth::scope::Scope;
+use crate::http::problem::ApiResult;
+use cache::PeriodCache;
+
+/// Statistics are kept for a day.
+pub(crate) const MINUTES_MAX: u64 = 1440;
+
+/// Windows up to this length have spans of ten seconds.
+const FINE_MINUTES: u64 = 60;
+
+/// Each period that is remembered has a copy of the names in its question.
+const REMEMBERED_BYTES_MAX: usize = 128;
+
+const HOUR_S: u64 = 60 * 60;
+
+/// What is added up.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Question {
+    pub(crate) scope: Scope,
+    pub(crate) by: By,
+    pub(crate) rule: Option<String>,
+    pub(crate) client: Option<String>,
+    /// The length of a span. `None` if only the whole time matters.
+    pub(crate) width: Option<Width>,
+}
+
+/// Sums by rule and client.
+#[derive(Default)]
+pub(super) struct Wholes(BTreeMap<(String, String), Sums>);
+
+/// Reads the statistics of one store.
+pub(crate) struct StatisticsReader {
+    driver: Arc<Driver>,
+    spans: PeriodCache<Question, Span>,
+}
+
+impl StatisticsReader {
+    pub(crate) fn new(driver: Arc<Driver>) -> Self {
+        Self { driver, spans: PeriodCache::default() }
+    }
+
+    /// The store's time, in s.
+    pub(crate) fn now_s(&self) -> u64 {
+        self.driver.moment().now.0 / 1_000_000
+    }
+
+    /// The last `minutes` in whole spans, in s.
+    pub(crate) fn window(&self, minutes: u64) -> (Width, Range<u64>) {
+        let width = if minutes <= FINE_MINUTES { Width::TenSeconds } else { Width::Minute };
+        let to_s = width.start(self.now_s()) + width.seconds();
+        (width, to_s.saturating_sub(minutes * 60)..to_s)
+    }
+
+    /// Calls `take` with the spans within `range`, in their order.
+    pub(crate) async fn spans(
+        &self,
+        question: &Question,
+        range: Range<u64>,
+        mut take: impl FnMut(&[Span]) -> ApiResult<()>,
+    ) -> ApiResult<()> {
+        if question
+            .rule
+            .iter()
+            .chain(&question.client)
+            .any(|name| name.len() > REMEMBERED_BYTES_MAX)
+        {
+            return take(&self.add_up(question, range).await?);
+        }
+        // A period has a span for each client.
+        let period_s = if question.by == By::Client { HOUR_S } else { HOUR_S / 6 };
+        let read = |range| self.add_up(question, range);
+        self.spans.each(question, period_s, range, self.now_s(), read, take).await
+    }
+
+    /// The numbers of the last `minutes`.
+    pub(crate) async fn wholes(
+        &self,
+        scope: &Scope,
+        by: By,
+        minutes: u64,
+    ) -> ApiResult<Vec<Whole>> {
+        let mut wholes = Wholes::default();
+        let add = |spans: &[Span]| {
+            wholes.add(spans);
+            Ok(())
+        };
+        let question = Question { scope: scope.clone(), by, rule: None, client: None, width: None };
+        self.spans(&question, self.window(minutes).1, add).await?;
+        Ok(wholes.list())
+    }
+
+    /// A number of all rules for each of the last 24 hours, the latest at the end.
+    pub(crate) async fn hours(
+        &self,
+        scope: &Scope,
+        number: fn(&Span) -> u64,
+    ) -> ApiResult<Vec<u64>> {
+        let ((width, range), mut hours) = (self.window(MINUTES_MAX), vec![0; 24]);
+        let (from_s, question) = (
+            range.start,
+            Question {
+                scope: scope.clone(),
+                by: By::Total,
+                rule: None,
+                client: None,
+                width: Some(width),
+            },
+        );
+        let add = |spans: &[Span]| {
+            for span in spans {
+                let hour = hours.get_mut(((span.start_s - from_s) / 3_600) as usize);
+                hour.into_iter().for_each(|sum| *sum += number(span));
+            }
+            Ok(())
+        };
+        self.spans(&question, range, add).await?;
+        Ok(hours)
+    }
+
+    async fn add_up(&self, question: &Question, range: Range<u64>) -> ApiResult<Vec<Span>> {
+        let Question { scope, by, rule, client, width } = question;
+        let (mut all, from_s) = (BTreeMap::new(), range.start);
+        let add = |it: Counted<'_>| {
+            if !scope.has(it.namespace)
+                || rule.as_ref().is_some_and(|rule| it.rule != rule)
+                || client.as_ref().is_some_and(|client| it.client != client)
+            {
+                return;
+            }
+            let (rule, client) = match by {
+                By::Total => ("", ""),
+                By::Rule => (it.rule, ""),
+                By::Client => (it.rule, it.client),
+            };
+            let start_s = width.map_or(from_s, |width| width.start(it.at_s));
+            let sums =
+                all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(none);
+            for (what, n) in it.numbers() {
+                sums.get_mut(what).into_iter().for_each(|count| *count += n);
+            }
+        };
+        each(&self.driver, range, add).await?;
+        let span = |((start_s, rule, client), sums)| Span { start_s, rule, client, sums };
+        Ok(all.into_iter().map(span).collect())
+    }
+}
+
+impl Wholes {
+    pub(super) fn add(&mut self, spans: &[Span]) {
+        for Span { rule, client, sums, .. } in spans {
+            self.0.entry((rule.clone(), client.clone())).or_insert_with(none).join(sums);
+        }
+    }
+
+    pub(super) fn list(self) -> Vec<Whole> {
+        self.0.into_iter().map(|((rule, client), sums)| whole(rule, client, sums)).collect()
+    }
+}
+
+fn none() -> Sums {
+    let times = vec![0; BUCKETS];
+    Sums { claim_ms: times.clone(), complete_ms: times, ..Sums::default() }
+}
+
+fn whole(rule: String, client: String, sums: Sums) -> Whole {
+    let requests = sums.requests();
+    let rate = |count: u64| if requests == 0 { 0.0 } else { count as f64 / requests as f64 };
+    Whole {
+        rule,
+        client,
+        requests,
+        conflict_rate: rate(sums.conflicts),
+        replay_rate: rate(sums.replays),
+        claim_p50_ms: quantile(&sums.claim_ms, 50),
+        claim_p99_ms: quantile(&sums.claim_ms, 99),
+        sums,
+    }
+}
+
+/// The upper bound of the bucket with this percentile. The last bucket has no bound.
+fn quantile(times: &[u64], percent: u64) -> Option<u64> {
+    BOUNDS_MS.get(percentile(times, percent)?).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use latchkey_api::statistics::Statistic;
+
+    use super::*;
+
+    #[test]
+    fn every_statistic_has_its_own_position_and_number() {
+        let mut sums = none();
+        for position in 0..Statistic::COUNT {
+            let what = Statistic::at(position).unwrap();
+            *sums.get_mut(what).unwrap() += 3;
+            assert_eq!((what.position(), sums.get_mut(what).copied()), (position, Some(3)));
+        }
+        assert_eq!(Statistic::at(Statistic::COUNT), None);
+    }
+
+    #[test]
+    fn quantiles_are_upper_bounds() {
+        let mut times = vec![0; 11];
+        assert_eq!(quantile(&times, 50), None);
+        times[0] = 98;
+        times[4] = 2;
+        assert_eq!((quantile(&times, 50), quantile(&times, 99)), (Some(1), Some(20)));
+        times[10] = 1_000;
+        assert_eq!(quantile(&times, 50), None, "more than a second");
+    }
+}

@@ -1,0 +1,10 @@
+//! Reading and changing keys.
+
+pub(crate) mod approvals;
+pub(crate) mod deprecated;
+pub(crate) mod doubts;
+pub(crate) mod failures;
+pub(crate) mod operations;
+pub(crate) mod proposals;
+pub(crate) mod reading;
+pub(crate) mod retention;

@@ -1,0 +1,146 @@
+//! How proposals end without an approval.
+
+use latchkey_api::access::Role;
+use latchkey_api::audit::{Action, Phase};
+use latchkey_api::keys::operations::Proposal;
+use latchkey_state::{Collection, Name};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::approvals::{change, hold, key};
+use crate::keys::operations::{Grounds, What, prepare};
+use crate::secrets::cipher::Cipher;
+use crate::tests::auth::namespaces::only;
+use crate::tests::world::{Response, SECOND_US, World, identity};
+use crate::{Actor, Rights};
+
+/// Proposes to release the key, and returns the proposal's id.
+async fn propose(user: &World) -> Value {
+    assert_eq!(change(user, "release", json!({})).await, "needs_approval");
+    key(user).await["proposal"]["id"].take()
+}
+
+async fn end(user: &World, verb: &str, id: &Value) -> Response {
+    let path = format!("/keys/{}/proposal/{verb}", identity("a").to_hex());
+    user.post(&path, &json!({ "proposal": id, "reason": "it was charged" })).await
+}
+
+#[tokio::test]
+async fn its_author_withdraws_a_proposal_and_another_operator_declines_it() {
+    for (verb, wrong_verb, action, who) in [
+        ("withdraw", "decline", Action::WithdrawProposal, "anna"),
+        ("decline", "withdraw", Action::DeclineProposal, "ben, declining anna"),
+    ] {
+        let anna = World::start().await;
+        let ben = hold(&anna, "a").await;
+        let user = if verb == "withdraw" { &anna } else { &ben };
+        let id = propose(&anna).await;
+        end(user, wrong_verb, &id).await.check(422, "unprocessable");
+        assert_eq!(end(user, verb, &id).await.json()["id"], id);
+        end(user, verb, &id).await.check(404, "not-found");
+
+        let mut entries = anna.audit().await;
+        entries.retain(|entry| entry.action == action);
+        let phases: Vec<_> = entries.iter().map(|entry| entry.phase).collect();
+        assert_eq!(phases, [Phase::Intent, Phase::Outcome]);
+        assert_eq!((&*entries[1].who(), &*entries[1].reason), (who, "it was charged"));
+        assert_eq!(entries[1].label.as_deref(), Some("label-of-a"));
+        assert_eq!(entries[1].namespaces, ["prod"]);
+
+        assert_eq!(change(&ben, "release", json!({})).await, "needs_approval");
+        assert_eq!(key(&anna).await["state"], "held");
+    }
+}
+
+#[tokio::test]
+async fn a_list_shows_which_keys_wait_for_an_approval_until_their_proposals_end() {
+    for end_of_it in ["decline", "approve", "revoke", "expire"] {
+        let anna = World::start().await;
+        anna.hold("no-second-person").await;
+        let ben = hold(&anna, "no-proposal").await;
+        hold(&anna, "a").await;
+        let id = propose(&anna.for_visitor("lea", 1_000).await).await;
+
+        let waiting = ben.get("/keys?needs_approval=true").await;
+        assert_eq!((&waiting["total"], &waiting["keys"][0]["key"]), (&json!(1), &json!("a")));
+        assert_eq!(waiting["keys"][0]["proposed_by"], "lea");
+        assert_eq!(key(&ben).await["proposed_by"], "lea");
+        assert_eq!(ben.get("/keys?needs_approval=false").await["total"], 2);
+        assert_eq!(ben.get("/statistics").await["open"]["needs_approval"], 1);
+        let carla = anna.for_user("carla", only("cards", Role::Operator)).await;
+        assert_eq!(carla.get("/statistics").await["open"]["needs_approval"], 0);
+
+        match end_of_it {
+            "decline" => assert_eq!(end(&ben, "decline", &id).await.status, 200),
+            "approve" => assert_eq!(change(&ben, "release", json!({})).await, "released"),
+            "revoke" => anna.revoke("lea").await,
+            _ => anna.clock.advance(1_001 * SECOND_US),
+        }
+        anna.driver.ping().await.unwrap();
+        assert_eq!(ben.get("/keys?needs_approval=true").await["total"], 0, "{end_of_it}");
+    }
+}
+
+#[tokio::test]
+async fn only_the_proposal_that_you_saw_ends_and_only_in_your_namespaces() {
+    let anna = World::start().await;
+    let ben = hold(&anna, "a").await;
+    let replaced = propose(&anna).await;
+    change(&anna, "resolve", json!({ "status": 201 })).await;
+    end(&ben, "decline", &replaced).await.check(404, "not-found");
+    let id = key(&ben).await["proposal"]["id"].take();
+    let carla = anna.for_user("carla", only("cards", Role::Operator)).await;
+    end(&carla, "decline", &id).await.check(404, "not-found");
+    assert_eq!(key(&ben).await["proposal"]["status"], 201);
+}
+
+#[tokio::test]
+async fn a_proposal_whose_approval_is_on_its_way_cannot_be_withdrawn() {
+    let anna = World::start().await;
+    hold(&anna, "a").await;
+    let id = propose(&anna).await;
+    let seen = serde_json::from_value(anna.seen("a").await).unwrap();
+    let ben = Actor::without_token("ben", "");
+    let what = What::Release { force: false, grounds: Grounds::Selection };
+    let deadline = Instant::now() + std::time::Duration::from_secs(600);
+    prepare(&anna.plane.0, (&ben, "checked"), (identity("a"), seen), &what, deadline)
+        .await
+        .unwrap();
+    assert_eq!(propose(&anna).await, id);
+    assert!(end(&anna, "withdraw", &id).await.text.contains("has just approved"));
+    // The approval never reached the key.
+    anna.clock.advance(61 * SECOND_US);
+    assert_eq!(end(&anna, "withdraw", &id).await.status, 200);
+}
+
+#[tokio::test]
+async fn a_name_that_looks_like_the_authors_is_no_second_person() {
+    let anna = World::start().await;
+    hold(&anna, "a").await;
+    let twin = anna.for_user("\u{430}nna", Rights::everywhere(Role::Operator, false)).await;
+    propose(&anna).await;
+    assert_eq!(change(&twin, "release", json!({})).await, "needs_approval");
+}
+
+#[tokio::test]
+async fn a_proposal_ends_when_the_token_of_its_author_expires() {
+    let anna = World::start().await;
+    hold(&anna, "a").await;
+    propose(&anna.for_visitor("vera", 60).await).await;
+    anna.clock.advance(60 * SECOND_US);
+    assert_eq!(change(&anna, "release", json!({})).await, "needs_approval");
+}
+
+#[tokio::test]
+async fn servers_of_the_last_release_can_read_a_proposal() {
+    let anna = World::start().await;
+    hold(&anna, "a").await;
+    propose(&anna).await;
+    let name = Name(identity("a").0);
+    let stored = anna.driver.side_data().text(Collection::Proposals, name).await.unwrap().unwrap();
+    let (json, _) =
+        Cipher::new(&anna.plane.0.settings.secrets, name).await.unwrap().open(&stored).unwrap();
+    let (_, tokens, proposal): (u64, Vec<String>, Proposal) =
+        serde_json::from_slice(&json).unwrap();
+    assert_eq!((tokens.len(), &*proposal.actor), (1, "anna"));
+}

@@ -1,0 +1,6 @@
+//! What operators watch.
+
+pub(crate) mod client_reports;
+pub(crate) mod figures;
+pub(crate) mod outages;
+pub(crate) mod report_links;

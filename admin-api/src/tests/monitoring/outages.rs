@@ -1,0 +1,128 @@
+//! Outages, and budgets that are raised after one.
+
+use latchkey_api::outages::OutageList;
+use latchkey_core::budget::{Budget, Limits};
+use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
+use latchkey_core::record::OnAmbiguous;
+use serde_json::json;
+
+use crate::tests::world::{SECOND_US, World, claim, fail, outcome};
+
+/// A claim under a budget of one retry a second for each client.
+fn budgeted(client: &str, name: &str, execution: u8) -> Claim {
+    let mut claim = claim(name, OnAmbiguous::Reexecute, execution);
+    let limits = Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 };
+    (claim.subject.client, claim.terms.attempts_max) = (client.to_owned(), 200);
+    Claim { budget: Budget { rule: None, client: Some(limits) }, ..claim }
+}
+
+pub(crate) async fn use_budget(world: &World, client: &str) {
+    world.gateway(vec![FilterEvent::Claim(budgeted(client, "budgeted", 1))]).await;
+    world.endpoint.budgets().flush().await.unwrap();
+}
+
+/// What the service and the clients have seen.
+#[derive(Debug, Default, PartialEq)]
+struct Log {
+    failed: u64,
+    firsts: u64,
+    retries: u64,
+    rejected: u64,
+}
+
+/// Sends the requests of one second. Returns the orders that are not served.
+async fn second(
+    world: &World,
+    orders: Vec<(String, u8)>,
+    is_down: bool,
+    log: &mut Log,
+) -> Vec<(String, u8)> {
+    let claims: Vec<_> = orders.iter().map(|(name, nth)| budgeted("acme", name, *nth)).collect();
+    let replies = world.gateway(claims.iter().cloned().map(FilterEvent::Claim).collect()).await;
+    let (mut ends, mut left) = (Vec::new(), Vec::new());
+    for ((claim, reply), (name, nth)) in claims.into_iter().zip(replies).zip(orders) {
+        let Reply::Claimed(claimed) = reply else {
+            assert!(matches!(reply, Reply::Refused(Verdict::OverBudget { .. })), "{reply:?}");
+            log.rejected += 1;
+            left.push((name, nth + 1));
+            continue;
+        };
+        *if claimed.attempt == 1 { &mut log.firsts } else { &mut log.retries } += 1;
+        let ticket = claim.ticket(claimed);
+        if is_down {
+            log.failed += 1;
+            ends.push(FilterEvent::Fail(fail(&ticket, FailKind::Retryable)));
+            left.push((name, nth + 1));
+        } else {
+            ends.push(FilterEvent::Complete { ticket, outcome: outcome(&name) });
+        }
+    }
+    world.gateway(ends).await;
+    world.endpoint.flush(false).await.unwrap();
+    world.clock.advance(SECOND_US);
+    left
+}
+
+/// Two new orders a second, whose clients give up after four attempts.
+async fn run(world: &World, seconds: u64, is_down: bool) -> Log {
+    let (mut log, mut orders) = (Log::default(), Vec::new());
+    for _ in 0..seconds {
+        orders.extend([0, 1].map(|nth| (format!("order-{}-{nth}", world.clock.now().0), 1)));
+        orders = second(world, orders, is_down, &mut log).await;
+        orders.retain(|(_, nth)| *nth <= 4);
+    }
+    log
+}
+
+async fn outages(world: &World) -> OutageList {
+    serde_json::from_value(world.get("/outages").await).unwrap()
+}
+
+#[tokio::test]
+async fn ten_minutes_of_failures_are_one_outage_with_the_numbers_of_the_services_log() {
+    let world = World::start().await;
+    run(&world, 30, false).await;
+    let from_s = world.clock.now().0 / SECOND_US;
+    let log = run(&world, 600, true).await;
+    assert!(outages(&world).await.outages[0].ongoing);
+    run(&world, 130, false).await;
+    let list = outages(&world.restarted().await).await;
+    let [it] = &list.outages[..] else { panic!("{list:?}") };
+    assert_eq!(
+        (&*it.rule, it.from_s, it.to_s, it.ongoing),
+        ("payments", from_s, from_s + 600, false)
+    );
+    let (failed, firsts, retries, rejected) =
+        (it.upstream_errors, it.first_executions, it.re_executions, it.over_budget);
+    assert_eq!(Log { failed, firsts, retries, rejected }, log);
+    assert_eq!((it.waiting, it.clients[0].keys, it.clients[0].is_retrying), (1_200, 1_200, false));
+    let summary = it.summary.join(" ");
+    for part in
+        ["1.5 times the new requests, instead of 4.0", "1,200 keys still wait", "stopped retrying"]
+    {
+        assert!(summary.contains(part), "{summary}");
+    }
+    let budgets = world.restarted().await.get("/budgets").await;
+    assert_eq!(budgets["budgets"][0]["client"], "acme");
+}
+
+#[tokio::test]
+async fn a_raised_budget_lets_more_retries_run_on_all_servers_until_it_ends() {
+    let (world, mut log) = (World::start().await, Log::default());
+    let orders = (0..300).map(|nth| (format!("order-{nth}"), 1)).collect();
+    let orders = second(&world, orders, true, &mut log).await;
+    let orders = second(&world, orders, false, &mut log).await;
+    assert_eq!(log.retries, 10);
+    let raise = |rule| json!({ "rule": rule, "per_s": 9, "minutes": 1, "reason": "it is back" });
+    let other = world.restarted().await;
+    other.post("/budgets/raise", &raise("paymnets")).await.check(422, "unprocessable");
+    assert_eq!(other.post("/budgets/raise", &raise("payments")).await.status, 200);
+    let orders = second(&world, orders, false, &mut log).await;
+    let orders = second(&world, orders, false, &mut log).await;
+    assert_eq!(log.retries, 100);
+    assert_eq!(world.get("/budgets").await["budgets"][0]["quota"], 100);
+    assert_eq!(world.audit().await[1].label.as_deref(), Some("payments: +9/s for 1 min"));
+    world.clock.advance(60 * SECOND_US);
+    second(&world, orders, false, &mut log).await;
+    assert_eq!(log.retries, 110);
+}

@@ -1,0 +1,87 @@
+//! A key as its own page shows it.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+use super::doubts::KeyDoubts;
+use super::operations::Proposal;
+use super::responses::StoredResponse;
+use super::summary::KeySummary;
+
+/// A key with its history and its stored response.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyDetail {
+    /// The fields that lists have, too.
+    #[serde(flatten)]
+    pub summary: KeySummary,
+    /// The first digits of the request's fingerprint, in hexadecimal.
+    pub fingerprint_prefix: String,
+    /// What the rule does if the outcome is unknown: `hold` or `reexecute`.
+    pub on_ambiguous: String,
+    /// The key's history, oldest first.
+    pub timeline: Vec<Happening>,
+    /// How many retries were rejected. Other servers add theirs within seconds.
+    #[serde(default)]
+    pub rejected_retries: u64,
+    /// How many different requests were rejected because they reused the key. They did not run.
+    #[serde(default)]
+    pub mismatches: u64,
+    /// When the last rejected request came, in µs since the Unix epoch.
+    #[serde(default)]
+    pub last_rejected_at_us: Option<u64>,
+    /// The stored response. None if there is no final result.
+    pub response: Option<StoredResponse>,
+    /// What speaks against each decision.
+    #[serde(default)]
+    pub doubts: KeyDoubts,
+    /// A change that waits for a second operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<Proposal>,
+    /// The store's time, in µs since the Unix epoch.
+    pub now_us: u64,
+    /// Deprecated: use `upstream_key`.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
+    pub derived_key: String,
+}
+
+/// An entry of a key's history.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Happening {
+    /// When it happened, in µs since the Unix epoch.
+    pub at_us: u64,
+    /// What happened.
+    pub what: What,
+    /// The execution's id, in hexadecimal. None if the entry is not about an execution.
+    pub execution: Option<String>,
+    /// The execution's fence.
+    pub fence: Option<u64>,
+    /// The operator. None if the entry is not about an operator's action.
+    pub actor: Option<String>,
+    /// Details, for example the gateway, the status, or the operator's reason and its result.
+    pub detail: String,
+}
+
+/// The kinds of [`Happening`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum What {
+    /// A request started to run.
+    Claimed,
+    /// The gateway renewed the lease of the running request.
+    Renewed,
+    /// The request may have run twice.
+    Suspected,
+    /// The last attempt ended, and the next retry runs.
+    Retryable,
+    /// The outcome is unknown, and the key needs a decision.
+    Held,
+    /// The final result was stored.
+    Completed,
+    /// An operator changed the key, or tried to.
+    Operator,
+}

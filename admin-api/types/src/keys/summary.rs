@@ -1,0 +1,188 @@
+//! A key as lists show it.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// The state of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum KeyState {
+    /// The request is running.
+    InProgress,
+    /// The gateway that ran the request stopped renewing its lease.
+    Lost,
+    /// The next retry runs.
+    Retryable,
+    /// The key has no attempts left. Retries are rejected until you release it.
+    Exhausted,
+    /// The outcome is unknown. Retries are rejected until you release or resolve the key.
+    Held,
+    /// The key has its final result. Retries get the stored response.
+    Completed,
+}
+
+/// Why an attempt ended without a final result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Cause {
+    /// The gateway stopped renewing its lease.
+    GatewayLost,
+    /// The upstream did not respond in time, or the connection to it ended.
+    NoResponse,
+    /// The upstream returned an error status that leaves the result open.
+    ErrorStatus,
+    /// The request did not reach the upstream.
+    NotSent,
+}
+
+/// A key in a list.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeySummary {
+    /// The key's name in the store: SHA-256 of namespace, client and key, in hexadecimal.
+    pub identity: String,
+    /// The deployment's namespace.
+    pub namespace: String,
+    /// The rule of the first request with this key.
+    pub rule: String,
+    /// The client's name. Empty for anonymous clients.
+    pub client: String,
+    /// The key that the client sent. Empty once the key is completed.
+    pub key: String,
+    /// Your own number for the operation, from the rule's `label`. Empty if it has none.
+    #[serde(default)]
+    pub label: String,
+    /// The `Idempotency-Key` that the upstream gets.
+    pub upstream_key: String,
+    /// Method and path of the request. Empty if the rule does not store them.
+    pub request: String,
+    /// The latest request's id in logs and traces. Empty if it has none.
+    pub request_id: String,
+    /// The state.
+    pub state: KeyState,
+    /// Why the last attempt ended without a result. None while it runs, and after a release.
+    pub cause: Option<Cause>,
+    /// Whether the key needs you: it is held, lost, exhausted, or running for too long.
+    pub stuck: bool,
+    /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proposed_by: Option<String>,
+    /// Whether the request may have run twice.
+    pub suspected_duplicate: bool,
+    /// The number of the latest execution, from 1.
+    pub attempt: u32,
+    /// Executions that may have reached the upstream since the last release.
+    pub sent: u32,
+    /// The maximum of `sent`. Further retries are rejected.
+    pub attempts_max: u32,
+    /// The gateway that runs the request, or was the last to do so.
+    pub gateway: String,
+    /// The last status that the upstream returned. None if it has not returned any.
+    pub last_status: Option<u16>,
+    /// When the key was first used, in µs since the Unix epoch.
+    pub created_at_us: u64,
+    /// When the key last changed, in µs since the Unix epoch.
+    pub changed_at_us: u64,
+    /// When the key expires, in µs since the Unix epoch. After that, a retry runs as a new request.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(required))]
+    pub expires_at_us: u64,
+    /// If you resolve the key, retries get your result for at least this long, in µs.
+    #[serde(default)]
+    pub resolved_retention_us: u64,
+    /// The time left until the lease ends, in µs. None if no request is running.
+    pub lease_left_us: Option<u64>,
+    /// After a timeout: until when a gateway listens for the upstream's late answer, in µs since the
+    /// Unix epoch. The upstream may still be working. None if no gateway listens.
+    #[serde(default)]
+    pub listening_until_us: Option<u64>,
+    /// A number that increases with every claim. Send it with a change, in `seen`.
+    pub fence: u64,
+    /// A number that increases with every change of the key, except renewals. Send it with a
+    /// change, in `seen`.
+    pub revision: u64,
+    /// Deprecated: use `key`. Its first characters.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(deprecated, required))]
+    pub key_prefix: String,
+}
+
+/// The fewest digits by which an identity is found. An order number must not match one by chance.
+pub const IDENTITY_DIGITS_MIN: usize = 8;
+
+/// Whether `text` can be a key's identity: 64 hexadecimal digits.
+#[must_use]
+pub fn is_identity(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+// === impl KeyState ===
+
+impl KeyState {
+    /// The name that people see, in the dashboard and on the command line.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::InProgress => "Running",
+            Self::Lost => "Gateway lost",
+            Self::Retryable => "Waiting for retry",
+            Self::Exhausted => "Out of attempts",
+            Self::Held => "Needs decision",
+            Self::Completed => "Completed",
+        }
+    }
+}
+
+// === impl Cause ===
+
+impl Cause {
+    /// The name that people see.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::GatewayLost => "Gateway lost",
+            Self::NoResponse => "No response",
+            Self::ErrorStatus => "Error status",
+            Self::NotSent => "Not sent",
+        }
+    }
+}
+
+// === impl KeySummary ===
+
+impl KeySummary {
+    /// What people call it: its label, the client's key, or else the start of its identity.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        let start = self.identity.get(..12).unwrap_or(&self.identity);
+        [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
+    }
+
+    /// What happened to the last attempt, in a sentence.
+    #[must_use]
+    pub fn why(&self) -> Option<String> {
+        let status = self.last_status.map_or_else(String::new, |status| format!(" {status}"));
+        Some(match self.cause? {
+            Cause::GatewayLost if self.gateway.is_empty() => {
+                "The gateway stopped while the request was running.".to_owned()
+            }
+            Cause::GatewayLost => {
+                format!("The gateway {} stopped while the request was running.", self.gateway)
+            }
+            Cause::NoResponse if self.listening_until_us.is_some() => {
+                "The request was sent, and the upstream did not respond in time.".to_owned()
+            }
+            Cause::NoResponse => {
+                "The request was sent, but the upstream did not respond.".to_owned()
+            }
+            Cause::ErrorStatus => {
+                format!("The upstream returned{status} after it got the request.")
+            }
+            Cause::NotSent => "The request did not reach the upstream.".to_owned(),
+        })
+    }
+}
