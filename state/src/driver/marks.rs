@@ -72,6 +72,7 @@ struct Attempt {
 }
 
 /// What follows from the store's answer to an attempt.
+#[expect(clippy::large_enum_variant, reason = "it is matched at once, and never kept")]
 enum Answered {
     Finished(Marked),
     DecideAgain(Found),

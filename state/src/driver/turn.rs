@@ -68,6 +68,7 @@ enum Basis {
 }
 
 /// What the store has under a key's name.
+#[expect(clippy::large_enum_variant, reason = "a box would cost each payment an allocation")]
 enum Content {
     Nothing,
     Record(VersionedRecord),

@@ -10,13 +10,12 @@ use redis::{
     ServerErrorKind, Value,
 };
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use super::direct::Direct;
+use super::direct::{Direct, Stream};
 use super::settings::{Address, Settings};
 use crate::StoreError;
 use crate::stores::network::IF_FAR;
@@ -34,9 +33,6 @@ pub(super) struct Connection {
     silent_since: Mutex<Instant>,
     direct: Direct,
 }
-
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Connection {
     /// Connects and logs in.

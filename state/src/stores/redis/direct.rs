@@ -6,9 +6,13 @@ use std::sync::Mutex;
 
 use futures_util::FutureExt as _;
 use redis::{Cmd, RedisResult, Value};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
+};
 
-use super::connection::Stream;
+/// TCP, TLS or a Unix socket.
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 type Wire = BufReader<Box<dyn Stream>>;
 
