@@ -1,40 +1,25 @@
 //! The pages and their event handlers.
 //!
 //! [`App`] is what all pages share: the address, the user, the time, and announcements for screen
-//! readers. Each page polls for its own data while it is open (`poll`).
+//! readers. Each page polls for its own data while it is open (`browser::poll`).
+//!
+//! `browser` wraps the browser, and `widgets` has what several pages show. Pages use both, and have the
+//! names of the admin API. `shell` chooses the page.
 
 mod access;
-mod act;
-mod activity;
 mod audit;
+mod browser;
 mod budgets;
-mod chart;
-mod clients;
-mod confirm;
+mod client_reports;
 mod conflicts;
-mod dialog;
-mod dom;
-mod doubts;
-mod fetch;
-mod fields;
-mod find;
+mod data_loss;
 mod gateways;
-mod help;
-mod icons;
-mod in_flight;
-mod key;
-mod location;
-mod loss;
+mod keys;
+mod live_updates;
 mod overview;
-mod page;
-mod parts;
-mod poll;
-mod report_links;
-mod settle;
+mod settlements;
 mod shell;
-mod sign_in;
-mod status;
-mod stream;
+mod widgets;
 
 use std::time::Duration;
 
@@ -78,9 +63,9 @@ pub(crate) struct App {
     /// The label of the key whose page is open, for the tab.
     pub(crate) label: RwSignal<String>,
     /// What the server's events say.
-    pub(crate) stream: stream::Stream,
+    pub(crate) stream: live_updates::Stream,
     /// What is about to be done to keys.
-    pub(crate) acting: act::Acting,
+    pub(crate) acting: keys::actions::Acting,
     /// Whether the dialog is open that finds a key.
     pub(crate) finding: RwSignal<bool>,
     /// Whether the help dialog is open.
@@ -93,11 +78,11 @@ pub fn start() {
     // mounting.
     leptos::mount::mount_to_body(|| {
         let app = App::new();
-        location::follow(app);
-        activity::follow();
+        browser::location::follow(app);
+        browser::activity::follow();
         app.ask_who();
-        set_interval(move || app.second.set(dom::now_ms()), Duration::from_secs(1));
-        dom::take_away_skeleton();
+        set_interval(move || app.second.set(browser::dom::now_ms()), Duration::from_secs(1));
+        browser::dom::take_away_skeleton();
         shell::shell(app)
     });
 }
@@ -107,16 +92,19 @@ pub fn start() {
 impl App {
     fn new() -> Self {
         Self {
-            location: RwSignal::new(dom::location()),
+            location: RwSignal::new(browser::dom::location()),
             who: RwSignal::new(Who::Asking),
             said: RwSignal::new(String::new()),
-            second: RwSignal::new(dom::now_ms()),
+            second: RwSignal::new(browser::dom::now_ms()),
             ahead_us: RwSignal::new(0),
             stuck: RwSignal::new(None),
             loss: RwSignal::new(None),
             label: RwSignal::new(String::new()),
-            stream: stream::Stream { connected: RwSignal::new(false), news: RwSignal::new(0) },
-            acting: act::Acting::new(),
+            stream: live_updates::Stream {
+                connected: RwSignal::new(false),
+                news: RwSignal::new(0),
+            },
+            acting: keys::actions::Acting::new(),
             finding: RwSignal::new(false),
             helping: RwSignal::new(false),
         }
@@ -125,7 +113,7 @@ impl App {
     /// Loads the user.
     pub(crate) fn ask_who(self) {
         leptos::task::spawn_local(async move {
-            let me = fetch::get("/me").await;
+            let me = browser::fetch::get("/me").await;
             self.who.set(match me {
                 Ok(me) => Who::SignedIn(me),
                 Err(failure) if failure.is_signed_out() => Who::SignedOut,
@@ -149,7 +137,7 @@ impl App {
 
     /// The store has said what time it is.
     pub(crate) fn heard(self, now_us: u64) {
-        let ours = dom::now_ms() * 1_000;
+        let ours = browser::dom::now_ms() * 1_000;
         let ahead = now_us.cast_signed().saturating_sub(ours.cast_signed());
         // Ignore a few ms of network delay, so that ages do not flicker.
         if self.ahead_us.get_untracked().abs_diff(ahead) > 500_000 {

@@ -1,14 +1,19 @@
 //! The tokens, sessions and links to reports. Tokens can't be created here, so a hijacked browser can't
 //! create any.
 
+pub(crate) mod sign_in;
+
 use latchkey_api::access::{SessionInfo, SessionList, TokenInfo, TokenList, TokenWarning};
 use latchkey_api::client_reports::ReportLinkInfo;
 use leptos::prelude::*;
 
-use super::confirm::{Confirming, Question, RequestBody};
-use super::page::{self, part};
-use super::parts::live;
-use super::{App, fetch, icons, parts, report_links, status};
+use super::App;
+use super::browser::fetch;
+use super::client_reports::report_links;
+use super::widgets::confirm::{Confirming, Question, RequestBody};
+use super::widgets::page::part;
+use super::widgets::parts::live;
+use super::widgets::{icons, page, parts, status};
 use crate::logic::words::{self, Tone};
 
 /// What the page shows.

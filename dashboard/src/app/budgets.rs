@@ -7,16 +7,18 @@ use latchkey_api::statistics::{Statistics, StatisticsQuery};
 use leptos::prelude::*;
 pub(crate) use raise::Raising;
 
-use super::chart::{self, Recent, chart};
-use super::location::href;
-use super::page::{self, part};
-use super::{App, dom, fetch, icons, parts, status};
+use super::App;
+use super::browser::location::href;
+use super::browser::{dom, fetch};
+use super::widgets::chart::{Recent, chart};
+use super::widgets::page::part;
+use super::widgets::{chart, icons, page, parts, status};
 use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
+use crate::logic::overview::is_spent;
 use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
 use crate::logic::time::{clock, count};
-use crate::logic::verdict::is_spent;
 use crate::logic::words::Tone;
 
 /// Budgets on a page.

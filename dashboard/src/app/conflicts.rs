@@ -6,9 +6,11 @@ mod tables;
 use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
-use super::chart::{self, Recent, chart};
-use super::page::{self, part};
-use super::{App, fetch, parts, status};
+use super::App;
+use super::browser::fetch;
+use super::widgets::chart::{Recent, chart};
+use super::widgets::page::part;
+use super::widgets::{chart, page, parts, status};
 use crate::logic::chart::{conflict_rate, conflicts};
 use crate::logic::filters::write;
 use crate::logic::route::Route;

@@ -3,10 +3,12 @@
 use latchkey_api::gateways::{GatewayList, GatewayWorker};
 use leptos::prelude::*;
 
-use super::page::{self, part};
-use super::parts::live;
-use super::{App, fetch, icons, parts, status};
-use crate::logic::tally::{Fleet, fleet};
+use super::App;
+use super::browser::fetch;
+use super::widgets::page::part;
+use super::widgets::parts::live;
+use super::widgets::{icons, page, parts, status};
+use crate::logic::gateways::{Fleet, fleet};
 use crate::logic::time;
 use crate::logic::words::{self, Tone};
 

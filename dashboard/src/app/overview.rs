@@ -2,26 +2,26 @@
 
 mod figures;
 mod more;
-mod observed;
+mod observations;
 mod outages;
-mod refused;
+mod refused_events;
 mod saved;
 
 use latchkey_api::overview::Overview as Data;
 use latchkey_api::statistics::{By, StatisticsQuery};
 use leptos::prelude::*;
 
+use super::App;
+use super::browser::location::href;
 use super::budgets::Raising;
-use super::chart::{self, Recent, chart};
-use super::icons::{self, icon};
-use super::location::href;
-use super::page;
-use super::parts::live;
-use super::{App, parts, status};
+use super::widgets::chart::{Recent, chart};
+use super::widgets::icons::icon;
+use super::widgets::parts::live;
+use super::widgets::{chart, icons, page, parts, status};
 use crate::logic::chart::{Chart, ChartQuery, claim_latency, conflict_rate, observed, outcomes};
 use crate::logic::filters::write;
+use crate::logic::overview::{Finding, findings};
 use crate::logic::series::{Points, points, total};
-use crate::logic::verdict::{Finding, findings};
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
@@ -105,8 +105,8 @@ fn known(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
             {saved::card(data)}
             {live(move || verdict(&found.get(), &window(), has_card.get() || app.loss.with(Option::is_some)))}
             {outages::cards(app, data, raising)}
-            {refused::card(app, data)}
-            {observed::card(app, data)}
+            {refused_events::card(app, data)}
+            {observations::card(app, data)}
             {live(move || modes.get().1.then(|| figures::figures(data, rule, &window())))}
             {more::choices(app, data)}
             {live(charts)}

@@ -5,13 +5,15 @@ mod side;
 use latchkey_api::statistics::Statistics;
 use leptos::prelude::*;
 
-use super::icons;
-use super::location::href;
-use super::parts::live;
-use super::parts::notice;
+use super::access::sign_in;
+use super::browser::location::href;
+use super::browser::{dom, fetch, poll};
+use super::keys::{actions, find, list, page};
+use super::widgets::parts::{live, notice};
+use super::widgets::{help, icons, parts};
 use super::{
-    App, Who, access, act, audit, budgets, clients, conflicts, dom, fetch, find, gateways, help,
-    in_flight, key, loss, overview, parts, poll, settle, sign_in, stream,
+    App, Who, access, audit, budgets, client_reports, conflicts, data_loss, gateways, live_updates,
+    overview, settlements,
 };
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
@@ -67,7 +69,7 @@ fn signed_in(app: App) -> AnyView {
             app.stuck.set(Some((data.open.stuck, data.open.more)));
         },
     );
-    stream::listen(app);
+    live_updates::listen(app);
     help::listen(app);
     let route = Memo::new(move |_| app.location.with(|location| location.route.clone()));
     Effect::new(move |_| {
@@ -89,11 +91,11 @@ fn signed_in(app: App) -> AnyView {
     });
     let page = move || match route.get() {
         Route::Overview => overview::page(app),
-        Route::InFlight => in_flight::page(app),
-        Route::Key(identity) => key::page(app, identity),
-        Route::Settle => settle::page(app),
+        Route::InFlight => list::page(app),
+        Route::Key(identity) => page::page(app, identity),
+        Route::Settle => settlements::page(app),
         Route::Conflicts => conflicts::page(app),
-        Route::Clients => clients::page(app),
+        Route::Clients => client_reports::page(app),
         Route::Budgets => budgets::page(app),
         Route::Gateways => gateways::page(app),
         Route::Audit => audit::page(app),
@@ -106,10 +108,10 @@ fn signed_in(app: App) -> AnyView {
             {side::side(app, route)}
             <div class="content">
                 {read_only(app)}
-                <main id="main" tabindex="-1">{loss::banner(app)}{page}</main>
+                <main id="main" tabindex="-1">{data_loss::banner(app)}{page}</main>
             </div>
         </div>
-        {act::dialog(app)}
+        {actions::dialog(app)}
         {find::find(app)}
         {help::help(app)}
     }

@@ -147,7 +147,7 @@ fn configure(setup: &mut Setup, version: &Version, marker: &str) -> anyhow::Resu
     setup.filter = version.file.clone();
     if version.envoy["jwt"] == true {
         let keys = crate::jwt::key_set().to_string();
-        let filter = include_str!("../gateway/clients/jwt_authn.yaml").replace("JWKS", &keys);
+        let filter = include_str!("../gateway/keys/clients/jwt_authn.yaml").replace("JWKS", &keys);
         setup.ingress.insert_before("- name: latchkey", &filter)?;
     }
     for (from, to) in version.envoy["replace"].as_object().into_iter().flatten() {

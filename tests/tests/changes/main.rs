@@ -6,10 +6,10 @@ mod check;
 mod errors;
 mod fleet;
 #[expect(dead_code, reason = "shared with another test")]
-#[path = "../gateway/certificates/identities.rs"]
+#[path = "../gateway/keys/certificates/identities.rs"]
 mod identities;
 #[expect(dead_code, reason = "shared with another test")]
-#[path = "../gateway/clients/jwt.rs"]
+#[path = "../gateway/keys/clients/jwt.rs"]
 mod jwt;
 mod ledger;
 mod rollout;

@@ -13,10 +13,10 @@ mod night;
 mod outages;
 mod pictures;
 mod rights;
-mod settle;
+mod settlements;
 mod sign_in;
 mod stand;
-#[path = "../gateway/client_libraries/tools.rs"]
+#[path = "../gateway/programs/client_libraries/tools.rs"]
 #[expect(dead_code, reason = "clients in other languages need the rest")]
 mod tools;
 mod traffic;

@@ -3,6 +3,6 @@
 mod clients;
 mod command_line;
 mod services;
-#[path = "../gateway/client_libraries/tools.rs"]
+#[path = "../gateway/programs/client_libraries/tools.rs"]
 #[expect(dead_code, reason = "other tests need the rest")]
 mod tools;

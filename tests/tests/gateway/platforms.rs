@@ -9,6 +9,7 @@ use latchkey_tests::stage::{Options, Stage, StoreKind};
 use latchkey_tests::tools::{Tools, envoy, program};
 use serde_json::Value;
 
+mod envoy_config;
 mod envoy_gateway;
 mod istio;
 mod istio_gateway;

@@ -3,9 +3,11 @@
 use latchkey_api::budgets::{BudgetRaise, RaiseBudget};
 use leptos::prelude::*;
 
-use crate::app::parts::{self, live};
-use crate::app::poll::Poll;
-use crate::app::{App, dialog, fetch, fields};
+use crate::app::App;
+use crate::app::browser::fetch;
+use crate::app::browser::poll::Poll;
+use crate::app::widgets::parts::live;
+use crate::app::widgets::{dialog, fields, parts};
 use crate::logic::actions::barred;
 
 /// The dialog, and the rule that it is about.

@@ -5,9 +5,11 @@ use std::ops::Range;
 use latchkey_api::statistics::{KeyConflicts, Sums, Whole};
 use leptos::prelude::*;
 
-use super::super::location::href;
-use super::super::{App, chart, clients, icons, parts};
+use super::super::App;
 use super::Data;
+use crate::app::browser::location::href;
+use crate::app::client_reports;
+use crate::app::widgets::{chart, icons, parts};
 use crate::logic::chart::{ChartQuery, REJECTIONS};
 use crate::logic::filters::write;
 use crate::logic::route::{Route, start};
@@ -66,8 +68,9 @@ fn line(app: App, rule: &str, client: Option<&String>, sums: &Sums) -> AnyView {
         Some(client) => format!("{rule}, {}", words::counted_client(client)),
         None => rule.to_owned(),
     };
-    let report = client
-        .map(|it| view! { " "<a class="button small" href=clients::address(it)>"Report"</a> });
+    let report = client.map(
+        |it| view! { " "<a class="button small" href=client_reports::address(it)>"Report"</a> },
+    );
     let (rule, client) = (Some(rule.to_owned()), client.cloned());
     let query = ChartQuery { rule, client, ..chart::query(app) };
     let numbers =

@@ -3,10 +3,10 @@
 use latchkey_api::statistics::{Statistics, Sums};
 use leptos::prelude::*;
 
-use super::super::location::href;
-use super::super::page;
-use super::super::parts::live;
 use super::Data;
+use crate::app::browser::location::href;
+use crate::app::widgets::page;
+use crate::app::widgets::parts::live;
 use crate::logic::route::Route;
 use crate::logic::series::{percent, rate, total};
 use crate::logic::time::{count, span};

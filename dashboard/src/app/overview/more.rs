@@ -2,10 +2,11 @@
 
 use leptos::prelude::*;
 
-use super::super::location::href;
-use super::super::page::{self, part};
-use super::super::{App, chart, parts};
+use super::super::App;
 use super::Data;
+use crate::app::browser::location::href;
+use crate::app::widgets::page::part;
+use crate::app::widgets::{chart, page, parts};
 use crate::logic::chart::{ChartQuery, Unit};
 use crate::logic::filters::write;
 use crate::logic::route::Route;

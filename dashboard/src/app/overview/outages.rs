@@ -4,11 +4,13 @@ use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::outages::{Outage, WaitingClient};
 use leptos::prelude::*;
 
+use super::super::App;
 use super::super::budgets::Raising;
-use super::super::location::href;
-use super::super::parts::{self, live};
-use super::super::{App, dom, page};
 use super::Data;
+use crate::app::browser::dom;
+use crate::app::browser::location::href;
+use crate::app::widgets::parts::live;
+use crate::app::widgets::{page, parts};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
 use crate::logic::route::Route;

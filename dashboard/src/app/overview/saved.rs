@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 
-use super::super::{page, parts};
 use super::Data;
+use crate::app::widgets::{page, parts};
 use crate::logic::series::trend;
 
 pub(super) fn card(data: page::Data<Data>) -> AnyView {

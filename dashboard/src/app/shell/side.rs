@@ -3,10 +3,12 @@
 use latchkey_api::Named as _;
 use leptos::prelude::*;
 
-use super::super::icons::{self, icon};
-use super::super::location::href;
-use super::super::parts::live;
-use super::super::{App, Who, dom, fetch};
+use super::super::{App, Who};
+use crate::app::browser::location::href;
+use crate::app::browser::{dom, fetch};
+use crate::app::widgets::icons;
+use crate::app::widgets::icons::icon;
+use crate::app::widgets::parts::live;
 use crate::logic::route::Route;
 
 /// The column with the links to all pages.

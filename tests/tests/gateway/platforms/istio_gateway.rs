@@ -8,7 +8,7 @@ use crate::platforms::resources::{
     Resources, authorisation, cluster, filter, idle_timeout, manager, socket,
 };
 
-use crate::clients::jwt;
+use crate::keys::clients::jwt;
 
 /// The header of a client with a token.
 pub(crate) fn token() -> String {

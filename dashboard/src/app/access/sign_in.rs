@@ -1,0 +1,101 @@
+//! The sign-in form. The address stays, so that you return to the same page.
+
+use latchkey_api::access::{Me, SignIn};
+use leptos::prelude::*;
+
+use crate::app::browser::{dom, fetch};
+use crate::app::widgets::icons::icon;
+use crate::app::widgets::parts::live;
+use crate::app::widgets::{icons, parts};
+use crate::app::{App, Who};
+use crate::logic::failure::Failure;
+use crate::logic::filters;
+use crate::logic::words::Tone;
+
+/// The form.
+pub(crate) fn page(app: App) -> AnyView {
+    let token = RwSignal::new(String::new());
+    let busy = RwSignal::new(false);
+    let wrong = RwSignal::new(None::<Failure>);
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if busy.get_untracked() {
+            return;
+        }
+        busy.set(true);
+        let body = SignIn { token: token.get_untracked() };
+        leptos::task::spawn_local(async move {
+            match fetch::post::<Me>("/session", &body).await {
+                Ok(me) => app.who.set(Who::SignedIn(me)),
+                Err(failure) => {
+                    wrong.set(Some(failure));
+                    busy.set(false);
+                }
+            }
+        });
+    };
+    Effect::new(|_| dom::focus("token"));
+    view! {
+        <main class="sign-in" id="main">
+            <form class="card" on:submit=submit>
+                <p class="brand">{icon(icons::KEY)}"Latchkey"</p>
+                <h1 id="heading" tabindex="-1">"Sign in"</h1>
+                {used_link(app)}
+                {dom::has_sso().then(|| sso(app))}
+                <label class="field wide">
+                    <span>"Token"</span>
+                    <input id="token" type="password" name="token" required autocomplete="current-password"
+                        placeholder="lk_\u{2026}" bind:value=token />
+                </label>
+                {live(move || wrong.get().map(|failure| parts::failed(&failure)))}
+                <button type="submit" class="primary" disabled=move || busy.get()>
+                    {live(move || if busy.get() { "Signing in\u{2026}" } else { "Sign in" })}
+                </button>
+                <p class="faint">
+                    "Don't have a token? Run this on the server, with the server's own store \
+                     settings: "
+                    <code>"latchkey token create --name anna --role operator"</code>
+                </p>
+                <p class="faint">
+                    "First time here? Use the one-time link in the server's output."
+                </p>
+            </form>
+        </main>
+    }
+    .into_any()
+}
+
+/// Says why a one-time link led here.
+fn used_link(app: App) -> Option<AnyView> {
+    let detail = "It was used already, is older than 10 minutes, or a token exists. Sign in with a token, or restart \
+                  the server for a new link.";
+    let led_here = app.location.get_untracked().query == "?link=used";
+    led_here.then(|| alert("This link no longer works", detail))
+}
+
+fn alert(title: &str, detail: &str) -> AnyView {
+    let notice = parts::notice(Tone::Bad, title.to_owned(), detail.to_owned(), None);
+    view! { <div role="alert">{notice}</div> }.into_any()
+}
+
+/// Single sign-on. It returns to this page, or with the reason why it failed.
+fn sso(app: App) -> AnyView {
+    let location = app.location.get_untracked();
+    let failed = location.query.strip_prefix("?sso=");
+    let page = match failed {
+        Some(_) => "/".to_owned(),
+        None => format!("{}{}", location.route.path(), location.query),
+    };
+    let detail = match failed {
+        Some("forbidden") => {
+            "You are in none of the groups that may use Latchkey. Ask its administrators for access."
+        }
+        _ => "Try again, or sign in with a token. The server's log has the reason.",
+    };
+    let address = format!("{}/sso{}", dom::base(), filters::write(&[("page", page)]));
+    view! {
+        {failed.map(|_| alert("SSO failed", detail))}
+        <a class="button" target="_self" href=address>"Sign in with SSO"</a>
+    }
+    .into_any()
+}

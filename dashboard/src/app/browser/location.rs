@@ -1,0 +1,77 @@
+//! The address: links are followed without loading the page again, and back and forth work.
+
+use leptos::prelude::*;
+use wasm_bindgen::{JsCast as _, JsValue};
+use web_sys::{Element, MouseEvent};
+
+use super::dom;
+use crate::app::App;
+use crate::logic::route::Route;
+
+/// The address of a page, with the base path.
+pub(crate) fn href(route: &Route, query: &str) -> String {
+    format!("{}{}{query}", dom::base(), route.path())
+}
+
+/// Follows clicks on links, and the browser's buttons. It lasts as long as the page.
+pub(crate) fn follow(app: App) {
+    let _popped = window_event_listener(leptos::ev::popstate, move |_| arrive(app));
+    let _clicked = window_event_listener(leptos::ev::click, move |event| {
+        if let Some(address) = followed(&event) {
+            event.prevent_default();
+            push(app, &address);
+        }
+    });
+}
+
+/// The address of an internal link that was clicked without modifier keys.
+fn followed(event: &MouseEvent) -> Option<String> {
+    let modified = event.ctrl_key() || event.meta_key() || event.shift_key() || event.alt_key();
+    if event.button() != 0 || modified || event.default_prevented() {
+        return None;
+    }
+    let target = event.target()?.dyn_into::<Element>().ok()?;
+    let link = target.closest("a[href]").ok().flatten()?;
+    if link.has_attribute("download") || link.has_attribute("target") {
+        return None;
+    }
+    let address = link.get_attribute("href")?;
+    // The browser handles anchors and external links.
+    address.starts_with('/').then_some(address)
+}
+
+fn push(app: App, address: &str) {
+    let history = window().history();
+    if history.is_ok_and(|it| it.push_state_with_url(&JsValue::NULL, "", Some(address)).is_ok()) {
+        arrive(app);
+    }
+}
+
+fn arrive(app: App) {
+    let location = dom::location();
+    let moved = app.location.with_untracked(|before| before.route != location.route);
+    if app.location.with_untracked(|before| *before != location) {
+        app.location.set(location);
+    }
+    if moved {
+        app.close_dialogs();
+        window().scroll_to_with_x_and_y(0.0, 0.0);
+        // Screen readers announce the new page when its heading gets the focus.
+        request_animation_frame(|| dom::focus("heading"));
+    }
+}
+
+// === impl App ===
+
+impl App {
+    /// Goes to a page.
+    pub(crate) fn go(self, route: &Route, query: &str) {
+        push(self, &href(route, query));
+    }
+
+    /// Changes the query of this page. The browser's Back button returns to the one before.
+    pub(crate) fn ask_else(self, query: &str) {
+        let route = self.location.with_untracked(|location| location.route.clone());
+        self.go(&route, query);
+    }
+}

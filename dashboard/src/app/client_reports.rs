@@ -1,0 +1,217 @@
+//! A report for each client, to send to its developer.
+
+pub(crate) mod report_links;
+
+use latchkey_api::Named as _;
+use latchkey_api::client_reports::{
+    ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
+};
+use latchkey_api::statistics::{Statistics, Whole};
+use leptos::prelude::*;
+use serde::Deserialize;
+
+use super::App;
+use super::browser::location::href;
+use super::browser::poll::Poll;
+use super::browser::{dom, fetch};
+use super::widgets::confirm::Confirming;
+use super::widgets::page::part;
+use super::widgets::parts::live;
+use super::widgets::{fields, icons, page, parts, status};
+use crate::logic::actions::barred;
+use crate::logic::filters::{given, read, write};
+use crate::logic::route::Route;
+use crate::logic::series::most_first;
+use crate::logic::time::count;
+use crate::logic::words;
+
+/// The most clients in the list.
+const LINES_MAX: usize = 50;
+
+/// What the address asks for.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Address {
+    client: Option<String>,
+    namespace: Option<String>,
+    language: Language,
+}
+
+/// A client's report, and the links to it.
+#[derive(PartialEq)]
+struct ReportWithLinks {
+    report: ClientReport,
+    links: Vec<ReportLinkInfo>,
+}
+
+/// The address of a client's report.
+pub(crate) fn address(client: &str) -> String {
+    href(
+        &Route::Clients,
+        &write(&ReportQuery { client: client.to_owned(), ..ReportQuery::default() }),
+    )
+}
+
+/// The page.
+pub(crate) fn page(app: App) -> AnyView {
+    let query = Memo::new(move |_| {
+        let Address { client, namespace, language } = app.location.with(|it| read(&it.query));
+        client.map(|client| ReportQuery { client, namespace, language })
+    });
+    let client = Memo::new(move |_| query.get().map(|it| it.client));
+    live(move || match client.get() {
+        Some(_) => report(app, Memo::new(move |_| query.get().unwrap_or_default())),
+        None => list(app),
+    })
+}
+
+fn list(app: App) -> AnyView {
+    let ask = |()| async {
+        Ok(fetch::get::<Statistics>("/statistics?minutes=1440&by=client&spans=false").await?.wholes)
+    };
+    let (poll, wholes) = page::load(app, || (), ask);
+    let open = move |client: String| {
+        app.go(&Route::Clients, &write(&ReportQuery { client, ..ReportQuery::default() }))
+    };
+    view! {
+        {status::top(app, poll, "Clients")}
+        <p class="lead">"Each client has a report of the last 90 days that you can send to its developer."</p>
+        <div class="filters">{fields::filter("Client's name", String::new, open)}</div>
+        {page::content(poll, parts::failed, move || part(wholes, |it: &Vec<Whole>| table(it)))}
+    }
+    .into_any()
+}
+
+fn table(wholes: &[Whole]) -> AnyView {
+    let wholes: Vec<_> = wholes.iter().filter(|it| it.requests > 0).collect();
+    if wholes.is_empty() {
+        return parts::empty(
+            icons::PERSON,
+            "No requests in the last 24 hours",
+            "Type a client's name to see its report.",
+            None,
+        );
+    }
+    let total = wholes.len();
+    let row = |it: &Whole| {
+        view! {
+            <tr>
+                <th scope="row"><a href=address(&it.client)>{words::counted_client(&it.client).to_owned()}</a></th>
+                <td data-label="Rule">{it.rule.clone()}</td>
+                {parts::cell("Requests", count(it.requests))}{parts::cell("Rejected", count(it.sums.rejected()))}
+            </tr>
+        }
+    };
+    let rows = most_first(wholes, |it| it.sums.rejected())
+        .into_iter()
+        .take(LINES_MAX)
+        .map(row)
+        .collect_view();
+    let heads = ["Client", "Rule", "Requests (24 h)", "Rejected (24 h)"];
+    view! { {parts::table("clients", "Clients", &heads, 2..4, rows.into_any())}{parts::shown_of(LINES_MAX, total)} }.into_any()
+}
+
+fn report(app: App, query: Memo<ReportQuery>) -> AnyView {
+    let ask = move |query: ReportQuery| async move {
+        let report = fetch::get(&format!("/report{}", write(&query))).await?;
+        let mut links = report_links::load(app).await?;
+        links.retain(|link| link.client == query.client);
+        Ok(ReportWithLinks { report, links })
+    };
+    let (poll, data) = page::load(app, move || query.get(), ask);
+    let confirming = Confirming::new(app);
+    let links = Memo::new(move |_| data.with(|it| Some(it.as_ref()?.links.clone())));
+    let namespaces = Memo::new(move |_| {
+        data.with(|it| it.as_ref().map(|it| it.report.namespaces.clone()).unwrap_or_default())
+    });
+    let languages =
+        Language::all().map(|it| (it.name().to_owned(), it.name().to_owned())).collect();
+    let choose = move |name: String| {
+        let language = Language::all().find(|it| it.name() == name).unwrap_or_default();
+        app.ask_else(&write(&ReportQuery { language, ..query.get_untracked() }));
+    };
+    let markdown = move || {
+        data.with_untracked(|it| it.as_ref().map(|it| it.report.markdown.clone()))
+            .unwrap_or_default()
+    };
+    // The server has escaped what clients wrote.
+    let text = |it: &ReportWithLinks| view! { <div class="card report" inner_html=it.report.html.clone()></div> };
+    view! {
+        {status::top(app, poll, "Client report")}
+        <div class="acknowledge">
+            {live(move || namespace_choice(app, query, namespaces.get()))}
+            {fields::choice("Language", languages, move || query.get().language.name().to_owned(), choose)}
+            {parts::copy_button(app, "Copy as Markdown", "the report", markdown)}
+        </div>
+        {app.me().filter(|me| barred(me).is_none()).map(|_| share(app, poll, query, links))}
+        {live(move || report_links::table(confirming, &links.get()?))}
+        {page::content(poll, parts::failed, move || part(data, text))}
+        {confirming.dialog(poll)}
+    }
+    .into_any()
+}
+
+/// Clients with the same name in two namespaces may be two companies, so a link shows only one.
+fn namespace_choice(app: App, query: Memo<ReportQuery>, names: Vec<String>) -> Option<AnyView> {
+    if names.len() < 2 {
+        return None;
+    }
+    let mut options = vec![(String::new(), "All (choose one to create a link)".to_owned())];
+    options.extend(names.into_iter().map(|name| (name.clone(), name)));
+    let choose = move |name| {
+        app.ask_else(&write(&ReportQuery { namespace: given(name), ..query.get_untracked() }));
+    };
+    let chosen = move || query.get().namespace.unwrap_or_default();
+    Some(fields::choice("Namespace", options, chosen, choose))
+}
+
+fn share(
+    app: App,
+    poll: Poll,
+    query: Memo<ReportQuery>,
+    links: Memo<Option<Vec<ReportLinkInfo>>>,
+) -> AnyView {
+    let reason = RwSignal::new(String::new());
+    let link = RwSignal::new(None::<fetch::ApiResult<ReportLink>>);
+    // The new link disappears when it is revoked, so that nobody sends it.
+    Effect::new(move |was_listed: Option<Option<String>>| {
+        let id = link.get().and_then(Result::ok).map(|link| link.id);
+        let listed = id.clone().filter(|id| links.get().iter().flatten().any(|it| it.id == *id));
+        if id.is_some() && listed.is_none() && was_listed.flatten() == id {
+            link.set(None);
+        }
+        listed
+    });
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        let ReportQuery { client, namespace, language } = query.get_untracked();
+        let body = ShareReport { client, namespace, language, reason: reason.get_untracked() };
+        leptos::task::spawn_local(async move {
+            let created = fetch::post::<ReportLink>("/report/links", &body).await;
+            // You may have left the page.
+            if link.try_set(Some(created)).is_none() {
+                poll.ask_now();
+            }
+        });
+    };
+    let result = move |link: fetch::ApiResult<ReportLink>| {
+        match link {
+        Ok(ReportLink { path, expires_at_us, .. }) => view! {
+            <div role="status" id="link">
+                {parts::shell_line(app, "Link", move || dom::root() + &path)}
+                <p class="faint">"It needs no account, but its reader must be able to reach this server. It ends on "{parts::utc(expires_at_us)}"."</p>
+            </div>
+        }
+        .into_any(),
+        Err(failure) => parts::failed(&failure),
+    }
+    };
+    view! {
+        <form class="acknowledge" on:submit=submit>
+            {fields::reason(reason, "link-reasons", &["For the client's developer, ticket "])}
+            <button type="submit">"Create link"</button>
+        </form>
+        {live(move || link.get().map(result))}
+    }
+    .into_any()
+}

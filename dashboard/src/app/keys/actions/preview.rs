@@ -1,0 +1,89 @@
+//! What an action will do to the keys.
+
+use latchkey_api::Named as _;
+use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::{KeyState, KeySummary};
+use leptos::prelude::*;
+
+use crate::app::widgets::parts;
+use crate::logic::actions::label;
+use crate::logic::words;
+
+/// More keys than this are shown as numbers by state.
+const SHOWN_MAX: usize = 20;
+
+/// How many of `keys` are running.
+pub(super) fn running(keys: &[KeySummary]) -> usize {
+    keys.iter().filter(|key| key.state == KeyState::InProgress).count()
+}
+
+/// The keys by state, with what `action` would do to them.
+pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
+    let states = KeyState::all().filter_map(|state| {
+        let keys: Vec<_> = keys.iter().filter(|key| key.state == state).collect();
+        (!keys.is_empty()).then(|| group(action, state, &keys))
+    });
+    let states = states.collect_view();
+    let intro = (keys.len() > 1).then(|| {
+        view! {
+            <p class="faint">
+                "Keys that have a doubt, or changed since you selected them, are skipped. You'll see \
+                 a result for each key."
+            </p>
+        }
+    });
+    let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
+    // The dialog of a single key has this warning among its doubts.
+    let listening = (listening > 0 && keys.len() > 1).then(|| {
+        view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
+    });
+    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div> }
+        .into_any()
+}
+
+fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
+    let (class, text) = match action.effect(state) {
+        Effect::Does(text) if action.may_record_unpaid(state) => ("risky", text),
+        Effect::Does(text) => ("fits", text),
+        Effect::DoesByForce(text) => ("forced", text),
+        Effect::Impossible(text) => ("unfit", text),
+    };
+    let number = (keys.len() > 1).then(|| words::keys(keys.len()));
+    let rows = (keys.len() <= SHOWN_MAX).then(|| keys.iter().map(|key| row(key)).collect_view());
+    view! {
+        <section class=class data-state=state.name()>
+            <p class="preview-key">{parts::state_badge(state, false)}{number}</p>
+            <p>{text}</p>
+            <ul>{rows}</ul>
+        </section>
+    }
+    .into_any()
+}
+
+fn row(key: &KeySummary) -> AnyView {
+    view! {
+        <li data-identity=key.identity.clone()>
+            <strong>{key.name().to_owned()}</strong>" "
+            <span class="faint">{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
+        </li>
+    }
+    .into_any()
+}
+
+/// The choice to include running keys, which is off at first.
+pub(super) fn force(action: KeyAction, running: usize, force: RwSignal<bool>) -> AnyView {
+    let are = if running == 1 { "is" } else { "are" };
+    let risk = match action {
+        KeyAction::Release => "may cause duplicate requests",
+        KeyAction::Resolve | KeyAction::Delete => "rejects the result of the running request",
+    };
+    let text =
+        format!("{} {} that {are} still running ({risk})", label(action), words::keys(running));
+    view! {
+        <label class="check">
+            <input type="checkbox" name="force" bind:checked=force />
+            <span>{text}<small>"Running keys are skipped otherwise."</small></span>
+        </label>
+    }
+    .into_any()
+}

@@ -1,0 +1,88 @@
+//! The rows of the table. Each one updates separately.
+
+use latchkey_api::keys::KeySummary;
+use leptos::prelude::*;
+
+use crate::app::browser::dom;
+
+/// A row. It is the same as long as its key is listed.
+#[derive(Clone, Debug)]
+pub(super) struct Row {
+    pub(super) identity: String,
+    pub(super) key: ArcRwSignal<KeySummary>,
+}
+
+/// All rows.
+#[derive(Clone, Copy)]
+pub(super) struct Rows {
+    pub(super) list: RwSignal<Vec<Row>>,
+}
+
+// === impl Rows ===
+
+impl Rows {
+    /// No rows.
+    pub(super) fn new() -> Self {
+        Self { list: RwSignal::new(Vec::new()) }
+    }
+
+    /// Shows `keys`, and returns how many there are.
+    pub(super) fn take(self, keys: Vec<KeySummary>) -> usize {
+        let before = self.list.get_untracked();
+        // Leases change all the time, and are not shown here.
+        let row = |key: KeySummary| {
+            // Each renewal moves the expiry too. Only that of stuck keys is shown.
+            let expires_at_us = if key.stuck { key.expires_at_us } else { 0 };
+            kept(&before, KeySummary { lease_left_us: None, expires_at_us, ..key })
+        };
+        let rows: Vec<Row> = keys.into_iter().map(row).collect();
+        let number = rows.len();
+        let same = before.len() == number
+            && before.iter().zip(&rows).all(|(before, now)| before.identity == now.identity);
+        if !same {
+            let has_focus = !dom::is_nothing_focused();
+            self.list.set(rows);
+            // A row that moves or disappears loses the focus.
+            request_animation_frame(move || {
+                if has_focus && dom::is_nothing_focused() {
+                    dom::focus_page();
+                }
+            });
+        }
+        number
+    }
+
+    /// A key, as it is shown.
+    pub(super) fn key(self, identity: &str) -> Option<KeySummary> {
+        self.list.with_untracked(|rows| {
+            let row = rows.iter().find(|row| row.identity == identity)?;
+            Some(row.key.get_untracked())
+        })
+    }
+
+    /// Gives all keys, as they are shown, to `act`.
+    pub(super) fn with_keys(self, act: impl FnOnce(&[KeySummary])) {
+        let keys: Vec<_> = self
+            .list
+            .with_untracked(|rows| rows.iter().map(|row| row.key.get_untracked()).collect());
+        act(&keys);
+    }
+
+    /// All identities, in their order.
+    pub(super) fn identities(self) -> Vec<String> {
+        self.list.with_untracked(|rows| rows.iter().map(|row| row.identity.clone()).collect())
+    }
+}
+
+/// The row that the key had before, with what is new.
+fn kept(before: &[Row], key: KeySummary) -> Row {
+    match before.iter().find(|row| row.identity == key.identity) {
+        Some(row) => {
+            if row.key.with_untracked(|before| *before != key) {
+                row.key.set(key);
+            }
+            row.clone()
+        }
+        None => Row { identity: key.identity.clone(), key: ArcRwSignal::new(key) },
+    }
+}

@@ -1,0 +1,40 @@
+//! A change that waits for a second operator.
+
+use latchkey_api::keys::KeyDetail;
+use latchkey_api::keys::operations::Proposal;
+use leptos::prelude::*;
+
+use super::Page;
+use crate::app::keys::actions;
+use crate::app::widgets::confirm::{Question, RequestBody};
+use crate::app::widgets::parts;
+use crate::logic::actions::barred;
+use crate::logic::words::Tone;
+
+/// The proposal. Its author can withdraw it, and another operator can approve or decline it.
+pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> AnyView {
+    let me = page.app.me();
+    let is_author = me.as_ref().is_some_and(|me| me.actor == proposal.actor);
+    let may_approve = !is_author && me.is_some_and(|me| barred(&me).is_none());
+    let (action, path_end) =
+        if is_author { ("Withdraw", "withdraw") } else { ("Decline", "decline") };
+    let end = Question {
+        action,
+        title: format!("{action} the proposal of {}", proposal.actor),
+        consequence: "The proposal ends, and nobody can approve it. The key stays as it is.",
+        path: format!("/keys/{}/proposal/{path_end}", detail.summary.identity),
+        body: RequestBody::Proposal { id: proposal.id.clone() },
+    };
+    let (shown_detail, shown_proposal) = (detail.clone(), proposal.clone());
+    let approve = move |_| page.app.acting.approve(&shown_detail, shown_proposal.clone());
+    let more = view! {
+        {actions::proposed_response(proposal)}
+        <div class="buttons start">
+            <button type="button" class="primary" id="approve" disabled=!may_approve on:click=approve>"Approve\u{2026}"</button>
+            {page.confirming.button("", end)}
+        </div>
+    };
+    let title = "Needs a second operator".to_owned();
+    let notice = parts::notice(Tone::Busy, title, proposal.sentence(), Some(more.into_any()));
+    view! { <div id="proposal">{notice}</div> }.into_any()
+}

@@ -1,0 +1,54 @@
+//! The events of a key.
+
+use latchkey_api::Named as _;
+use latchkey_api::keys::{Happening, KeyDetail};
+use leptos::prelude::*;
+
+use super::Page;
+use crate::app::widgets::icons::icon;
+use crate::app::widgets::{icons, parts};
+use crate::logic::time::count;
+use crate::logic::words;
+
+/// The events, oldest first.
+pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
+    let earlier =
+        detail.timeline.partition_point(|it| Some(it.at_us) <= detail.last_rejected_at_us);
+    let rows = |part: &[Happening]| part.iter().map(|happening| row(it, happening)).collect_view();
+    let (before, after) = detail.timeline.split_at(earlier);
+    let rejected = detail.last_rejected_at_us.map(|at_us| {
+        let text = format!("Retries: {}. Different requests with this key: {}. None of them ran.", count(detail.rejected_retries), count(detail.mismatches));
+        view! {
+            <li class="calm" data-what="rejected">
+                {icon(icons::CONFLICT)}
+                <div><p><strong>"Last rejected request"</strong>" "{parts::ago(it.app, at_us)}</p><p>{text}</p></div>
+            </li>
+        }
+    });
+    view! { <ol class="timeline">{rows(before)}{rejected}{rows(after)}</ol> }.into_any()
+}
+
+fn row(it: Page, happening: &Happening) -> AnyView {
+    let Happening { at_us, what, execution, fence, actor, detail } = happening;
+    let (name, tone) = words::happened(*what);
+    let title = match actor {
+        Some(actor) => actor.clone(),
+        None => name.to_owned(),
+    };
+    let execution = execution.as_ref().map(|id| {
+        let short = id.get(..8).unwrap_or(id).to_owned();
+        view! { <span title=id.clone()>"execution "<code>{short}</code></span> }
+    });
+    let fence = fence.map(|fence| view! { <span>"fence "{fence}</span> });
+    view! {
+        <li class=tone.class() data-what=what.name()>
+            {icon(icons::of_tone(tone))}
+            <div>
+                <p><strong>{title}</strong>" "{parts::ago(it.app, *at_us)}</p>
+                <p>{detail.clone()}</p>
+                <p class="faint">{execution}" "{fence}</p>
+            </div>
+        </li>
+    }
+    .into_any()
+}

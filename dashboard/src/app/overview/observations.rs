@@ -1,0 +1,109 @@
+//! What rules that only observe would have done.
+
+use latchkey_api::observations::{ObservationList, ObservedClient, ObservedRequest};
+use leptos::prelude::*;
+
+use super::super::App;
+use super::{Data, saved};
+use crate::app::widgets::{page, parts};
+use crate::logic::series::{percent, rate};
+use crate::logic::time::count;
+use crate::logic::words;
+
+const HEADS: [&str; 7] = [
+    "Rule, client",
+    "Requests",
+    "Ran twice",
+    "Share",
+    "Preventable",
+    "Would reject",
+    "Would block",
+];
+
+/// A sentence, and the requests behind it. Nothing if no rule observes.
+pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
+    let observations = Memo::new(move |_| {
+        data.with(|data| data.as_ref().map(|data| data.observations.clone())).unwrap_or_default()
+    });
+    let is_observed = Memo::new(move |_| observations.with(|it| it.day.requests > 0));
+    let sentence = move || {
+        observations.with(|it| {
+            let summary = it.day.summary().unwrap_or_default();
+            let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
+            saved::sentence("", first.to_owned(), rest.to_owned(), &it.hours)
+        })
+    };
+    let clients = move || {
+        let list = observations.with(|it| it.clients.clone());
+        let row = |it: &ObservedClient| {
+            let [name, numbers @ ..] = cells(it);
+            let cells =
+                numbers.into_iter().zip(&HEADS[1..]).map(|(text, label)| parts::cell(label, text));
+            view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }
+        };
+        let rows = list.iter().map(row).collect_view().into_any();
+        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..7, rows))
+    };
+    parts::live(move || {
+        is_observed.get().then(|| {
+            view! {
+                <section class="card" id="observed">
+                    <h2>"Observe mode"</h2>
+                    {parts::live(sentence)}{parts::live(clients)}
+                    <div>{parts::copy_button(app, "Copy as Markdown", "the findings", move || observations.with_untracked(markdown))}</div>
+                    <details><summary>"Requests"</summary>{part_of(app, observations)}</details>
+                </section>
+            }
+        })
+    })
+}
+
+fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 7] {
+    let (name, twice) = (format!("{rule}, {}", words::counted_client(client)), day.ran_twice());
+    [
+        name,
+        count(day.requests),
+        count(twice),
+        percent(rate(twice, day.requests)),
+        count(day.prevented),
+        count(day.would_reject()),
+        count(day.blocked),
+    ]
+}
+
+fn markdown(list: &ObservationList) -> String {
+    let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
+    let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
+    format!(
+        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|\n{}",
+        HEADS.join(" | "),
+        rows.collect::<String>()
+    )
+}
+
+fn part_of(app: App, observations: Memo<ObservationList>) -> AnyView {
+    parts::live(move || {
+        let heads =
+            ["Latchkey would have", "Request", "Rule", "Client", "Count", "Request IDs", "Last"];
+        let rows = observations
+            .with(|it| it.requests.iter().map(|request| line(app, request)).collect_view());
+        parts::table("observed-requests", "Observed requests", &heads, 4..5, rows.into_any())
+    })
+}
+
+fn line(app: App, request: &ObservedRequest) -> AnyView {
+    let ids = [&request.other_request_id, &request.request_id];
+    let ids: Vec<_> = ids.into_iter().filter(|id| !id.is_empty()).cloned().collect();
+    view! {
+        <tr>
+            <th scope="row" class="wraps">{words::observed_as(request)}</th>
+            <td>{request.request.clone()}</td>
+            <td>{request.rule.clone()}</td>
+            <td>{words::client(&request.client).to_owned()}</td>
+            <td class="number">{count(request.count)}</td>
+            <td class="reason"><code>{ids.join(", ")}</code></td>
+            <td>{parts::ago(app, request.last_at_us)}</td>
+        </tr>
+    }
+    .into_any()
+}

@@ -1,0 +1,58 @@
+//! Events that did not reach the service.
+
+use latchkey_api::refused_events::RefusedEvent;
+use leptos::prelude::*;
+
+use super::super::App;
+use super::Data;
+use crate::app::widgets::{page, parts};
+use crate::logic::refused_events::{reason, summary};
+use crate::logic::time::count;
+use crate::logic::words::{self, Tone};
+
+/// A line for each rule and reason, and the events. Nothing if no event was refused.
+pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
+    let events = Memo::new(move |_| {
+        data.with(|data| data.as_ref().map(|data| data.refused.events.clone())).unwrap_or_default()
+    });
+    let has_events = Memo::new(move |_| events.with(|it| !it.is_empty()));
+    let lines = move || {
+        let notice = |(what, advice): (String, &str)| {
+            parts::notice(Tone::Warn, what, advice.to_owned(), None)
+        };
+        events.with(|it| summary(it)).into_iter().map(notice).collect_view()
+    };
+    let table = move || {
+        let heads = ["Event ID", "Last", "Reason", "Rule", "Sender", "Deliveries", "Request"];
+        let rows = events.with(|it| it.iter().map(|event| row(app, event)).collect_view());
+        parts::table("refused-events", "Refused events", &heads, 5..6, rows.into_any())
+    };
+    parts::live(move || {
+        has_events.get().then(|| {
+            view! {
+                <section class="card" id="refused">
+                    <h2>"Refused events"</h2>
+                    <div class="stack">{parts::live(lines)}</div>
+                    <p>"Your service did not get these deliveries. Fix the cause, then have the sender deliver them again."</p>
+                    <details><summary>"Events of the last 7 days"</summary>{parts::live(table)}</details>
+                </section>
+            }
+        })
+    })
+}
+
+fn row(app: App, event: &RefusedEvent) -> AnyView {
+    let id = if event.id.is_empty() { "unknown" } else { &event.id };
+    view! {
+        <tr>
+            <th scope="row"><code>{id.to_owned()}</code></th>
+            <td>{parts::ago(app, event.last_at_us)}</td>
+            <td>{reason(event)}</td>
+            <td>{event.rule.clone()}</td>
+            <td>{words::client(&event.client).to_owned()}</td>
+            <td class="number">{count(event.deliveries)}</td>
+            <td>{event.request.clone()}" "<code>{event.request_id.clone()}</code></td>
+        </tr>
+    }
+    .into_any()
+}

@@ -1,0 +1,260 @@
+//! Step 2: what the file's columns and values mean. Each change asks for a new preview.
+
+use latchkey_api::settlements::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
+use leptos::prelude::*;
+
+use super::{Draft, table, times};
+use crate::app::keys::actions;
+use crate::app::widgets::icons::icon;
+use crate::app::widgets::parts::live;
+use crate::app::widgets::{fields, icons};
+use crate::logic::settlements::{
+    MEANINGS, NAMES, Step, advice, decide, meaning, set_result_column, set_selected, template_of,
+};
+use crate::logic::words;
+
+/// The fields for a file with these columns.
+pub(super) fn step(draft: Draft, columns: &[String]) -> AnyView {
+    let has_preview = Memo::new(move |_| draft.current().is_some());
+    view! {
+        <div class="settle" id="settle-choices" aria-busy=move || draft.busy.get().to_string()
+            on:change=move |_| draft.ask()>
+            {sheet(draft)}
+            {keys(draft, columns)}
+            {results(draft, columns)}
+            {types(draft, columns)}
+            {times::fields(draft, columns)}
+            {for_developers(draft, columns)}
+            {draft.problem(Step::Meaning)}
+            {live(move || draft.current().map(|preview| table::counts(&preview)))}
+            <div class="buttons start">
+                <button type="button" on:click=move |_| draft.go_to(Step::File)>"Back"</button>
+                <button type="button" class="primary" disabled=move || !has_preview.get()
+                    on:click=move |_| draft.go_to(Step::Confirm)>"Show the table"</button>
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// The options of a list of columns. The first one, without a value, has the text `none`.
+pub(super) fn column_options(none: &str, columns: &[String]) -> Vec<(String, String)> {
+    let mut options = vec![(String::new(), none.to_owned())];
+    options.extend(columns.iter().map(|column| (column.clone(), column.clone())));
+    options
+}
+
+/// What to do, while the preview lacks `choice`.
+pub(super) fn missing(draft: Draft, choice: MissingChoice) -> AnyView {
+    let all = draft.of_preview(|preview| preview.missing.clone());
+    live(move || {
+        let text = all.get().contains(&choice).then_some(advice(choice))?;
+        Some(view! { <p class="missing">{icon(icons::WARN)}<span>{text}</span></p> })
+    })
+}
+
+fn text_field(
+    draft: Draft,
+    label: &'static str,
+    field: fn(&mut SettleChoices) -> &mut String,
+) -> AnyView {
+    // A response must not replace what you are typing.
+    let value = Memo::new(move |_| field(&mut draft.choices.get()).clone());
+    let set = move |text| draft.choices.update(|choices| *field(choices) = text);
+    fields::filter(label, move || value.get(), set)
+}
+
+fn sheet(draft: Draft) -> Option<AnyView> {
+    let sheets = draft.of_preview(|preview| preview.sheets.clone()).get_untracked();
+    let [first_read, _, ..] = sheets.as_slice() else { return None };
+    let first_read = first_read.clone();
+    let chosen = move || {
+        let chosen = draft.choices.with(|choices| choices.sheet.clone());
+        if chosen.is_empty() { first_read.clone() } else { chosen }
+    };
+    let options = sheets.into_iter().map(|name| (name.clone(), name)).collect();
+    // The other choices name columns of the earlier sheet.
+    let choose = move |sheet| {
+        let SettleChoices { exported_at, time_zone, .. } = draft.choices.get_untracked();
+        draft.choices.set(SettleChoices { sheet, exported_at, time_zone, ..Default::default() });
+    };
+    let list = fields::choice("Sheet", options, chosen, choose);
+    Some(view! { <div class="filters">{list}</div> }.into_any())
+}
+
+fn keys(draft: Draft, columns: &[String]) -> AnyView {
+    let mut options = vec![(String::new(), "Choose\u{2026}".to_owned())];
+    options.extend(columns.iter().map(|column| (template_of(column), column.clone())));
+    let template = Memo::new(move |_| draft.choices.with(|choices| choices.template.clone()));
+    let plain_templates: Vec<_> = options.iter().map(|(template, _)| template.clone()).collect();
+    // Such as `order-{order}`, which the server has guessed or a developer has written.
+    let pattern =
+        Memo::new(move |_| Some(template.get()).filter(|it| !plain_templates.contains(it)));
+    let column = move || {
+        let mut options = options.clone();
+        options.extend(pattern.get().map(|pattern| (pattern.clone(), pattern)));
+        let choose = move |text| draft.choices.update(|choices| choices.template = text);
+        fields::choice("Order column", options, move || template.get(), choose)
+    };
+
+    let by = Memo::new(move |_| draft.choices.with(|choices| choices.by));
+    let by_name = move || {
+        let found = NAMES.into_iter().find(|(name, _)| *name == by.get());
+        found.map(|(_, text)| text.to_owned()).unwrap_or_default()
+    };
+    let set_by = move |chosen: String| {
+        let found = NAMES.into_iter().find(|(_, text)| *text == chosen);
+        draft.choices.update(|choices| choices.by = found.map(|(by, _)| by).unwrap_or_default());
+    };
+    let names = NAMES.map(|(_, text)| (text.to_owned(), text.to_owned())).into();
+    let recommendation = move || match by.get() {
+        MatchBy::UpstreamKey => {
+            "The upstream's key names exactly one request, so this match is exact."
+        }
+        MatchBy::Label | MatchBy::Key => {
+            "An order can have several requests. If the file has the idempotency key that your \
+             provider got, match by that column and choose the upstream's key: it is exact."
+        }
+    };
+    let set_contains = move |event| {
+        draft.choices.update(|choices| choices.contains = event_target_checked(&event));
+    };
+    view! {
+        <fieldset id="settle-keys">
+            <legend>"Which order is each line about?"</legend>
+            <div class="filters">
+                {live(column)}
+                {fields::choice("That column has", names, by_name, set_by)}
+                {text_field(draft, "Only this client (optional)", |choices| &mut choices.client)}
+                {text_field(draft, "Only this rule (optional)", |choices| &mut choices.rule)}
+            </div>
+            <label class="check">
+                <input type="checkbox" name="contains" on:change=set_contains
+                    prop:checked=move || draft.choices.with(|choices| choices.contains) />
+                <span>"The number is part of a text, as in \u{201c}Order 1001, thank you\u{201d}"</span>
+            </label>
+            <p class="faint">{live(recommendation)}</p>
+            {missing(draft, MissingChoice::ClientOrRule)}
+        </fieldset>
+    }
+    .into_any()
+}
+
+fn results(draft: Draft, columns: &[String]) -> AnyView {
+    let options = column_options("None: all lines mean the same", columns);
+    let column = move || draft.choices.with(|choices| choices.column.clone()).unwrap_or_default();
+    let set_column = move |name| draft.choices.update(|choices| set_result_column(choices, name));
+    let values = draft.of_preview(|preview| preview.values.clone());
+    let values = move || {
+        let field = |(value, lines)| meaning_field(draft, value, lines);
+        values.get().into_iter().map(field).collect_view()
+    };
+    view! {
+        <fieldset id="settle-values">
+            <legend>"Was it paid?"</legend>
+            <div class="filters">{fields::choice("Result column", options, column, set_column)}{live(values)}</div>
+            <p class="faint">
+                "Choose \u{201c}Not paid\u{201d} only for a final failure. Ignore a step that every \
+                 payment goes through, such as \u{201c}Received\u{201d}. Leave \u{201c}Pending\u{201d} \
+                 without a meaning: such an order may still be paid."
+            </p>
+            {missing(draft, MissingChoice::Meaning)}
+        </fieldset>
+    }
+    .into_any()
+}
+
+/// A value of a column, and how many lines have it.
+fn value_label(value: &str, lines: usize) -> String {
+    let shown = if value.is_empty() { "(empty)" } else { value };
+    format!("{shown}: {}", words::many(lines as u64, "line"))
+}
+
+fn meaning_field(draft: Draft, value: String, lines: usize) -> AnyView {
+    let (label, name) = (value_label(&value, lines), value.clone());
+    let value = StoredValue::new(value);
+    let chosen = Memo::new(move |_| draft.choices.with(|it| meaning(it, &value.get_value())));
+    let option = |text| view! { <option value=text prop:selected=move || chosen.get() == text>{text}</option> };
+    let change = move |event| {
+        draft.choices.update(|it| decide(it, &value.get_value(), &event_target_value(&event)));
+    };
+    view! {
+        <label class="field">
+            <span>{label}</span>
+            <select data-value=name on:change=change>{MEANINGS.map(option).collect_view()}</select>
+        </label>
+    }
+    .into_any()
+}
+
+fn types(draft: Draft, columns: &[String]) -> AnyView {
+    let options = column_options("None", columns);
+    let found = draft.of_preview(|preview| preview.type_column.clone());
+    let column = move || {
+        let chosen = draft.choices.with(|choices| Some(choices.only.as_ref()?.column.clone()));
+        chosen.or_else(|| found.get().map(|column| column.name)).unwrap_or_default()
+    };
+    let set_column = move |column: String| {
+        let only = (!column.is_empty()).then(|| LineSelection { column, values: Vec::new() });
+        draft.choices.update(|choices| choices.only = only);
+    };
+    let boxes = move || {
+        let TypeColumn { name, values } = found.get()?;
+        let tick_box = |(value, lines)| type_box(draft, name.clone(), value, lines);
+        Some(view! { <div class="ticks">{values.into_iter().map(tick_box).collect_view()}</div> })
+    };
+    view! {
+        <fieldset id="settle-types">
+            <legend>"Which lines are payments?"</legend>
+            <div class="filters">{fields::choice("Type column", options, column, set_column)}</div>
+            {live(boxes)}
+            <p class="faint">
+                "If the file also has refunds or fees, tick only the payments. Without a tick, all \
+                 lines count. Latchkey does not compare amounts."
+            </p>
+            {missing(draft, MissingChoice::Only)}
+        </fieldset>
+    }
+    .into_any()
+}
+
+fn type_box(draft: Draft, column: String, value: String, lines: usize) -> AnyView {
+    let (label, name, shown_value) = (value_label(&value, lines), value.clone(), value.clone());
+    let is_ticked = move || {
+        draft
+            .choices
+            .with(|it| it.only.as_ref().is_some_and(|only| only.values.contains(&shown_value)))
+    };
+    let toggle = move |event| {
+        draft.choices.update(|it| set_selected(it, &column, &value, event_target_checked(&event)));
+    };
+    view! {
+        <label class="check">
+            <input type="checkbox" name="only" value=name prop:checked=is_ticked on:change=toggle />
+            <span>{label}</span>
+        </label>
+    }
+    .into_any()
+}
+
+fn for_developers(draft: Draft, columns: &[String]) -> AnyView {
+    let slots: Vec<_> = columns.iter().map(|column| template_of(column)).collect();
+    let sample = draft.of_preview(|preview| preview.sample.clone());
+    let sample = move || {
+        sample
+            .get()
+            .map(|text| view! { <p>"A retry of the first paid order gets:"</p><pre>{text}</pre> })
+    };
+    view! {
+        <details id="settle-advanced">
+            <summary>"For developers: the response to retries, and templates"</summary>
+            <div class="settle">
+                <p class="faint">"The template, the client and the response can use these columns: "<code>{slots.join(" ")}</code></p>
+                {text_field(draft, "Template for the key's name, such as order-{order}", |choices| &mut choices.template)}
+                {actions::supplied_fields(draft.supplied, "Result for paid keys")}
+                {live(sample)}
+            </div>
+        </details>
+    }
+    .into_any()
+}

@@ -1,0 +1,232 @@
+//! The file that you are about to settle, and the requests about it.
+
+use latchkey_api::settlements::{
+    FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,
+    StartSettlement,
+};
+use leptos::prelude::*;
+use wasm_bindgen::JsCast as _;
+use wasm_bindgen_futures::JsFuture;
+use web_sys::HtmlInputElement;
+
+use super::super::App;
+use crate::app::browser::poll::Poll;
+use crate::app::browser::{dom, fetch};
+use crate::app::keys::actions::Supplied;
+use crate::app::widgets::parts;
+use crate::app::widgets::parts::live;
+use crate::logic::failure::Failure;
+use crate::logic::settlements::{Step, derived_file_name};
+use crate::logic::words::Tone;
+
+/// The file, and what you have said about it.
+#[derive(Clone, Copy)]
+pub(super) struct Draft {
+    pub(super) app: App,
+    poll: Poll,
+    pub(super) step: RwSignal<Step>,
+    pub(super) file: StoredValue<ChosenFile>,
+    pub(super) choices: RwSignal<SettleChoices>,
+    pub(super) supplied: Supplied,
+    pub(super) reason: RwSignal<String>,
+    /// The last preview that succeeded.
+    preview: RwSignal<Option<SettlementPreview>>,
+    /// The server makes one preview at a time, so more requests would only delay the last one.
+    previewing: StoredValue<Option<Previewing>>,
+    pub(super) busy: RwSignal<bool>,
+    wrong: RwSignal<Option<Wrong>>,
+}
+
+/// A file from your computer.
+#[derive(Clone, Default)]
+pub(super) struct ChosenFile {
+    name: String,
+    base64: String,
+    /// When it was last saved, in µs on the browser's clock.
+    pub(super) saved_at_us: u64,
+}
+
+/// A preview that is under way.
+#[derive(Clone, Copy, PartialEq)]
+enum Previewing {
+    Current,
+    /// The fields have changed, so another has to follow.
+    Outdated,
+    /// It is of an earlier file.
+    Unwanted,
+}
+
+#[derive(Clone)]
+enum Wrong {
+    File(&'static str),
+    Preview(Failure),
+    Start(Failure),
+}
+
+impl Draft {
+    pub(super) fn new(app: App, poll: Poll) -> Self {
+        Self {
+            app,
+            poll,
+            step: RwSignal::new(Step::File),
+            file: StoredValue::default(),
+            choices: RwSignal::default(),
+            supplied: Supplied::new("201"),
+            reason: RwSignal::default(),
+            preview: RwSignal::new(None),
+            previewing: StoredValue::new(None),
+            busy: RwSignal::new(false),
+            wrong: RwSignal::new(None),
+        }
+    }
+
+    /// A part of the last preview. Fields that depend on it are only redrawn if that part changes.
+    pub(super) fn of_preview<T: Default + PartialEq + Send + Sync + 'static>(
+        self,
+        part: fn(&SettlementPreview) -> T,
+    ) -> Memo<T> {
+        Memo::new(move |_| self.preview.with(|it| it.as_ref().map(part).unwrap_or_default()))
+    }
+
+    /// The preview, unless the server has rejected what the fields have now.
+    pub(super) fn current(self) -> Option<SettlementPreview> {
+        let is_wrong = self.wrong.with(|it| matches!(it, Some(Wrong::Preview(_))));
+        self.preview.get().filter(|_| !is_wrong)
+    }
+
+    pub(super) fn heading(self) -> String {
+        let name = || self.file.with_value(|file| file.name.clone());
+        match self.step.get() {
+            Step::File => "Your provider's export".to_owned(),
+            Step::Meaning => format!("How to read {}", name()),
+            Step::Confirm => format!("What {} will change", name()),
+        }
+    }
+
+    pub(super) fn go_to(self, step: Step) {
+        self.step.set(step);
+        dom::focus("settle-step");
+    }
+
+    /// What went wrong, while you are at `step`.
+    pub(super) fn problem(self, step: Step) -> AnyView {
+        live(move || match self.wrong.get().filter(|_| self.step.get() == step)? {
+            Wrong::File(why) => {
+                let notice =
+                    parts::notice(Tone::Bad, "Invalid file".to_owned(), why.to_owned(), None);
+                Some(view! { <div role="alert">{notice}</div> }.into_any())
+            }
+            Wrong::Preview(failure) | Wrong::Start(failure) => Some(parts::failed(&failure)),
+        })
+    }
+
+    /// Reads the file that you have chosen, and asks for its first preview.
+    pub(super) fn open(self, event: &web_sys::Event) {
+        let input = event_target::<HtmlInputElement>(event);
+        let Some(file) = input.files().and_then(|files| files.get(0)) else { return };
+        self.previewing.update_value(|it| *it = it.and(Some(Previewing::Unwanted)));
+        self.busy.set(false);
+        self.wrong.set(None);
+        self.preview.set(None);
+        self.choices.set(SettleChoices::default());
+        // A response with the columns of the earlier file would fail before you can see its fields.
+        self.supplied.reset("201");
+        if file.size() > FILE_BYTES_MAX as f64 {
+            return self.wrong.set(Some(Wrong::File("It is larger than 8 MiB. Split it.")));
+        }
+        leptos::task::spawn_local(async move {
+            let base64 = JsFuture::from(file.array_buffer()).await.and_then(|buffer| {
+                let bytes = js_sys::Uint8Array::new(&buffer).to_vec();
+                window().btoa(&bytes.into_iter().map(char::from).collect::<String>())
+            });
+            let Ok(base64) = base64 else {
+                return self
+                    .wrong
+                    .set(Some(Wrong::File("The browser cannot read it. Choose it again.")));
+            };
+            let saved_at_us = (file.last_modified() * 1e3) as u64;
+            let chosen = ChosenFile { name: file.name(), base64, saved_at_us };
+            // The page may be gone.
+            if self.file.try_set_value(chosen).is_none() {
+                self.ask();
+            }
+        });
+    }
+
+    /// Asks for the preview of what is in the fields.
+    pub(super) fn ask(self) {
+        self.request_preview(false);
+    }
+
+    /// Saves the whole table as a file. The page shows the same preview, so you confirm what you saved.
+    pub(super) fn download_table(self) {
+        self.request_preview(true);
+    }
+
+    fn request_preview(self, with_csv: bool) {
+        self.busy.set(true);
+        if self.previewing.get_value().is_some() {
+            return self.previewing.set_value(Some(Previewing::Outdated));
+        }
+        let (status, response) = self.supplied.result();
+        let choices =
+            SettleChoices { status: Some(status), response, ..self.choices.get_untracked() };
+        let ChosenFile { name, base64, .. } = self.file.get_value();
+        let body = PreviewSettlement { file: base64, choices, with_csv };
+        self.previewing.set_value(Some(Previewing::Current));
+        leptos::task::spawn_local(async move {
+            let answer = fetch::upload::<SettlementPreview>("/settlements/preview", &body).await;
+            match self.previewing.try_update_value(Option::take).flatten() {
+                Some(Previewing::Current) => self.busy.set(false),
+                Some(Previewing::Outdated) => return self.ask(),
+                Some(Previewing::Unwanted) | None => return,
+            }
+            self.wrong.set(answer.as_ref().err().cloned().map(Wrong::Preview));
+            let mut preview = match answer {
+                Ok(preview) => preview,
+                Err(failure) => return self.app.note(&failure),
+            };
+            if let Some(csv) = preview.csv.take() {
+                dom::save_file(&derived_file_name(&name, "preview"), &csv);
+            }
+            let is_first = self.preview.with_untracked(Option::is_none);
+            self.app.say(preview.summary.join(" "));
+            self.choices.set(preview.choices.clone());
+            self.preview.set(Some(preview));
+            if is_first {
+                self.go_to(Step::Meaning);
+            }
+        });
+    }
+
+    /// Makes the changes of the preview.
+    pub(super) fn start(self) {
+        let Some(SettlementPreview { choices, seen, .. }) = self.preview.get_untracked() else {
+            return;
+        };
+        let ChosenFile { name, base64, .. } = self.file.get_value();
+        let reason = self.reason.get_untracked();
+        self.busy.set(true);
+        leptos::task::spawn_local(async move {
+            let body = StartSettlement { name, file: base64, choices, seen, reason };
+            let answer = fetch::upload::<Settlement>("/settlements", &body).await;
+            self.busy.set(false);
+            // If the response was lost, the list shows whether it has started.
+            self.poll.ask_now();
+            if let Err(failure) = answer {
+                self.app.note(&failure);
+                return self.wrong.set(Some(Wrong::Start(failure)));
+            }
+            self.wrong.set(None);
+            self.preview.set(None);
+            self.reason.set(String::new());
+            self.step.set(Step::File);
+            self.app.say("Started. You can close this page.");
+            // Otherwise the browser would not report the same file again.
+            if let Some(input) = document().get_element_by_id("settle-file") {
+                input.unchecked_into::<HtmlInputElement>().set_value("");
+            }
+            dom::focus("settlements");
+        });
+    }
+}

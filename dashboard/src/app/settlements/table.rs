@@ -1,0 +1,85 @@
+//! What a file will change: each line next to its key.
+
+use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};
+use leptos::prelude::*;
+
+use crate::app::browser::location::href;
+use crate::app::widgets::{icons, parts};
+use crate::logic::route::Route;
+use crate::logic::settlements::{action_words, has_match};
+use crate::logic::time;
+use crate::logic::words::{self, Tone};
+
+/// How many rows have each action, and what the action means.
+pub(super) fn counts(preview: &SettlementPreview) -> AnyView {
+    let item = |count: &ActionCount| {
+        let words = action_words(count.action);
+        view! {
+            <li data-action=words.id>
+                <strong>{time::count(count.rows as u64)}</strong>
+                <span>{badge(count.action)}</span>
+                <span class="faint">{words.consequence}</span>
+            </li>
+        }
+    };
+    // The summary says why: no keys are stuck, or the column is wrong.
+    let no_match = (!has_match(preview)).then(|| {
+        let title = "No line names a stuck order".to_owned();
+        parts::notice(Tone::Warn, title, preview.summary.join(" "), None)
+    });
+    view! { {no_match}<ul class="action-counts">{preview.actions.iter().map(item).collect_view()}</ul> }
+        .into_any()
+}
+
+/// The table, if it has any rows.
+pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
+    if preview.rows.is_empty() {
+        return None;
+    }
+    let heads = ["Order", "Line", "The file says", "Client", "Rule", "Request sent", "Action"];
+    let rows = preview.rows.iter().map(row).collect_view();
+    let table = parts::table("settle-table", "Lines and their keys", &heads, 1..2, rows.into_any());
+    let left_out = (preview.rows_left_out > 0).then(|| {
+        let more = words::many(preview.rows_left_out as u64, "more row");
+        view! { <p id="settle-left-out">{more}" did not fit here. Download the table to check them all."</p> }
+    });
+    Some(view! { {table}{left_out} }.into_any())
+}
+
+fn badge(action: RowAction) -> AnyView {
+    let tone = action_words(action).tone;
+    let shape = match action {
+        RowAction::Release => icons::AGAIN,
+        RowAction::NotInFile | RowAction::NoChange => icons::PAUSE,
+        RowAction::PaidTwice | RowAction::Check | RowAction::Resolve => icons::of_tone(tone),
+    };
+    parts::badge(action.label(), tone, shape)
+}
+
+fn row(row: &SettlementRow) -> AnyView {
+    let key = row.key.as_ref();
+    let order = match key {
+        // Another tab, because this one has your file and your choices.
+        Some(key) => {
+            let address = href(&Route::Key(key.identity.clone()), "");
+            view! { <a href=address target="_blank">{row.order.clone()}</a> }.into_any()
+        }
+        None if row.order.is_empty() => "(empty)".into_any(),
+        None => row.order.clone().into_any(),
+    };
+    let cell = |label: &'static str, text: Option<String>| {
+        view! { <td data-label=text.is_some().then_some(label)>{text.clone()}</td> }
+    };
+    view! {
+        <tr data-action=action_words(row.action).id data-order=row.order.clone()>
+            <th scope="row">{order}</th>
+            <td class="number" data-label=row.line.map(|_| "Line")>{row.line}</td>
+            <td data-label=row.line.map(|_| "The file says")>{row.value.clone()}" "<small>{row.line_time.clone()}</small></td>
+            {cell("Client", key.map(|key| words::client(&key.client).to_owned()))}
+            {cell("Rule", key.map(|key| key.rule.clone()))}
+            {cell("Request sent", key.map(|key| parts::utc(key.requested_at_us)))}
+            <td class="row-action">{badge(row.action)}<p>{row.doubt.clone()}</p></td>
+        </tr>
+    }
+    .into_any()
+}

@@ -1,0 +1,11 @@
+//! What several pages are made of. Widgets use `browser`, and know no page.
+
+pub(crate) mod chart;
+pub(crate) mod confirm;
+pub(crate) mod dialog;
+pub(crate) mod fields;
+pub(crate) mod help;
+pub(crate) mod icons;
+pub(crate) mod page;
+pub(crate) mod parts;
+pub(crate) mod status;

@@ -1,0 +1,103 @@
+//! Charts, each as a drawing and as a table.
+
+mod drawing;
+mod recent;
+
+use latchkey_api::statistics::{By, StatisticsQuery};
+use leptos::prelude::*;
+pub(crate) use recent::Recent;
+
+use super::parts::live;
+use crate::app::App;
+use crate::app::browser::dom;
+use crate::app::browser::location::href;
+use crate::logic::chart::{Chart, ChartQuery, Unit, WINDOWS, table};
+use crate::logic::filters::{read, write};
+use crate::logic::route::Route;
+use crate::logic::{time, words};
+
+/// What the address asks for.
+pub(crate) fn query(app: App) -> ChartQuery {
+    app.location.with(|location| read(&location.query))
+}
+
+/// The window to load, in minutes.
+pub(crate) fn minutes(app: App) -> u64 {
+    query(app).window(app.store_now() / 1_000_000)
+}
+
+/// What to ask the server for: sums of the rule and client in the address.
+pub(crate) fn question(app: App) -> StatisticsQuery {
+    let ChartQuery { rule, client, .. } = query(app);
+    let (minutes, by) = (Some(minutes(app)), Some(By::Total));
+    StatisticsQuery { minutes, by, rule, client, ..StatisticsQuery::default() }
+}
+
+/// Links to the windows, and what the charts show, unless it is everything.
+pub(crate) fn choices(app: App, route: &Route) -> AnyView {
+    let links = WINDOWS.map(|(number, text)| {
+        let route = route.clone();
+        let window =
+            move || ChartQuery { minutes: Some(number), from: None, to: None, ..query(app) };
+        let address = move || href(&route, &write(&window()));
+        let current = move || (minutes(app) == number).then_some("true");
+        view! { <a class="button small" href=address aria-current=current>{text}</a> }
+    });
+    let route = route.clone();
+    let chosen = move || {
+        let is_gone = query(app).is_gone(app.store_now() / 1_000_000);
+        let ChartQuery { minutes, rule, client, from, to } = query(app);
+        let clock = |at_s| time::clock(dom::to_local(at_s));
+        let time = from.zip(to).map(|(from, to)| format!("{} to {}", clock(from), clock(to)));
+        let time = if is_gone { Some("no data (older than 24 hours)".to_owned()) } else { time };
+        let client = client.map(|client| words::client(&client).to_owned());
+        let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
+        let all = href(&route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));
+        (!name.is_empty()).then(|| {
+            view! { <p>"Charts show "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
+        })
+    };
+    view! {
+        <div class="ranges" role="group" aria-label="Window">{links.collect_view()}</div>
+        {live(chosen)}
+    }
+    .into_any()
+}
+
+/// A chart, which is drawn again when its data changes.
+pub(crate) fn chart(
+    app: App,
+    id: &'static str,
+    title: &'static str,
+    what: &'static str,
+    data: Memo<Option<Chart>>,
+) -> AnyView {
+    let open = RwSignal::new(false);
+    let rows = move || {
+        open.get().then(|| {
+            let rows = data.with(|data| Some(table(data.as_ref()?, dom::to_local)));
+            let name = format!("{title}, as a table");
+            view! {
+                <div class="table-scroll short" role="region" aria-label=name tabindex="0">
+                    <table inner_html=rows></table>
+                </div>
+            }
+        })
+    };
+    let per_point = move || {
+        data.with(|data| {
+            let counts = data.as_ref().filter(|chart| chart.unit == Unit::Count)?;
+            Some(format!(", per {}", time::span(counts.step_s * 1_000_000)))
+        })
+    };
+    view! {
+        <figure class="chart card" id=id>
+            <figcaption><h2>{title}</h2><p class="faint">{what}{live(per_point)}</p></figcaption>
+            {drawing::drawing(app, id, title, data)}
+            <details on:toggle=move |_| open.update(|open| *open = !*open)>
+                <summary>"Show as a table"</summary>{rows}
+            </details>
+        </figure>
+    }
+    .into_any()
+}

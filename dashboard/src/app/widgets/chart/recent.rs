@@ -1,0 +1,47 @@
+//! Statistics that a page keeps, to fetch only new ones.
+
+use latchkey_api::statistics::{Statistics, StatisticsQuery};
+use leptos::prelude::*;
+use serde::de::DeserializeOwned;
+
+use crate::app::browser::fetch;
+use crate::app::browser::fetch::ApiResult;
+use crate::logic::filters::write;
+use crate::logic::series::{add_earlier, new_from_s};
+
+/// The statistics of a page, of which only new spans are fetched again.
+#[derive(Clone, Copy)]
+pub(crate) struct Recent(StoredValue<Option<(StatisticsQuery, Statistics)>>);
+
+// === impl Recent ===
+
+impl Recent {
+    pub(crate) fn new() -> Self {
+        Self(StoredValue::new(None))
+    }
+
+    /// What `query` asks for.
+    pub(crate) async fn get(self, query: StatisticsQuery) -> ApiResult<Statistics> {
+        self.within("/statistics", query, |statistics| statistics).await
+    }
+
+    /// The same from an endpoint whose response has them as a `part`.
+    pub(crate) async fn within<T: DeserializeOwned>(
+        self,
+        path: &'static str,
+        query: StatisticsQuery,
+        part: fn(&mut T) -> &mut Statistics,
+    ) -> ApiResult<T> {
+        let before = self.0.try_update_value(Option::take).flatten();
+        let before = before.filter(|(asked, _)| *asked == query).map(|(_, before)| before);
+        let new =
+            StatisticsQuery { spans_from_s: before.as_ref().map(new_from_s), ..query.clone() };
+        let mut now = fetch::get::<T>(&format!("{path}{}", write(&new))).await?;
+        if let Some(before) = before {
+            add_earlier(part(&mut now), before);
+        }
+        // The page may be closed by now.
+        self.0.try_set_value(Some((query, part(&mut now).clone())));
+        Ok(now)
+    }
+}

@@ -1,0 +1,124 @@
+//! The dialog that ends something for good: a token, a session, a link, a proposal or a settlement.
+
+use latchkey_api::access::EndAccess;
+use latchkey_api::keys::operations::EndProposal;
+use leptos::prelude::*;
+use serde::de::IgnoredAny;
+
+use super::parts::{self, live};
+use super::{dialog, fields};
+use crate::app::App;
+use crate::app::browser::fetch;
+use crate::app::browser::poll::Poll;
+use crate::logic::actions::barred;
+
+/// What you are asked to confirm.
+#[derive(Clone, Default)]
+pub(crate) struct Question {
+    /// The text of the button that opens the dialog, and of the button that confirms.
+    pub(crate) action: &'static str,
+    /// The action, and what it is about.
+    pub(crate) title: String,
+    /// What follows if you confirm.
+    pub(crate) consequence: &'static str,
+    /// Where the request goes.
+    pub(crate) path: String,
+    pub(crate) body: RequestBody,
+}
+
+/// What the request of a [`Question`] carries.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) enum RequestBody {
+    /// Nothing, so the dialog asks for no reason.
+    #[default]
+    Empty,
+    /// Your reason.
+    Reason,
+    /// Your reason, and the id of the proposal that you saw.
+    Proposal { id: String },
+}
+
+/// A page's dialog, and its current question.
+#[derive(Clone, Copy)]
+pub(crate) struct Confirming {
+    pub(crate) app: App,
+    open: RwSignal<bool>,
+    question: StoredValue<Question>,
+}
+
+impl Confirming {
+    pub(crate) fn new(app: App) -> Self {
+        Self { app, open: RwSignal::new(false), question: StoredValue::default() }
+    }
+
+    /// A button of this CSS `class` that opens the dialog, if you may make changes.
+    pub(crate) fn button(self, class: &'static str, question: Question) -> AnyView {
+        if self.app.me().is_none_or(|me| barred(&me).is_some()) {
+            return ().into_any();
+        }
+        let (action, label) = (question.action, question.title.clone());
+        let click = move |_| {
+            self.question.set_value(question.clone());
+            self.open.set(true);
+        };
+        view! { <button type="button" class=class aria-label=label on:click=click>{action}</button> }
+            .into_any()
+    }
+
+    /// The dialog. After a request, `poll` loads again.
+    pub(crate) fn dialog(self, poll: Poll) -> AnyView {
+        let busy = RwSignal::new(false);
+        let title = move || self.question.get_value().title;
+        dialog::dialog(self.open, busy, title, move || self.form(busy, poll))
+    }
+
+    fn form(self, busy: RwSignal<bool>, poll: Poll) -> AnyView {
+        let (reason, wrong) = (RwSignal::new(String::new()), RwSignal::new(None));
+        let submit = move |event: web_sys::SubmitEvent| {
+            event.prevent_default();
+            let (question, reason) = (self.question.get_value(), reason.get_untracked());
+            busy.set(true);
+            leptos::task::spawn_local(async move {
+                let ended = send(question, reason).await;
+                // You may have left the page.
+                if busy.try_set(false).is_none() {
+                    self.open.set(ended.is_err());
+                    wrong.try_set(ended.err());
+                    poll.ask_now();
+                }
+            });
+        };
+        let Question { action, consequence, body, .. } = self.question.get_value();
+        let needs_reason = body != RequestBody::Empty;
+        let is_off = move || busy.get() || (needs_reason && reason.read().trim().is_empty());
+        view! {
+            <form on:submit=submit>
+                <p>{consequence}</p>
+                {needs_reason.then(|| fields::reason(reason, "reasons", &[]))}
+                {live(move || wrong.get().map(|failure| parts::change_failed(&failure)))}
+                <div class="buttons">
+                    <button type="button" on:click=move |_| self.open.set(false)>"Cancel"</button>
+                    <button type="submit" class="danger" disabled=is_off>{action}</button>
+                </div>
+            </form>
+        }
+        .into_any()
+    }
+}
+
+async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<Ended> {
+    match body {
+        RequestBody::Empty => fetch::post(&path, &()).await,
+        RequestBody::Reason => fetch::post(&path, &EndAccess { reason }).await,
+        RequestBody::Proposal { id } => {
+            fetch::post(&path, &EndProposal { proposal: id, reason }).await
+        }
+    }
+}
+
+/// What has ended. A problem has no id.
+#[derive(serde::Deserialize)]
+struct Ended {
+    #[serde(rename = "id")]
+    _id: IgnoredAny,
+}

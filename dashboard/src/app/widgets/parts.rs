@@ -1,0 +1,221 @@
+//! Small parts that pages are made of.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use latchkey_api::keys::KeyState;
+use leptos::prelude::*;
+
+use super::icons::{self, icon};
+use crate::app::App;
+use crate::app::browser::dom;
+use crate::logic::failure::Failure;
+use crate::logic::time;
+use crate::logic::words::{self, Tone};
+
+/// A part that is drawn again whenever the signals that it reads change.
+///
+/// Each closure in a view generates a lot of code. With this one type it is generated once, which
+/// makes the dashboard a sixth smaller.
+pub(crate) fn live<V: IntoAny + 'static>(draw: impl Fn() -> V + Send + Sync + 'static) -> AnyView {
+    fn drawn(draw: Arc<dyn Fn() -> AnyView + Send + Sync>) -> AnyView {
+        (move || draw()).into_any()
+    }
+    drawn(Arc::new(move || draw().into_any()))
+}
+
+/// A word with a shape and a colour.
+pub(crate) fn badge(text: &'static str, tone: Tone, shape: &'static str) -> AnyView {
+    view! { <span class=format!("badge {}", tone.class())>{icon(shape)}<span>{text}</span></span> }
+        .into_any()
+}
+
+/// A key's state.
+pub(crate) fn state_badge(state: KeyState, stuck: bool) -> AnyView {
+    // The names of the other states say that they need attention.
+    let slow = (stuck && state == KeyState::InProgress)
+        .then(|| view! { <span class="stuck-mark">"for too long"</span> });
+    let badge = badge(state.label(), words::state_tone(state), icons::of_state(state));
+    view! { {badge}{slow} }.into_any()
+}
+
+/// How long ago something was.
+pub(crate) fn ago(app: App, at_us: u64) -> AnyView {
+    view! { {age(app, at_us)}" ago" }.into_any()
+}
+
+/// The date and the time of day in UTC, to the second.
+pub(crate) fn utc(at_us: u64) -> String {
+    format!("{} UTC", dom::iso(at_us).get(..19).unwrap_or_default().replace('T', " "))
+}
+
+/// How old something is, kept up to date, with the time in UTC.
+pub(crate) fn age(app: App, at_us: u64) -> AnyView {
+    let text = move || time::age(at_us, app.store_now());
+    view! { <time datetime=dom::iso(at_us) title=utc(at_us)>{live(text)}</time> }.into_any()
+}
+
+/// How long something still works, kept up to date, or that it has expired.
+pub(crate) fn expiry(app: App, at_us: u64) -> AnyView {
+    let left = Memo::new(move |_| time::left(at_us, app.store_now()));
+    let text = move || match left.get() {
+        Some(left) => format!("In {left}").into_any(),
+        None => badge("Expired", Tone::Bad, icons::BAD),
+    };
+    view! { <span title=utc(at_us)>{live(text)}</span> }.into_any()
+}
+
+/// A button that copies `text`, and says so.
+pub(crate) fn copy_button(
+    app: App,
+    label: &'static str,
+    what: &'static str,
+    text: impl Fn() -> String + Send + 'static,
+) -> AnyView {
+    let copied = RwSignal::new(None::<bool>);
+    let click = move |_| {
+        let text = text();
+        leptos::task::spawn_local(async move {
+            let done = dom::copy(&text).await;
+            app.say(if done { format!("Copied: {what}") } else { "Could not copy".into() });
+            copied.set(Some(done));
+            dom::sleep(1_600).await;
+            copied.set(None);
+        });
+    };
+    let says = move || match copied.get() {
+        None => label,
+        Some(true) => "Copied",
+        Some(false) => "Not copied",
+    };
+    view! {
+        <button type="button" class="quiet small" aria-label=format!("{label}: {what}") on:click=click>
+            {icon(icons::COPY)}<span>{live(says)}</span>
+        </button>
+    }
+    .into_any()
+}
+
+/// What a page shows, on the command line. `choices` are between the title and the lines.
+pub(crate) fn shell_lines(
+    app: App,
+    choices: Option<AnyView>,
+    cli: impl Fn() -> String + Send + Sync + Clone + 'static,
+    curl: impl Fn() -> String + Send + Sync + Clone + 'static,
+) -> AnyView {
+    view! {
+        <details class="shell">
+            <summary>{icon(icons::COPY)}"Copy as CLI or curl"</summary>
+            {choices}{shell_line(app, "latchkey", cli)}{shell_line(app, "curl", curl)}
+        </details>
+    }
+    .into_any()
+}
+
+/// A line of a shell, to be copied.
+pub(crate) fn shell_line(
+    app: App,
+    label: &'static str,
+    text: impl Fn() -> String + Send + Sync + Clone + 'static,
+) -> AnyView {
+    let shown = text.clone();
+    view! {
+        <div class="shell-line">
+            <span class="shell-name">{label}</span>
+            <code tabindex="0">{live(shown)}</code>
+            {copy_button(app, "Copy", label, text)}
+        </div>
+    }
+    .into_any()
+}
+
+/// Why there is nothing to see, or what went wrong.
+pub(crate) fn notice(tone: Tone, title: String, detail: String, more: Option<AnyView>) -> AnyView {
+    view! {
+        <div class=format!("notice {}", tone.class())>
+            {icon(icons::of_tone(tone))}
+            <div><p class="notice-title">{title}</p><p>{detail}</p>{more}</div>
+        </div>
+    }
+    .into_any()
+}
+
+/// A failure, with the request's id.
+pub(crate) fn failed(failure: &Failure) -> AnyView {
+    alert(failure, failure.title(), failure.detail())
+}
+
+/// Why a change failed, or that it may have been made all the same.
+pub(crate) fn change_failed(failure: &Failure) -> AnyView {
+    if !failure.leaves_change_unknown() {
+        return failed(failure);
+    }
+    let detail = "The server did not confirm the change, and may have made it. Close this dialog \
+                  and reload the page before you try again.";
+    alert(failure, format!("Result unknown. {}", failure.title()), detail.to_owned())
+}
+
+fn alert(failure: &Failure, title: String, detail: String) -> AnyView {
+    let request = failure.request().map(|request| {
+        view! { <p class="faint">"Request ID in the server's log: "<code>{request.to_owned()}</code></p> }
+            .into_any()
+    });
+    let tone = if failure.may_pass() { Tone::Warn } else { Tone::Bad };
+    view! { <div role="alert">{notice(tone, title, detail, request)}</div> }.into_any()
+}
+
+/// A table, in a region that scrolls if the page is too narrow. `numbers` are the columns of numbers.
+pub(crate) fn table(
+    id: &'static str,
+    label: &'static str,
+    heads: &[&'static str],
+    numbers: Range<usize>,
+    rows: AnyView,
+) -> AnyView {
+    let heads = heads.iter().enumerate().map(|(at, text)| {
+        view! { <th scope="col" class:number=numbers.contains(&at)>{*text}</th> }
+    });
+    view! {
+        <div class="table-scroll" role="region" aria-label=label tabindex="0">
+            <table id=(!id.is_empty()).then_some(id)><thead><tr>{heads.collect_view()}</tr></thead><tbody>{rows}</tbody></table>
+        </div>
+    }
+    .into_any()
+}
+
+/// A number in a table. On narrow screens, `label` stands before it.
+pub(crate) fn cell(label: &'static str, text: String) -> AnyView {
+    view! { <td class="number" data-label=label>{text}</td> }.into_any()
+}
+
+/// Says that a table has only its first rows, if that is so.
+pub(crate) fn shown_of(shown: usize, total: usize) -> Option<AnyView> {
+    let text = format!("The first {shown} of {}.", time::count(total as u64));
+    (total > shown).then(|| view! { <p class="faint">{text}</p> }.into_any())
+}
+
+/// An empty state, with the reason.
+pub(crate) fn empty(
+    shape: &'static str,
+    title: &'static str,
+    detail: &'static str,
+    more: Option<AnyView>,
+) -> AnyView {
+    view! {
+        <div class="empty">
+            {icon(shape)}<p class="empty-title">{title}</p><p>{detail}</p>{more}
+        </div>
+    }
+    .into_any()
+}
+
+/// Grey lines while the page is loading.
+pub(crate) fn waiting() -> AnyView {
+    view! {
+        <div class="waiting" role="status">
+            <span class="hidden">"Loading"</span>
+            <div aria-hidden="true"></div><div aria-hidden="true"></div><div aria-hidden="true"></div>
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,6 @@
+//! What the pages of keys decide.
+
+pub mod commands;
+pub mod doubts;
+pub mod selection;
+pub mod tool_links;

@@ -1,0 +1,113 @@
+//! Commands to copy, which do the same as the page.
+
+use latchkey_api::PREFIX;
+use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::list::KeyQuery;
+use latchkey_api::keys::operations::SeenKey;
+
+use crate::logic::filters;
+
+/// `text` as one word of a shell.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@%+,".contains(&byte);
+    if !text.is_empty() && text.bytes().all(plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
+/// The `latchkey` command that shows or changes a key at the server of this page; `root` is its origin and base path.
+#[must_use]
+pub fn cli(root: &str, act: Option<KeyAction>, identity: &str) -> String {
+    let server = quoted(root);
+    let Some(act) = act else { return format!("latchkey keys show {identity} --server {server}") };
+    let status = if act == KeyAction::Resolve { " --status 200" } else { "" };
+    format!("latchkey keys {} {identity}{status} --reason 'why' --server {server}", act.name())
+}
+
+/// The same with curl.
+#[must_use]
+pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -> String {
+    let key = quoted(&format!("{root}{PREFIX}/keys/{identity}"));
+    let who = "-H \"Authorization: Bearer $LATCHKEY_ADMIN_TOKEN\"";
+    let Some(act) = act else { return format!("curl {who} {key}") };
+    let SeenKey { fence, revision } = seen;
+    let status = if act == KeyAction::Resolve { r#","status":200"# } else { "" };
+    let body =
+        format!(r#"{{"seen":{{"fence":{fence},"revision":{revision}}},"reason":"why"{status}}}"#);
+    let name = act.name();
+    format!("curl {who} -H 'Content-Type: application/json' -d {} {key}/{name}", quoted(&body))
+}
+
+/// Lists keys as they are listed here, with `latchkey`.
+#[must_use]
+pub fn cli_list(root: &str, query: &KeyQuery) -> String {
+    let filters: Vec<(String, String)> = filters::read(&filters::write(query));
+    let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
+        ("stuck" | "reverse", "true") => format!(" --{name}"),
+        ("needs_approval", "true") => " --needs-approval".to_owned(),
+        ("stuck" | "reverse" | "needs_approval" | "attempt_min", _) => String::new(),
+        ("age_min_s", age) => format!(" --older-than {age}s"),
+        (name, value) => format!(" --{name} {}", quoted(value)),
+    };
+    format!(
+        "latchkey keys list{} --server {}",
+        filters.iter().map(option).collect::<String>(),
+        quoted(root)
+    )
+}
+
+/// The same with curl.
+#[must_use]
+pub fn curl_list(root: &str, query: &KeyQuery) -> String {
+    let query = filters::write(query);
+    let address = quoted(&format!("{root}{PREFIX}/keys{query}"));
+    format!("curl -H \"Authorization: Bearer $LATCHKEY_ADMIN_TOKEN\" {address}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SEEN: SeenKey = SeenKey { fence: 7, revision: 2 };
+
+    #[test]
+    fn special_characters_are_quoted_for_the_shell() {
+        assert_eq!(quoted("plain-1"), "plain-1");
+        assert_eq!(quoted(""), "''");
+        assert_eq!(quoted("a b$(c)"), "'a b$(c)'");
+        assert_eq!(quoted("it's"), r"'it'\''s'");
+    }
+
+    #[test]
+    fn the_body_is_what_the_api_takes() {
+        let line = curl("http://h:1/ops", Some(KeyAction::Resolve), "ab", SEEN);
+        let body = line.split('\'').nth(3).unwrap();
+        let parsed: latchkey_api::keys::operations::Resolve = serde_json::from_str(body).unwrap();
+        assert_eq!((parsed.seen, parsed.status), (SEEN, 200));
+        assert!(line.ends_with(" http://h:1/ops/api/v1/keys/ab/resolve"), "{line}");
+        let line = curl("http://h", Some(KeyAction::Release), "ab", SEEN);
+        let body = line.split('\'').nth(3).unwrap();
+        assert!(serde_json::from_str::<latchkey_api::keys::operations::Release>(body).is_ok());
+    }
+
+    #[test]
+    fn list_commands_have_the_same_filters() {
+        let query = KeyQuery {
+            rule: Some("pay it".into()),
+            age_min_s: Some(5),
+            stuck: Some(true),
+            ..Default::default()
+        };
+        assert_eq!(
+            cli_list("http://h", &query),
+            "latchkey keys list --stuck --rule 'pay it' --older-than 5s --server http://h"
+        );
+        let line = curl_list("http://h", &query);
+        assert!(
+            line.ends_with(" 'http://h/api/v1/keys?stuck=true&rule=pay+it&age_min_s=5'"),
+            "{line}"
+        );
+    }
+}

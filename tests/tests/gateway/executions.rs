@@ -1,0 +1,12 @@
+//! When a request runs, waits or runs again.
+
+mod attached;
+mod budgets;
+mod crowds;
+mod duplicates;
+mod late_answers;
+mod retries;
+mod retry_after;
+mod send_again;
+mod still_running;
+mod waiting;

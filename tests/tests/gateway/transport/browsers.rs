@@ -1,0 +1,172 @@
+//! What pages in Chromium can read, and the manual's form.
+
+use anyhow::ensure;
+use latchkey_tests::browser::{Browser, Page};
+use latchkey_tests::scenario::{EVERY_MODE, play_scripted};
+use latchkey_tests::scripted::{path, response};
+use latchkey_tests::stage::Setup;
+
+use super::cors::with_cors;
+use crate::programs::client_libraries::front::Front;
+
+const FORM: &str = include_str!("../../../../docs/examples/pay.html");
+
+/// A response without a status, so the outcome is unknown.
+const LOST: &str = "";
+
+const KEY: &str = "headers: { 'idempotency-key': 'a' }";
+
+/// What allows an origin.
+#[derive(Clone, Copy, PartialEq)]
+enum Cors {
+    Filter,
+    Route,
+    Service,
+}
+
+impl Cors {
+    fn set(self, setup: &mut Setup, origin: &str) -> anyhow::Result<()> {
+        // A preflight has no headers of the page.
+        setup.ingress.replace("{ header: x-api-key }", "{ query: key }")?;
+        match self {
+            Self::Filter => {
+                with_cors(setup)?;
+                setup.ingress.replace("suffix: \".example\"", &format!("exact: \"{origin}\""))?;
+                setup.ingress.insert_before("allow_methods:", "allow_credentials: true")
+            }
+            Self::Route => {
+                let headers = include_str!("browsers/route.yaml").replace("ORIGIN", origin);
+                setup.ingress.insert_before("routes:", &headers)
+            }
+            Self::Service => Ok(()),
+        }
+    }
+
+    /// The service's response, to preflights too.
+    fn response(self, origin: &str) -> String {
+        let origin = format!("access-control-allow-origin: {origin}");
+        let mut headers = vec!["access-control-allow-headers: idempotency-key, content-type"];
+        if self == Self::Service {
+            headers.extend([origin.as_str(), "access-control-allow-credentials: true"]);
+        }
+        response(201, &headers, "made")
+    }
+}
+
+/// An empty page with an origin of its own.
+async fn open(browser: &Browser) -> anyhow::Result<(Page, String, Front)> {
+    // It gets no POST, so it needs no gateway.
+    let front = Front::start(latchkey_tests::ports::free()?, "", "<!doctype html>").await?;
+    let (page, origin) = (browser.page().await?, format!("http://{}", front.address));
+    page.goto(&format!("{origin}/")).await?;
+    Ok((page, origin, front))
+}
+
+/// Checks the status, `idempotent-replayed` and `x-should-retry`, as the page reads them.
+async fn check_reads(page: &Page, url: &str, options: &str, expected: &str) -> anyhow::Result<()> {
+    let script = format!(
+        "fetch('{url}', {{ method: 'POST', credentials: 'include', {options} }}).then(
+           it => [it.status, it.headers.get('idempotent-replayed'), it.headers.get('x-should-retry')].join(),
+           () => 'blocked')"
+    );
+    let read = page.evaluate(&script).await?;
+    ensure!(read == expected, "read {read} and not {expected}: {:?}", page.complaints());
+    Ok(())
+}
+
+async fn check_only_the_allowed_page_reads(cors: Cors) -> anyhow::Result<()> {
+    let browser = Browser::start().await?;
+    let (shop, origin, _front) = open(&browser).await?;
+    let (other, other_origin, _other_front) = open(&browser).await?;
+    let change = |setup: &mut Setup| cors.set(setup, &origin);
+    play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
+        let url =
+            |name| format!("http://{}{}?key=acme-demo-key", act.gateway(), path("payments", name));
+        let paid = &url("paid");
+        upstream.respond_with("paid", &[cors.response(&origin)]);
+        check_reads(&shop, paid, KEY, "201,,").await?;
+        check_reads(&shop, paid, KEY, "201,true,").await?;
+        check_reads(&shop, paid, &format!("{KEY}, body: 'other'"), "422,,false").await?;
+        check_reads(&shop, paid, "headers: { 'content-type': 'application/json' }", "400,,false")
+            .await?;
+
+        let responses = [&cors.response(&origin), LOST];
+        // Envoy's filter answers the preflight itself.
+        upstream.respond_with("lost", &responses[usize::from(cors == Cors::Filter)..]);
+        check_reads(&shop, &url("lost"), "headers: { 'idempotency-key': 'b' }", "502,,false")
+            .await?;
+
+        // This request needs no preflight.
+        check_reads(&other, paid, "", "blocked").await?;
+        // A preflight is not enough for a replay.
+        upstream.respond_with("paid", &[cors.response(&other_origin)]);
+        check_reads(&other, paid, KEY, "blocked").await
+    })
+    .await;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_reads_replays_and_errors_with_envoys_filter() -> anyhow::Result<()> {
+    check_only_the_allowed_page_reads(Cors::Filter).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_reads_replays_and_errors_with_headers_from_the_route() -> anyhow::Result<()> {
+    check_only_the_allowed_page_reads(Cors::Route).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_reads_replays_and_errors_with_headers_from_the_service() -> anyhow::Result<()> {
+    check_only_the_allowed_page_reads(Cors::Service).await
+}
+
+async fn check_form_shows(page: &Page, card: Option<&str>, text: &str) -> anyhow::Result<()> {
+    if let Some(card) = card {
+        page.fill("input", card).await?;
+    }
+    page.click("button").await?;
+    let shows = format!("document.querySelector('output').value.includes('{text}')");
+    page.until(text, &shows).await.map(drop)
+}
+
+/// The form is on another origin than the gateway. `tests/tests/examples/clients.rs` has its retries.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_form_pays_once_with_a_corrected_card_more_clicks_and_reloads() {
+    let change = |setup: &mut Setup| {
+        Cors::Filter.set(setup, "")?;
+        setup.ingress.replace("exact: \"\"", "prefix: \"http://127.0.0.1:\"")
+    };
+    play_scripted(&EVERY_MODE[1..2], change, async |act, upstream, _| {
+        let browser = Browser::start().await?;
+        let (declined, paid) = (response(400, &[], "wrong card"), response(201, &[], "paid"));
+        for (name, second, text) in [("paid", &*paid, "Paid"), ("lost", LOST, "Try again")] {
+            upstream.respond_with(name, &[&declined, second]);
+            let url =
+                format!("http://{}{}?key=acme-demo-key", act.gateway(), path("payments", name));
+            let html = FORM.replace("{{ url }}", &url).replace("{{ key }}", name);
+            let front = Front::start(act.gateway(), "", &html).await?;
+            let (page, shop) = (browser.page().await?, format!("http://{}/", front.address));
+            page.goto(&shop).await?;
+            check_form_shows(&page, Some("4241"), "Declined").await?;
+            page.fill("input", "4242").await?;
+            page.evaluate("form.requestSubmit(); form.requestSubmit()").await?;
+            check_form_shows(&page, None, text).await?;
+            check_form_shows(&page, None, text).await?;
+
+            page.reload().await?;
+            check_form_shows(&page, Some("4243"), "the card that you used before").await?;
+            check_form_shows(&page, Some("4242"), text).await?;
+
+            // Another browser knows nothing of the decline.
+            let other = browser.page().await?;
+            other.goto(&shop).await?;
+            check_form_shows(&other, Some("4242"), "the card that you used before").await?;
+
+            let corrected = upstream.received(name, 2)?.remove(1).body;
+            ensure!(String::from_utf8(corrected)?.contains("4242"), "the card is not corrected");
+        }
+        Ok(())
+    })
+    .await;
+}
