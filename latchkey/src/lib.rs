@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::{CommandFactory as _, Parser as _};
 use latchkey_admin_api::VERSION;
-use latchkey_check::{Link, Output, check_files_against};
+use latchkey_check::{Network, Output, check_files_against};
 
 mod api_keys;
 pub mod cli;
@@ -43,9 +43,9 @@ pub fn main() -> ExitCode {
         Command::Check(arguments) => {
             let CheckArguments { filter, envoy, against, strict, json, .. } = arguments;
             let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
-            let link = Link { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
+            let network = Network { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
             let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
-            print(&check_files_against(filter, envoy, old, link, strict, json))
+            print(&check_files_against(filter, envoy, old, network, strict, json))
         }
         Command::EnvoyConfig(arguments) => print(&envoy_config::run(arguments)),
         Command::Up(arguments) => up::main(&arguments),

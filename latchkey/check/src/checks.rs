@@ -21,8 +21,8 @@ use latchkey_core::config::{Config, Execute, Rule};
 
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
-use crate::link::Link;
 use crate::lint::Lint;
+use crate::network::Network;
 use crate::read::{Case, Gateway, Guard, Inner, Manager};
 use crate::rules::{self, execute_cluster};
 
@@ -43,7 +43,7 @@ pub(crate) fn check(
     gateway: &Gateway<'_>,
     document: &Document,
     file: Option<&Config>,
-    link: Link,
+    network: Network,
     found: &mut Findings,
 ) -> Result<(), InputError> {
     let guards = gateway.guards();
@@ -85,7 +85,7 @@ pub(crate) fn check(
             let listener = guard.manager.listener_name();
             let place = |field: &str| gateway.place_within(at, text, field, listener);
             rules::check(config, text, &place, found);
-            link.check_filter(config, &place, found);
+            network.check_filter(config, &place, found);
         }
         plugin::check(&case, embedded.as_ref(), found);
         order::check(&case, found);
@@ -100,7 +100,7 @@ pub(crate) fn check(
         listening::check(&case, found);
         paths::check(&case, found);
         clusters::check(&case, found);
-        link.check_cluster(&case, found);
+        network.check_cluster(&case, found);
         headers::check(&case, found);
         cors::check(&case, found);
     }

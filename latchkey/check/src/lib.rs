@@ -10,10 +10,11 @@ use std::path::Path;
 
 mod change;
 mod checks;
+mod endpoint;
 mod finding;
 mod input;
-mod link;
 mod lint;
+mod network;
 mod node;
 mod output;
 mod read;
@@ -21,15 +22,16 @@ mod rules;
 mod write;
 mod yaml;
 
+pub use endpoint::{Endpoint, EndpointError};
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
-pub use link::Link;
 pub use lint::{Lint, Severity};
+pub use network::Network;
 pub use output::{Output, human, json};
 pub use write::{
-    Endpoint, EndpointError, IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE,
-    Target, TargetError, Values, envoy_config, envoy_config_without_authentication,
-    has_only_senders, local, manifests, needs_api_key, variables,
+    IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
+    envoy_config, envoy_config_without_authentication, has_only_senders, local, manifests,
+    needs_api_key, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
@@ -40,16 +42,16 @@ pub fn check_files(
     strict: bool,
     as_json: bool,
 ) -> Output {
-    check_files_against(filter, envoy, None, Link::default(), strict, as_json)
+    check_files_against(filter, envoy, None, Network::default(), strict, as_json)
 }
 
-/// Like [`check_files`], and compares them with the configuration in `old` and with `link`.
+/// Like [`check_files`], and compares them with the configuration in `old` and with `network`.
 #[must_use]
 pub fn check_files_against(
     filter: Option<&Path>,
     envoy: Option<&Path>,
     old: Option<&Path>,
-    link: Link,
+    network: Network,
     strict: bool,
     as_json: bool,
 ) -> Output {
@@ -60,7 +62,7 @@ pub fn check_files_against(
     let checked = filter.map(Document::read).transpose().and_then(|filter| {
         let envoy = envoy.map(Document::read_envoy).transpose()?;
         let old = old.map(Document::read_envoy).transpose()?;
-        check_against(filter.as_ref(), envoy.as_ref(), old.as_ref(), link)
+        check_against(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
     });
     match checked {
         Ok(findings) => {
@@ -77,11 +79,11 @@ pub fn check_files_against(
 /// # Errors
 /// If one of them is invalid.
 pub fn check(filter: Option<&Document>, envoy: Option<&Document>) -> Result<Findings, InputError> {
-    check_against(filter, envoy, None, Link::default())
+    check_against(filter, envoy, None, Network::default())
 }
 
 /// Like [`check`], and finds what happens to the keys that were stored under `old`, which is a
-/// configuration of the filter or of Envoy. It also finds timeouts that are too short for `link`.
+/// configuration of the filter or of Envoy. It also finds timeouts that are too short for `network`.
 ///
 /// # Errors
 /// If one of them is invalid.
@@ -89,18 +91,18 @@ pub fn check_against(
     filter: Option<&Document>,
     envoy: Option<&Document>,
     old: Option<&Document>,
-    link: Link,
+    network: Network,
 ) -> Result<Findings, InputError> {
     let mut found = Findings::default();
     let config = filter.map(Document::config).transpose()?;
     if let (Some(document), Some(config)) = (filter, &config) {
         rules::check(config, &document.text, &document.places(), &mut found);
-        link.check_filter(config, &document.places(), &mut found);
+        network.check_filter(config, &document.places(), &mut found);
     }
     if let Some(document) = envoy {
         let yaml = document.yaml()?;
         let gateway = read::Gateway::new(&document.name, &yaml);
-        checks::check(&gateway, document, config.as_ref(), link, &mut found)?;
+        checks::check(&gateway, document, config.as_ref(), network, &mut found)?;
     }
     if let Some(old) = old {
         change::check(filter, envoy, old, &mut found)?;

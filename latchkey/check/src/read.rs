@@ -2,6 +2,7 @@
 
 mod case;
 mod filter;
+mod guard;
 mod manager;
 mod overlap;
 mod resources;
@@ -12,7 +13,8 @@ use crate::node::Node;
 use crate::yaml::Yaml;
 
 pub(crate) use case::Case;
-pub(crate) use filter::{Filter, Guard};
+pub(crate) use filter::Filter;
+pub(crate) use guard::Guard;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use overlap::{Overlap, overlap};
 use resources::Resources;

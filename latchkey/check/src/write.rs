@@ -5,7 +5,6 @@
 
 mod authentication;
 mod edits;
-mod endpoint;
 mod local;
 mod manifests;
 mod platform;
@@ -17,11 +16,10 @@ mod tests;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use crate::endpoint::{Endpoint, is_local};
 use crate::rules::execute_cluster;
 use crate::{Document, Findings, InputError, Output, check, human};
 use edits::{clusters, surroundings};
-pub(crate) use endpoint::is_local;
-pub use endpoint::{Endpoint, EndpointError};
 pub use local::{Local, local};
 pub use manifests::{IMAGE, Manifests, STATE_SERVICE};
 pub use platform::{Platform, PlatformError, Target, TargetError};

@@ -1,10 +1,10 @@
 //! Whether the clusters, listeners and routes of the filter exist.
 
 use super::{Case, Findings, Inner, Lint};
+use crate::endpoint::is_local;
 use crate::node::Node;
 use crate::read::{Manager, has_tls, protocol};
 use crate::rules::execute_cluster;
-use crate::write::is_local;
 
 const EXTENSION: &str = "InternalListener";
 

@@ -4,12 +4,11 @@
 
 use latchkey_core::config::{ClientName, Rule};
 
-use super::certificate;
 use super::order::is_authentication;
-use super::{Case, Findings, Lint};
+use super::{Case, Findings, Lint, certificate};
+use crate::endpoint::is_local;
 use crate::node::Node;
 use crate::read::{Filter, Overlap, Route, overlap};
-use crate::write::is_local;
 
 /// Envoy writes the client's certificate to this header.
 const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";

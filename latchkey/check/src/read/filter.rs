@@ -2,7 +2,7 @@
 
 use latchkey_core::config::Config;
 
-use super::{Manager, Node};
+use crate::node::Node;
 
 /// The name of a Latchkey filter, its plugin, its VM or its file contains this.
 const OURS: &str = "latchkey";
@@ -15,15 +15,6 @@ pub(crate) struct Filter<'a> {
     extension: Node<'a>,
     /// The type of its configuration. Empty if it has none.
     pub(crate) kind: &'a str,
-}
-
-/// A Latchkey filter and its surroundings.
-pub(crate) struct Guard<'a> {
-    pub(crate) manager: &'a Manager<'a>,
-    /// Its position in the manager's filters.
-    pub(super) at: usize,
-    /// Envoy's configuration of the plugin.
-    pub(crate) plugin: Node<'a>,
 }
 
 impl<'a> Filter<'a> {
@@ -97,29 +88,8 @@ impl<'a> Filter<'a> {
     }
 }
 
-impl<'a> Guard<'a> {
-    /// The filter.
-    pub(crate) fn filter(&self) -> &'a Filter<'a> {
-        &self.manager.filters[self.at]
-    }
-
-    /// The filters before this one.
-    pub(crate) fn before(&self) -> &'a [Filter<'a>] {
-        &self.manager.filters[..self.at]
-    }
-
-    /// The filters after this one.
-    pub(crate) fn after(&self) -> &'a [Filter<'a>] {
-        &self.manager.filters[self.at + 1..]
-    }
-
-    /// The path and the text of the embedded configuration.
-    pub(crate) fn embedded(&self) -> Option<(String, String)> {
-        embedded(&self.plugin)
-    }
-}
-
-fn embedded(plugin: &Node<'_>) -> Option<(String, String)> {
+/// The path and the text of the configuration that is embedded in `plugin`.
+pub(super) fn embedded(plugin: &Node<'_>) -> Option<(String, String)> {
     let any = plugin.get("configuration")?;
     let value = any.get("value")?;
     let text = match any.kind()? {

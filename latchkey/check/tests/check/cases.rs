@@ -382,7 +382,7 @@ fn every_lint_has_a_change() {
         .iter()
         .map(|(id, _)| *id)
         .chain(crate::changes::LINTS)
-        .chain(crate::links::LINTS)
+        .chain(crate::networks::LINTS)
         .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);

@@ -1,6 +1,6 @@
 //! `latchkey check --against`.
 
-use latchkey_check::{Findings, Link, check_against, human};
+use latchkey_check::{Findings, Network, check_against, human};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, cors, document, ids};
@@ -36,7 +36,7 @@ fn compare(old: &Value, new: &Value) -> Findings {
         is_filter.then_some(&new),
         (!is_filter).then_some(&new),
         Some(&old),
-        Link::default(),
+        Network::default(),
     )
     .unwrap()
 }

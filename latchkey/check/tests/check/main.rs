@@ -5,7 +5,7 @@ mod bootstrap;
 mod cases;
 mod changes;
 mod control_planes;
-mod links;
 mod manifests;
 mod near;
+mod networks;
 mod output;

@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use latchkey_check::{Findings, Link, check_against, human};
+use latchkey_check::{Findings, Network, check_against, human};
 use serde_json::json;
 
 use crate::bootstrap::{Bootstrap, document, ids};
@@ -12,8 +12,8 @@ const SLOW: &str = "write-too-slow";
 pub(crate) const LINTS: [&str; 2] = [SHORT, SLOW];
 
 fn over(it: &Bootstrap, round_trip_ms: u32, mbit_per_s: u32) -> Findings {
-    let link = Link { round_trip_ms, mbit_per_s: NonZeroU32::new(mbit_per_s) };
-    check_against(None, Some(&document("envoy", &it.0.to_string())), None, link).unwrap()
+    let network = Network { round_trip_ms, mbit_per_s: NonZeroU32::new(mbit_per_s) };
+    check_against(None, Some(&document("envoy", &it.0.to_string())), None, network).unwrap()
 }
 
 #[test]

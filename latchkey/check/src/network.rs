@@ -16,14 +16,14 @@ const CONNECT_TIMEOUT_MS: u64 = 5_000;
 
 /// The way from gateway to store. The default takes no time.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Link {
+pub struct Network {
     /// Through the server, and back.
     pub round_trip_ms: u32,
     /// The speed of its slowest part.
     pub mbit_per_s: Option<NonZeroU32>,
 }
 
-impl Link {
+impl Network {
     fn bytes_per_ms(self) -> Option<u64> {
         self.mbit_per_s.map(|it| u64::from(it.get()) * 125)
     }

@@ -1,0 +1,36 @@
+//! A Latchkey filter in its connection manager.
+
+use super::filter::{Filter, embedded};
+use super::manager::Manager;
+use crate::node::Node;
+
+/// A Latchkey filter and its surroundings.
+pub(crate) struct Guard<'a> {
+    pub(crate) manager: &'a Manager<'a>,
+    /// Its position in the manager's filters.
+    pub(super) at: usize,
+    /// Envoy's configuration of the plugin.
+    pub(crate) plugin: Node<'a>,
+}
+
+impl<'a> Guard<'a> {
+    /// The filter.
+    pub(crate) fn filter(&self) -> &'a Filter<'a> {
+        &self.manager.filters[self.at]
+    }
+
+    /// The filters before this one.
+    pub(crate) fn before(&self) -> &'a [Filter<'a>] {
+        &self.manager.filters[..self.at]
+    }
+
+    /// The filters after this one.
+    pub(crate) fn after(&self) -> &'a [Filter<'a>] {
+        &self.manager.filters[self.at + 1..]
+    }
+
+    /// The path and the text of the embedded configuration.
+    pub(crate) fn embedded(&self) -> Option<(String, String)> {
+        embedded(&self.plugin)
+    }
+}
