@@ -3,8 +3,10 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use serde::Serialize;
+
 /// A host and a port, as `payments.internal:8080` or `[::1]:8080`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Endpoint {
     /// A name, or an address without brackets.
     pub host: String,
@@ -13,7 +15,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn is_name(&self) -> bool {
+    pub(crate) fn is_name(&self) -> bool {
         self.host.parse::<IpAddr>().is_err()
     }
 }

@@ -1,27 +1,22 @@
-//! Takes the template's API keys away from clients that have none, such as senders of events.
+//! Which routes need an API key. Senders of events have none.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::{ClientName, Config, Host, PathMatch, Rule};
+use serde::Serialize;
 
-use super::template::{Edits, quoted, string};
-use super::{UPSTREAM, between};
+use super::template::{quoted, yaml_string};
 
-/// Around the template's authentication.
-const FILTER: [&str; 2] = ["          # Authentication must come", "          - name: latchkey\n"];
-
-const NO_FILTER: &str =
-    "          # CHANGE: there is no authentication here. Every caller reaches every route of your service.
-";
-
-/// Without credentials, Envoy answers 401 (`missing_credentials` in its `api_key_auth.cc`).
-const NO_KEYS: &str =
-    "                [] # Nobody has a key, so only the routes of senders are open.\n";
-
-/// Before the routes of the listener for clients.
-const ROUTES: &str = "name: ingress\n            virtual_hosts:\n            - name: all\n              \
-                      domains: [ \"*\" ]\n              routes:\n";
-const ROUTE_INDENT: &str = "              ";
+/// A route to the upstream for the requests of one rule.
+#[derive(Serialize)]
+pub(super) struct Route<'a> {
+    /// The fields of Envoy's `match`, as YAML.
+    conditions: String,
+    /// Whether its requests need no API key.
+    is_open: bool,
+    /// The rule's name.
+    rule: &'a str,
+}
 
 /// Whether a rule reads the client's name that the template's authentication sets.
 pub(super) fn needs_api_key(config: &Config) -> bool {
@@ -37,39 +32,20 @@ fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
         .filter_map(|it| if let ClientName::Header(name) = &it.name { Some(&**name) } else { None })
 }
 
-/// Replaces the template's public keys, if there are others or the gateway `needs_none`.
-pub(super) fn credentials(
-    api_keys: &[(String, String)],
-    needs_none: bool,
-) -> Option<(&'static str, String)> {
-    let line = |(client, key): &(String, String)| {
-        format!("{ROUTE_INDENT}- {{ key: {}, client: {} }}\n", quoted(key), string(client))
-    };
-    let public = between("credentials:\n", "              forwarding:");
-    if api_keys.is_empty() {
-        return needs_none.then(|| (public, NO_KEYS.to_owned()));
-    }
-    Some((public, api_keys.iter().map(line).collect()))
-}
-
-/// Takes all authentication out of a printed configuration.
-pub(super) fn removed(text: &str) -> String {
-    match FILTER.map(|it| text.find(it)) {
-        [Some(start), Some(end)] => format!("{}{NO_FILTER}{}", &text[..start], &text[end..]),
-        _ => text.to_owned(),
-    }
-}
-
-/// Opens the routes of senders. All other routes need an API key, whoever their rule's client is.
-pub(super) fn edit(config: &Config, edits: &mut Edits) {
+/// The routes that let senders in. All other routes need an API key, whoever their rule's client is.
+pub(super) fn routes_for_senders(config: &Config) -> Vec<Route<'_>> {
     // Earlier rules need routes too, or a later route could take their requests.
-    let Some(last) = config.rules.iter().rposition(is_open) else { return };
-    let routes: String = config.rules[..=last]
-        .iter()
-        .flat_map(|rule| paths(rule).into_iter().map(move |it| route(it, rule, config)))
-        .collect();
-    let routes: String = routes.lines().map(|line| format!("{ROUTE_INDENT}{line}\n")).collect();
-    edits.push((ROUTES, format!("{ROUTES}{routes}")));
+    let Some(last_open) = config.rules.iter().rposition(is_open) else { return Vec::new() };
+    let mut routes = Vec::new();
+    for rule in &config.rules[..=last_open] {
+        let headers = header_conditions(rule, config).join(", ");
+        for path in paths(rule) {
+            let conditions =
+                if headers.is_empty() { path } else { format!("{path}, headers: [ {headers} ]") };
+            routes.push(Route { conditions, is_open: is_open(rule), rule: &rule.name });
+        }
+    }
+    routes
 }
 
 fn is_open(rule: &Rule) -> bool {
@@ -96,29 +72,8 @@ fn paths(rule: &Rule) -> Vec<String> {
     }
 }
 
-fn route(mut matches: String, rule: &Rule, config: &Config) -> String {
-    let conditions = conditions(rule, config);
-    if !conditions.is_empty() {
-        matches += &format!(", headers: [ {} ]", conditions.join(", "));
-    }
-    let mut route = format!("- match: {{ {matches} }}\n  route: {{ cluster: {UPSTREAM} }}\n");
-    if is_open(rule) {
-        route += &format!(
-            "  # This sender has no API key, so your service must check its signatures.
-  metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}
-  typed_per_filter_config:
-    envoy.filters.http.api_key_auth:
-      \"@type\": type.googleapis.com/envoy.config.route.v3.FilterConfig
-      disabled: true
-",
-            string(&rule.name)
-        );
-    }
-    route
-}
-
 /// What a route asks of the request's headers. Other requests take a route that needs an API key.
-fn conditions(rule: &Rule, config: &Config) -> Vec<String> {
+fn header_conditions(rule: &Rule, config: &Config) -> Vec<String> {
     let fits = |name: &str, regex: &str| {
         format!(
             r#"{{ name: "{name}", string_match: {{ safe_regex: {{ regex: {} }} }} }}"#,
@@ -152,7 +107,9 @@ fn conditions(rule: &Rule, config: &Config) -> Vec<String> {
     // The service trusts these names.
     let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
     conditions.extend(
-        names.into_iter().map(|it| format!("{{ name: {}, present_match: false }}", string(it))),
+        names
+            .into_iter()
+            .map(|it| format!("{{ name: {}, present_match: false }}", yaml_string(it))),
     );
     conditions
 }

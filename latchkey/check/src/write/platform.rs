@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use serde::Serialize;
+
 /// A control plane that configures Envoy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Platform {
@@ -32,6 +34,19 @@ impl FromStr for Platform {
 }
 
 impl Platform {
+    /// Its name on the command line, which is also that of its template.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::EnvoyGateway => "envoy-gateway",
+            Self::IstioGateway => "istio-gateway",
+            Self::IstioSidecar => "istio-sidecar",
+        }
+    }
+
+    pub(super) fn is_istio(self) -> bool {
+        self != Self::EnvoyGateway
+    }
+
     /// The target in the manifests of `deploy/`.
     pub(super) fn example(self) -> Target {
         let [namespace, workload, listener] = match self {
@@ -45,7 +60,7 @@ impl Platform {
 }
 
 /// What Latchkey guards, as `istio-ingress/ingress/80`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Target {
     /// The Kubernetes namespace.
     pub namespace: String,

@@ -1,43 +1,84 @@
-//! Fills in templates.
+//! Fills in the templates of `templates/`, which are in the syntax of `MiniJinja`.
+//!
+//! A line with only a `{% tag %}` prints nothing. Values are printed as they are, so a template passes
+//! each text of the user through `yaml_string`, `quoted` or `yaml_list`. `indented` places a part.
+//!
+//! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`.
 
-use serde_json::Value;
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
+use minijinja::{Environment, UndefinedBehavior};
+use serde::Serialize;
 
-/// Texts of a template, and what replaces them.
-pub(super) type Edits = Vec<(&'static str, String)>;
+use crate::input::InputError;
 
-/// Replaces texts in one pass, so that no edit changes the result of another.
-pub(super) fn replace_all(mut template: &str, edits: &[(&str, String)]) -> String {
-    let mut text = String::new();
-    let next = |template: &str| {
-        let found = edits.iter().filter_map(|(from, to)| Some((template.find(from)?, *from, to)));
-        found.min_by_key(|(at, ..)| *at)
+macro_rules! templates {
+    ($($name:literal,)*) => {
+        &[$(($name, include_str!(concat!("templates/", $name, ".jinja"))),)*]
     };
-    while let Some((at, from, to)) = next(template) {
-        text = text + &template[..at] + to;
-        template = &template[at + from.len()..];
+}
+
+/// Each template's name and text. Those in `by-hand/` are for users who edit Envoy's configuration
+/// themselves: a test writes them to `deploy/`.
+const TEMPLATES: &[(&str, &str)] = templates![
+    "default-rules.json",
+    "envoy.yaml",
+    "envoy-gateway.yaml",
+    "istio-gateway.yaml",
+    "istio-sidecar.yaml",
+    "by-hand/execute-listener.yaml",
+    "by-hand/tls-authority.yaml",
+    "by-hand/tls-certificate.yaml",
+    "by-hand/tls-cluster.yaml",
+    "parts/execute-cluster.yaml",
+    "parts/execute-extension.yaml",
+    "parts/execute-listener.yaml",
+    "parts/istio-filter.yaml",
+    "parts/log-fields.yaml",
+    "parts/secret-variable.yaml",
+    "parts/state-health.yaml",
+    "parts/tls-authority.yaml",
+    "parts/tls-certificate.yaml",
+    "parts/tls-socket.yaml",
+];
+
+/// Fills in the template `name`. It fails if the template uses a name that `values` lacks.
+pub(super) fn render(name: &str, values: &impl Serialize) -> Result<String, InputError> {
+    let text = environment().and_then(|all| all.get_template(name)?.render(Serde(values)));
+    text.map_err(|error| InputError::whole(name, format!("Latchkey's template has a bug: {error}")))
+}
+
+fn environment() -> Result<Environment<'static>, minijinja::Error> {
+    let mut syntax = SyntaxConfig::builder();
+    syntax.trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true);
+    let mut environment = Environment::new();
+    environment.set_syntax(syntax.build()?);
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("indented", indented);
+    environment.add_filter("quoted", quoted);
+    environment.add_filter("yaml_list", |texts: Vec<String>| yaml_list(&texts));
+    environment.add_filter("yaml_string", yaml_string);
+    for (name, text) in TEMPLATES {
+        environment.add_template(name, text)?;
     }
-    text + template
+    Ok(environment)
 }
 
-/// Repeats the line with this text for each line of its replacement.
-pub(super) fn replace_line(template: &str, from: &str, to: &str) -> String {
-    let lines = template.lines().flat_map(|line| match line.contains(from) {
-        true => to.lines().map(|it| line.replace(from, it)).collect(),
-        false => vec![line.to_owned()],
-    });
-    lines.map(|line| format!("{}\n", line.trim_end())).collect()
-}
-
-/// Lines without their first `depth` characters.
-pub(super) fn dedented(text: &str, depth: usize) -> String {
-    text.lines().map(|line| format!("{}\n", line.get(depth..).unwrap_or_default())).collect()
+/// The lines of `text`, each with `depth` spaces before it, none after it, and a line break.
+fn indented(text: &str, depth: usize) -> String {
+    let mut lines = String::new();
+    for line in text.lines() {
+        lines += format!("{}{line}", " ".repeat(depth)).trim_end();
+        lines.push('\n');
+    }
+    lines
 }
 
 /// Words that YAML reads as other types than strings.
 const NOT_STRINGS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "null", "y", "n"];
 
 /// A YAML string, with quotes if it needs them.
-pub(super) fn string(text: &str) -> String {
+pub(super) fn yaml_string(text: &str) -> String {
     let plain = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
         && text.chars().all(plain)
@@ -47,7 +88,13 @@ pub(super) fn string(text: &str) -> String {
 
 /// A YAML string with quotes, which is a JSON string.
 pub(super) fn quoted(text: &str) -> String {
-    Value::from(text).to_string()
+    serde_json::Value::from(text).to_string()
+}
+
+/// A YAML list of strings, on one line.
+fn yaml_list(texts: &[String]) -> String {
+    let items: Vec<String> = texts.iter().map(|text| yaml_string(text)).collect();
+    format!("[ {} ]", items.join(", "))
 }
 
 #[cfg(test)]
@@ -55,15 +102,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_repeated_with_what_comes_before() {
-        let text = replace_line("a:\n  # - $x,\nb:\n  $y\n", "$x", "1\n2");
-        assert_eq!(text, "a:\n  # - 1,\n  # - 2,\nb:\n  $y\n");
-        assert_eq!(replace_line(&text, "$y", ""), "a:\n  # - 1,\n  # - 2,\nb:\n");
+    fn a_missing_value_is_an_error() {
+        let error = render("parts/tls-socket.yaml", &serde_json::json!({})).unwrap_err();
+        assert!(error.to_string().contains("undefined value"), "{error}");
+    }
+
+    #[test]
+    fn indented_lines_end_without_spaces() {
+        assert_eq!(indented("a: \r\n\n  b", 2), "  a:\n\n    b\n");
     }
 
     #[test]
     fn words_need_no_quotes() {
-        let text = ["latchkey", "x-a.b", "No", "1e3", "a: b"].map(string);
+        let text = ["latchkey", "x-a.b", "No", "1e3", "a: b"].map(yaml_string);
         assert_eq!(text, ["latchkey", "x-a.b", "\"No\"", "\"1e3\"", "\"a: b\""]);
     }
 }

@@ -1,10 +1,20 @@
+use std::net::SocketAddr;
+
 use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
+use super::tls::StateTls;
 use super::*;
 use crate::yaml::Yaml;
 
-/// The template's own values.
+const BOOTSTRAP: &str = include_str!("../../../../deploy/envoy.yaml");
+const EXECUTE_LISTENER: &str = include_str!("../../../../deploy/execute-listener.yaml");
+
+fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
+    bootstrap::render(values, document, Variant::USUAL)
+}
+
+/// The values in `deploy/envoy.yaml`, with a private API key.
 fn values() -> Values {
     let endpoint = |text: &str| text.parse().unwrap();
     Values {
@@ -23,17 +33,48 @@ fn rendered(config: &str) -> Result<String, String> {
     render(&values(), Some(&document)).map_err(|error| error.to_string())
 }
 
-/// The lines that differ from the templates.
+/// The lines that differ from the files in `deploy/`.
 fn changed(text: &str) -> String {
     let before: Vec<&str> = BOOTSTRAP.lines().chain(EXECUTE_LISTENER.lines()).collect();
     let lines = text.lines().filter(|line| !before.contains(line) && !line.contains("their-own"));
     lines.map(|line| format!("{}\n", line.trim_start())).collect()
 }
 
+/// Compares a file in `deploy/` with `text`. With `LATCHKEY_UPDATE`, writes the file first.
+fn assert_deployed(name: &str, text: &str) {
+    let file = format!("{}/../../deploy/{name}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("LATCHKEY_UPDATE").is_some() {
+        std::fs::write(&file, text).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(&file).unwrap_or_default() == text,
+        "deploy/{name} differs from its template in latchkey/check/src/write/templates. Make your \
+         change there, and run `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`"
+    );
+}
+
 #[test]
-fn prints_the_template_by_default() {
-    assert_eq!(render(&Values { api_keys: Vec::new(), ..values() }, None).unwrap(), BOOTSTRAP);
-    assert_eq!(ids(BOOTSTRAP), ["api-key-public"]);
+fn deploy_has_the_output_for_the_default_values() {
+    let text = render(&Values { api_keys: Vec::new(), ..values() }, None).unwrap();
+    assert_deployed("envoy.yaml", &text);
+    assert_eq!(ids(&text), ["api-key-public"]);
+}
+
+#[test]
+fn deploy_has_the_parts_that_users_add_by_hand() {
+    let state = "latchkey.internal:7070".parse().unwrap();
+    let values = json!({
+        "surroundings": { "execute_cluster": "latchkey_execute" },
+        "tls": StateTls::new(&state, "/etc/envoy/state-tls"),
+    });
+    for (file, name) in [
+        ("execute-listener.yaml", "by-hand/execute-listener.yaml"),
+        ("state-tls/authority.yaml", "by-hand/tls-authority.yaml"),
+        ("state-tls/certificate.yaml", "by-hand/tls-certificate.yaml"),
+        ("state-tls/cluster.yaml", "by-hand/tls-cluster.yaml"),
+    ] {
+        assert_deployed(file, &template::render(name, &values).unwrap());
+    }
 }
 
 #[test]
@@ -41,7 +82,7 @@ fn fills_in_values() {
     let values = Values {
         api_keys: values().api_keys,
         listen: "[::]:8443".parse().unwrap(),
-        // The template's value for another field.
+        // The default of another field.
         upstream: "127.0.0.1:7070".parse().unwrap(),
         state: "latchkey.internal:7071".parse().unwrap(),
         state_tls: None,
@@ -215,7 +256,8 @@ fn a_gateway_for_senders_that_other_machines_reach_has_no_api_keys() {
 fn a_gateway_without_authentication_is_reported() {
     let open = |text: Option<String>| {
         let document = text.map(|text| Document { name: "filter.json".to_owned(), text });
-        let text = render_gateway(&values(), document.as_ref(), false).unwrap();
+        let variant = Variant { authenticates: false, ..Variant::USUAL };
+        let text = bootstrap::render(&values(), document.as_ref(), variant).unwrap();
         assert!(!text.contains("api_key_auth"), "{text}");
         ids(&text)
     };
@@ -226,8 +268,9 @@ fn a_gateway_without_authentication_is_reported() {
 
 #[test]
 fn the_example_lets_duplicates_wait_for_a_whole_execution() {
-    let config = Config::from_json(default_config().as_bytes()).unwrap();
-    let (rule, written) = (&config.rules[0], serde_json::from_str::<Value>(&default_config()));
+    let text = default_rules(None).unwrap().text;
+    let config = Config::from_json(text.as_bytes()).unwrap();
+    let (rule, written) = (&config.rules[0], serde_json::from_str::<Value>(&text));
     let execution_ms = written.unwrap()["rules"][0]["execute"]["timeout_ms"].as_u64().unwrap();
     assert!(u64::from(rule.on_conflict.wait_ms) > execution_ms);
 }

@@ -1,0 +1,120 @@
+//! The configuration of a plain Envoy, from `templates/envoy.yaml.jinja`. With the default values, the
+//! result is `deploy/envoy.yaml`.
+
+use std::net::SocketAddr;
+
+use serde::Serialize;
+
+use super::authentication::{Route, has_only_senders, routes_for_senders};
+use super::default_rules::default_rules;
+use super::state::{TOKEN, with_state};
+use super::surroundings::Surroundings;
+use super::template;
+use super::tls::StateTls;
+use crate::endpoint::{Endpoint, is_local};
+use crate::input::{Document, InputError};
+
+/// The values to fill in.
+#[derive(Clone, Debug)]
+pub struct Values {
+    /// Where clients connect.
+    pub listen: SocketAddr,
+    /// The service behind the gateway.
+    pub upstream: Endpoint,
+    /// The state endpoint of `latchkey serve`.
+    pub state: Endpoint,
+    /// The directory with Envoy's certificates for the state endpoint, if it uses TLS.
+    pub state_tls: Option<String>,
+    /// The path of the filter's WebAssembly file.
+    pub filter: String,
+    /// Each client with its API key. Without any, the template's public ones stay, except
+    /// in a gateway for senders only that other machines can reach.
+    pub api_keys: Vec<(String, String)>,
+}
+
+/// What differs between the commands that write this configuration.
+#[derive(Clone, Copy)]
+pub(super) struct Variant {
+    /// Whether Envoy asks clients for an API key.
+    pub(super) authenticates: bool,
+    pub(super) admin_port: u16,
+    /// Whether the access log is a short line for people, instead of JSON.
+    pub(super) has_short_log: bool,
+}
+
+impl Variant {
+    /// That of `latchkey envoy-config`.
+    pub(super) const USUAL: Self =
+        Self { authenticates: true, admin_port: 9901, has_short_log: false };
+}
+
+/// The names that the template can use.
+#[derive(Serialize)]
+struct TemplateValues<'a> {
+    listen: Address,
+    upstream: Address,
+    state: Address,
+    tls: Option<StateTls<'a>>,
+    admin_port: u16,
+    has_short_log: bool,
+    authenticates: bool,
+    api_keys: Vec<ApiKey<'a>>,
+    /// Other machines can reach the gateway, and no rule is for clients with an API key.
+    is_for_remote_senders: bool,
+    routes: Vec<Route<'a>>,
+    filter_file: &'a str,
+    filter_config: String,
+    surroundings: Surroundings,
+}
+
+#[derive(Serialize)]
+struct Address {
+    host: String,
+    port: u16,
+    /// How a cluster finds this host.
+    cluster_type: &'static str,
+}
+
+impl From<&Endpoint> for Address {
+    fn from(endpoint: &Endpoint) -> Self {
+        let cluster_type = if endpoint.is_name() { "STRICT_DNS" } else { "STATIC" };
+        Self { host: endpoint.host.clone(), port: endpoint.port, cluster_type }
+    }
+}
+
+#[derive(Serialize)]
+struct ApiKey<'a> {
+    client: &'a str,
+    key: &'a str,
+}
+
+/// Writes Envoy's configuration around the filter's configuration in `file`, or around the default rules.
+pub(super) fn render(
+    values: &Values,
+    file: Option<&Document>,
+    variant: Variant,
+) -> Result<String, InputError> {
+    let Values { listen, upstream, state, state_tls, filter, api_keys } = values;
+    let default = default_rules(None)?;
+    let document = file.unwrap_or(&default);
+    let mut config = document.config()?;
+    config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
+    // The server wants a certificate or a token from other machines.
+    let needs_token = !is_local(&state.host) && state_tls.is_none();
+    let template_values = TemplateValues {
+        listen: Address::from(&Endpoint { host: listen.ip().to_string(), port: listen.port() }),
+        upstream: Address::from(upstream),
+        state: Address::from(state),
+        tls: state_tls.as_deref().map(|directory| StateTls::new(state, directory)),
+        admin_port: variant.admin_port,
+        has_short_log: variant.has_short_log,
+        authenticates: variant.authenticates,
+        api_keys: api_keys.iter().map(|(client, key)| ApiKey { client, key }).collect(),
+        is_for_remote_senders: !listen.ip().is_loopback() && has_only_senders(&config),
+        routes: if variant.authenticates { routes_for_senders(&config) } else { Vec::new() },
+        filter_file: filter,
+        filter_config: with_state(document.text.trim(), None, needs_token),
+        surroundings: Surroundings::new(&config, document)?,
+    };
+    template::render("envoy.yaml", &template_values)
+}

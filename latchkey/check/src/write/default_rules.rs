@@ -1,0 +1,14 @@
+//! The filter's configuration if the user gives none.
+
+use serde_json::json;
+
+use super::platform::Platform;
+use super::template;
+use crate::input::{Document, InputError};
+
+/// One rule for payments, for clients as `platform` knows them. A plain Envoy has no platform.
+pub(super) fn default_rules(platform: Option<Platform>) -> Result<Document, InputError> {
+    let values = json!({ "platform": platform.map(Platform::name) });
+    let text = template::render("default-rules.json", &values)?;
+    Ok(Document { name: "default rules".to_owned(), text })
+}
