@@ -65,7 +65,9 @@ pub use monitoring::data_loss::{
 pub use openapi::document;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
-pub use settlements::{encode_file, restore_columns, run_as_file_reader};
+pub use settlements::{
+    SettlementWorker, WorkerError, encode_file, restore_columns, run_as_file_reader,
+};
 
 #[cfg(feature = "sso")]
 use access::sso::Provider;
@@ -150,14 +152,26 @@ impl AdminPlane {
         format!("{}/login?once={}", self.0.settings.base_path, self.0.access.new_sign_in_code())
     }
 
-    /// Carries out the settlements that are due. Never returns.
-    pub async fn settle(self) {
-        settlements::work(self.0).await;
+    /// The worker that carries out settlements. A read-only server leaves that work to others.
+    #[must_use]
+    pub fn settlement_worker(&self) -> Option<SettlementWorker> {
+        (!self.0.settings.read_only).then(|| SettlementWorker::new(Arc::clone(&self.0)))
     }
 
-    /// Signs tokens with the first of the gateways' secrets after a rotation. Never returns.
-    pub async fn sign_tokens(self) {
-        auth::signature::keep_current(self.0).await;
+    /// Signs tokens with the first of the gateways' secrets after a rotation. A read-only server leaves that
+    /// work to others.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. The next call does the rest.
+    pub async fn sign_tokens(&self) -> Result<(), latchkey_state::StoreError> {
+        if self.0.settings.read_only {
+            return Ok(());
+        }
+        let signer = self.0.settings.secrets.signer().await;
+        if !signer.has_secret() {
+            return Ok(());
+        }
+        auth::signature::sign_again(&self.0.driver, &signer).await
     }
 
     /// The routes.

@@ -37,7 +37,7 @@ pub use file::reader::child::run_as_file_reader;
 use plan::Plan;
 pub use run::columns::restore_columns;
 use run::progress::Progress;
-pub(crate) use run::worker::work;
+pub use run::worker::{SettlementWorker, WorkerError};
 use upload::{Lane, Uploader, Uploads};
 
 /// The longest request, in bytes: the largest file in Base64, and the digests of its changes.

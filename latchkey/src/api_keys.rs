@@ -30,7 +30,7 @@ pub(crate) fn find(
     let kept = environment::keep(&file, &[VARIABLE.to_owned()]);
     let kept =
         kept.map_err(|error| format!("cannot write {}: {error}. Set {VARIABLE}", file.display()))?;
-    crate::say_aside(&format!(
+    crate::output::print_aside(&format!(
         "latchkey: other machines can reach {listen}, so clients need a key from {VARIABLE} in {}\n",
         file.display()
     ));

@@ -1,29 +1,24 @@
-//! The command line.
+//! The list of all commands. Each command's arguments and its work are in [`crate::commands`].
 
-use std::net::SocketAddr;
-use std::num::NonZeroU32;
-use std::path::PathBuf;
+use std::process::ExitCode;
 
-use clap::builder::ArgPredicate::IsPresent;
-use clap::{Args, Parser, Subcommand};
-use latchkey_check::{Endpoint, IMAGE, Platform, STATE_SERVICE, Target};
+use clap::{CommandFactory as _, Parser, Subcommand};
+use latchkey_admin_api::VERSION;
 
-use crate::config::Flags;
-
-pub mod deprecated;
-pub mod keys;
-pub mod operator;
-pub mod settle;
-pub mod shared;
-pub mod store;
-pub mod token;
-pub mod up;
-
-use operator::OperatorCommand;
+use crate::commands::shared::arguments::{SERVER_HELP, ServerArguments, Watched, WindowArguments};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::block_on;
+use crate::commands::shared::watch::watch;
+use crate::commands::{
+    audit, budgets, check, client_reports, completion, conflicts, envoy_config, gateways, keys, me,
+    outages, serve, session, statistics, store, token, up,
+};
+use crate::output::{print_error, print_output};
+use crate::up::UpArguments;
 
 /// Makes unsafe HTTP requests safe to retry, at the gateway.
 #[derive(Debug, Parser)]
-#[command(name = "latchkey", version = crate::VERSION, propagate_version = true)]
+#[command(name = "latchkey", version = VERSION, propagate_version = true)]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]
@@ -37,8 +32,8 @@ pub enum Command {
     ///
     /// Runs the server on SQLite, and Envoy with the filter, until you press Ctrl-C. It guards each POST
     /// and PATCH that has an Idempotency-Key. Keys and the secret are kept for the next start.
-    #[command(after_long_help = up::EXAMPLES)]
-    Up(up::UpArguments),
+    #[command(after_long_help = up::HELP)]
+    Up(UpArguments),
 
     /// Serve the state that filters share
     ///
@@ -46,15 +41,15 @@ pub enum Command {
     /// on 127.0.0.1:7070. The first line of standard output ends with the endpoint's URL, unless you
     /// pass --only admin. Logs go to standard error. If JSON logs and the output go to one place,
     /// such as a terminal or a container's log, the output is JSON too: see --output-format.
-    #[command(after_long_help = AFTER_SERVE)]
-    Serve(Box<ServeArguments>),
+    #[command(after_long_help = serve::HELP)]
+    Serve(Box<serve::ServeArguments>),
 
     /// Check a configuration of the filter, and the Envoy around it
     ///
     /// FILTER is the JSON configuration that Envoy passes to the filter. --envoy also checks Envoy's
     /// configuration. Without FILTER, the command uses the filter's configuration in that file.
-    #[command(after_long_help = AFTER_CHECK)]
-    Check(CheckArguments),
+    #[command(after_long_help = check::HELP)]
+    Check(check::CheckArguments),
 
     /// Print an Envoy configuration with the filter
     ///
@@ -63,8 +58,8 @@ pub enum Command {
     /// check` go to standard error.
     ///
     /// If you redirect the output to a file, the command writes the filter and the secret next to it.
-    #[command(after_long_help = AFTER_ENVOY_CONFIG)]
-    EnvoyConfig(EnvoyConfigArguments),
+    #[command(after_long_help = envoy_config::HELP)]
+    EnvoyConfig(envoy_config::EnvoyConfigArguments),
 
     /// Print completions for your shell
     ///
@@ -79,160 +74,110 @@ pub enum Command {
     Operator(OperatorCommand),
 }
 
-const AFTER_SERVE: &str = "\
-You can also set each option in the environment (LATCHKEY_METRICS_LISTEN) or in the TOML file
-(metrics_listen). Options override the environment, and the environment overrides the file.
+/// The commands for operators.
+#[derive(Debug, Subcommand)]
+pub enum OperatorCommand {
+    /// List, show, release, resolve, settle and delete keys
+    #[command(subcommand, after_long_help = SERVER_HELP)]
+    Keys(keys::KeysCommand),
 
-Filters need a token if the server listens on more than loopback. Set LATCHKEY_TOKEN, or write the
-token to a file and pass --token-file. There is no option for the token itself, because other users
-can read the options of a process.
+    /// Show request outcomes and open keys
+    ///
+    /// FIRST and AGAIN ran. REFUSED are retries that were held, too early, out of attempts or over budget:
+    /// `latchkey conflicts` has each reason. FAILURES ended without a final result. UNKEYED had no key, and
+    /// STATE could not reach Latchkey. These three count under no rule.
+    #[command(after_long_help = SERVER_HELP)]
+    Stats(statistics::StatsArguments),
 
-Examples:
-  latchkey serve
-  latchkey serve --store redis://127.0.0.1:6379
-  LATCHKEY_TOKEN=\"$(openssl rand -hex 32)\" latchkey serve --listen 0.0.0.0:7070";
+    /// Show rejected requests by client and reason, and requests that may have run twice
+    #[command(after_long_help = SERVER_HELP)]
+    Conflicts(WindowArguments),
 
-const AFTER_CHECK: &str = "\
-Exit codes:
-  0  no errors; there may be warnings and notes
-  1  at least one error, or with --strict at least one warning
-  2  a file is unreadable or invalid; standard error has the reason
+    /// Show what was down, what the budgets did, and who still waits
+    #[command(after_long_help = SERVER_HELP)]
+    Outages(WindowArguments),
 
-docs/check.md explains each finding.
+    /// Print what a client got in 90 days and why, as Markdown for its developer
+    #[command(after_long_help = SERVER_HELP)]
+    Report(client_reports::ReportArguments),
 
-Examples:
-  latchkey check filter.json
-  latchkey check filter.json --envoy envoy.yaml
-  latchkey check --envoy envoy.yaml --json
-  latchkey check --envoy http://127.0.0.1:9901
-  latchkey check new.json --against old.json
-  latchkey check new.json --against http://127.0.0.1:9901
-  latchkey check --envoy envoy.yaml --round-trip-ms 90 --mbit-per-s 100
-  istioctl proxy-config all POD -o json | latchkey check --envoy -";
+    /// List and revoke the links that `report --link` has created
+    #[command(subcommand, after_long_help = SERVER_HELP)]
+    ReportLink(client_reports::ReportLinkCommand),
 
-const AFTER_ENVOY_CONFIG: &str = "\
-Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration.
+    /// Show how much of the retry budgets is used, or raise them for a while
+    #[command(after_long_help = SERVER_HELP)]
+    Budgets(budgets::BudgetsArguments),
 
-Clients' API keys come from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY. Without it, a gateway on loopback
-takes the public keys of the manual, and any other gets a random key in latchkey.env.
+    /// List the gateways seen since the server started
+    #[command(after_long_help = SERVER_HELP)]
+    Gateways(Watched),
 
-Examples:
-  latchkey envoy-config > envoy.yaml
-  latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
-  latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
-  latchkey envoy-config --for envoy-gateway --target default/eg/http --state-tls /run/tls
-  latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --config filter.json
-  latchkey envoy-config --for istio-sidecar --target payments/payments/8080";
-/// The arguments of `envoy-config`.
-#[derive(Args, Debug)]
-pub struct EnvoyConfigArguments {
-    /// Print manifests for envoy-gateway, istio-gateway or istio-sidecar
-    #[arg(long = "for", value_name = "PLATFORM", conflicts_with_all = ["listen", "upstream"])]
-    pub platform: Option<Platform>,
+    /// Show the audit log, newest first, or verify it
+    #[command(after_long_help = SERVER_HELP)]
+    Audit(Box<audit::AuditArguments>),
 
-    /// With --for: the namespace, name and listener or port of what to guard
-    #[arg(long, value_name = "NAMESPACE/NAME/PORT", requires = "platform")]
-    pub target: Option<Target>,
+    /// Show the current user and role
+    #[command(after_long_help = SERVER_HELP)]
+    Me(ServerArguments),
 
-    /// IP address and port for clients
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:10000")]
-    pub listen: SocketAddr,
+    /// List and end the sessions of the dashboard
+    #[command(subcommand, after_long_help = SERVER_HELP)]
+    Session(session::SessionCommand),
 
-    /// Host and port of your service
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
-    pub upstream: Endpoint,
+    /// Create, list and revoke tokens, directly in the store
+    #[command(subcommand, after_long_help = token::HELP)]
+    Token(token::TokenCommand),
 
-    /// Host and port of `latchkey serve`. With --for, its Service is the default
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7070")]
-    #[arg(default_value_if("platform", IsPresent, STATE_SERVICE))]
-    pub state: Endpoint,
-
-    /// Use TLS for --state, with the certificates in this directory on Envoy's machine
-    #[arg(long, value_name = "DIRECTORY")]
-    pub state_tls: Option<String>,
-
-    /// With --for envoy-gateway: Envoy's name for the listener if it is not --target, such as tcp-80
-    #[arg(long, value_name = "NAME", requires = "platform")]
-    pub xds_listener: Option<String>,
-
-    /// With --for: Envoy's name for a gateway's routes if it is not the usual one, such as http-80
-    #[arg(long, value_name = "NAME", requires = "platform")]
-    pub xds_routes: Option<String>,
-
-    /// Path of the filter on Envoy's machine. With --for, its image
-    #[arg(long, value_name = "FILE", default_value = "latchkey_plugin.wasm")]
-    #[arg(default_value_if("platform", IsPresent, IMAGE))]
-    pub filter: String,
-
-    /// Ask nobody for an API key. Every caller then reaches every route of your service
-    #[arg(long, conflicts_with = "platform")]
-    pub no_authentication: bool,
-
-    /// Write the filter and the secret to this directory [default: that of the output's file]
-    #[arg(long, value_name = "DIRECTORY", conflicts_with = "platform")]
-    pub files: Option<PathBuf>,
-
-    /// The filter's configuration, JSON
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
+    /// Copy, back up, restore and check the store
+    #[command(subcommand, after_long_help = store::HELP)]
+    Store(store::StoreCommand),
 }
 
-/// The arguments of `check`.
-#[derive(Args, Debug)]
-#[command(group = clap::ArgGroup::new("input").required(true).multiple(true))]
-#[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
-pub struct CheckArguments {
-    /// The filter's configuration, JSON
-    #[arg(value_name = "FILTER", group = "input")]
-    pub filter: Option<PathBuf>,
-
-    /// Envoy's configuration: a file, `-` for standard input, or the address of a running Envoy's
-    /// admin endpoint, as http://127.0.0.1:9901
-    ///
-    /// Files are YAML or JSON: a bootstrap, a file of resources, or Envoy's /config_dump.
-    #[arg(long, value_name = "SOURCE", group = "input")]
-    pub envoy: Option<PathBuf>,
-
-    /// The configuration that you replace: the filter's JSON, or anything that --envoy takes
-    ///
-    /// Reports what the change does to stored keys, and how to keep them.
-    #[arg(long, value_name = "OLD")]
-    pub against: Option<PathBuf>,
-
-    /// Check the timeouts for this round trip from the gateway, through the server, to the store
-    #[arg(long, value_name = "N")]
-    pub round_trip_ms: Option<u32>,
-
-    /// Also check that the largest response passes the slowest link, which has this speed
-    #[arg(long, value_name = "N", requires = "round_trip_ms")]
-    pub mbit_per_s: Option<NonZeroU32>,
-
-    /// Exit with 1 if there are warnings
-    #[arg(long)]
-    pub strict: bool,
-
-    /// Print JSON
-    #[arg(long)]
-    pub json: bool,
+impl Command {
+    pub(crate) fn run(self) -> ExitCode {
+        match self {
+            Self::Up(arguments) => up::run(&arguments),
+            Self::Serve(arguments) => serve::run(&arguments),
+            Self::Check(arguments) => print_output(&check::run(arguments)),
+            Self::EnvoyConfig(arguments) => print_output(&envoy_config::run(arguments)),
+            Self::Completion { shell } => {
+                completion::run(shell, Cli::command());
+                ExitCode::SUCCESS
+            }
+            Self::Operator(command) => match command.run() {
+                Ok(()) => ExitCode::SUCCESS,
+                Err(failure) => {
+                    print_error(&failure);
+                    ExitCode::from(failure.exit_code())
+                }
+            },
+        }
+    }
 }
 
-/// The arguments of `serve`.
-#[derive(Args, Debug)]
-#[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
-pub struct ServeArguments {
-    /// Read settings from this TOML file [env: LATCHKEY_CONFIG]
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-
-    /// All other settings.
-    #[command(flatten)]
-    pub flags: Flags,
+impl OperatorCommand {
+    fn run(&self) -> Result<(), Failure> {
+        match self {
+            Self::Keys(command) => keys::run(command),
+            Self::Stats(arguments) => watch(&arguments.watched, || statistics::run(arguments)),
+            Self::Conflicts(arguments) => watch(&arguments.watched, || conflicts::run(arguments)),
+            Self::Outages(arguments) => watch(&arguments.watched, || outages::run(arguments)),
+            Self::Report(arguments) => client_reports::report(arguments),
+            Self::ReportLink(command) => client_reports::report_link(command),
+            Self::Budgets(arguments) => watch(&arguments.watched, || budgets::run(arguments)),
+            Self::Gateways(watched) => watch(watched, || gateways::run(&watched.server)),
+            Self::Audit(arguments) => audit::run(arguments),
+            Self::Me(server) => me::run(server),
+            Self::Session(command) => session::run(command),
+            Self::Token(command) => block_on(token::run(command)),
+            Self::Store(command) => block_on(store::run(command)),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory as _;
-
     use super::*;
 
     #[test]
@@ -242,9 +187,9 @@ mod tests {
 
     #[test]
     fn no_flag_takes_a_secret() {
-        let refused = Cli::try_parse_from(["latchkey", "serve", "--token", "hunter2"]);
-        assert!(refused.is_err());
-        let refused = Cli::try_parse_from(["latchkey", "me", "--token", "hunter2"]);
-        assert!(refused.is_err());
+        let parsed = Cli::try_parse_from(["latchkey", "serve", "--token", "hunter2"]);
+        assert!(parsed.is_err());
+        let parsed = Cli::try_parse_from(["latchkey", "me", "--token", "hunter2"]);
+        assert!(parsed.is_err());
     }
 }

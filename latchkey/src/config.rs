@@ -12,7 +12,7 @@ use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile};
 mod deprecated;
 mod settings;
 mod sso;
-mod table;
+pub(crate) mod table;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -95,11 +95,11 @@ pub fn resolve(
     let settings = Settings::read(file, flags, variables)?;
     let tokens = tokens(&settings, variables)?;
     let tls = TlsFiles::resolve(&settings)?;
-    let only = settings.get("only").parse(value::only)?;
-    let listen = settings.get("listen").parse(value::address)?;
+    let only = settings.get(table::ONLY).parse(value::only)?;
+    let listen = settings.get(table::LISTEN).parse(value::address)?;
     let listen = (only != Some(Part::Admin)).then_some(listen);
     let is_closed = tls.as_ref().is_some_and(|it| it.caller_authority.is_some());
-    let file = settings.get("token_file");
+    let file = settings.get(table::TOKEN_FILE);
     if tokens.need_certificates() && !is_closed {
         return Err(file.error(
             "it names certificates, and gateways show none. Set gateway_ca_file to the authority \
@@ -111,18 +111,18 @@ pub fn resolve(
         && tokens.is_none()
         && !is_closed
     {
-        return Err(settings.get("listen").error(format!(
+        return Err(settings.get(table::LISTEN).error(format!(
             "other machines can reach {listen}, and there is no token. Set LATCHKEY_TOKEN, \
              token_file or gateway_ca_file, or listen on 127.0.0.1."
         )));
     }
-    let metrics = settings.get("metrics_listen");
+    let metrics = settings.get(table::METRICS_LISTEN);
     let metrics_listen = metrics.parse(value::address_or_off)?;
     let secrets = secrets(&settings, variables)?;
     let admin =
         admin(&settings, secrets.clone(), tls.is_some())?.filter(|_| only != Some(Part::State));
     if only == Some(Part::Admin) && admin.is_none() {
-        return Err(settings.get("only").error("the admin API is off. Set admin_listen."));
+        return Err(settings.get(table::ONLY).error("the admin API is off. Set admin_listen."));
     }
     Ok(Config {
         listen,
@@ -131,17 +131,19 @@ pub fn resolve(
         admin,
         secrets,
         audit_retention: audit_retention(&settings)?,
-        statistics: settings.get("statistics").parse(value::boolean)?,
+        statistics: settings.get(table::STATISTICS).parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
-        store_wait: settings.get("store_wait_s").parse(value::seconds(0..=3600))?,
-        store_must_exist: settings.get("store_must_exist").parse(value::boolean)?,
+        store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
+        store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
         tls,
         logs: Logs {
-            filter: deprecated::with_new_modules(&settings.get("log").parse(value::log_filter)?),
-            json: settings.get("log_format").parse(value::is_json)?,
-            json_output: settings.get("output_format").parse(value::is_json_or_auto)?,
+            filter: deprecated::with_new_modules(
+                &settings.get(table::LOG).parse(value::log_filter)?,
+            ),
+            json: settings.get(table::LOG_FORMAT).parse(value::is_json)?,
+            json_output: settings.get(table::OUTPUT_FORMAT).parse(value::is_json_or_auto)?,
         },
     })
 }
@@ -183,7 +185,7 @@ pub fn resolve_audit_retention(
 }
 
 fn audit_retention(settings: &Settings) -> Result<Duration, ConfigError> {
-    settings.get("audit_retention_days").parse(value::days(1..=36_500))
+    settings.get(table::AUDIT_RETENTION_DAYS).parse(value::days(1..=36_500))
 }
 
 fn admin(
@@ -191,22 +193,22 @@ fn admin(
     secrets: GatewaySecrets,
     secure: bool,
 ) -> Result<Option<AdminConfig>, ConfigError> {
-    let listen = settings.get("admin_listen").parse(value::address_or_off)?;
-    let mut hosts = settings.get("admin_hosts").parse(value::names)?;
+    let listen = settings.get(table::ADMIN_LISTEN).parse(value::address_or_off)?;
+    let mut hosts = settings.get(table::ADMIN_HOSTS).parse(value::names)?;
     hosts.extend(listen.map(|listen| match listen {
         SocketAddr::V4(address) => address.ip().to_string(),
         SocketAddr::V6(address) => format!("[{}]", address.ip()),
     }));
     let settings = AdminSettings {
         secrets,
-        base_path: settings.get("admin_base_path").parse(value::base_path)?,
-        read_only: settings.get("admin_read_only").parse(value::boolean)?,
+        base_path: settings.get(table::ADMIN_BASE_PATH).parse(value::base_path)?,
+        read_only: settings.get(table::ADMIN_READ_ONLY).parse(value::boolean)?,
         hosts,
-        trusted_proxies: settings.get("admin_trusted_proxies").parse(value::networks)?,
-        environment: settings.get("admin_environment").parse(value::environment)?,
-        stuck_after: settings.get("admin_stuck_after_s").parse(value::seconds(1..=86_400))?,
-        tool_links: settings.get("admin_links").parse(value::links)?,
-        redact: settings.get("admin_redact").parse(value::names)?,
+        trusted_proxies: settings.get(table::ADMIN_TRUSTED_PROXIES).parse(value::networks)?,
+        environment: settings.get(table::ADMIN_ENVIRONMENT).parse(value::environment)?,
+        stuck_after: settings.get(table::ADMIN_STUCK_AFTER_S).parse(value::seconds(1..=86_400))?,
+        tool_links: settings.get(table::ADMIN_LINKS).parse(value::tool_links)?,
+        redact: settings.get(table::ADMIN_REDACT).parse(value::names)?,
         secure,
         dashboard: crate::embedded::DASHBOARD,
         sso: sso::resolve(settings)?,
@@ -215,7 +217,7 @@ fn admin(
 }
 
 fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets, ConfigError> {
-    let file = settings.get("secret_file");
+    let file = settings.get(table::SECRET_FILE);
     match variables.get("LATCHKEY_SECRET") {
         Some(_) if file.is_set() => {
             Err(file.error("LATCHKEY_SECRET is set too. Remove one of them."))
@@ -229,7 +231,7 @@ fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets,
 }
 
 fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigError> {
-    let file = settings.get("token_file");
+    let file = settings.get(table::TOKEN_FILE);
     match variables.get("LATCHKEY_TOKEN") {
         Some(_) if file.is_set() => {
             Err(file.error("LATCHKEY_TOKEN is set too. Remove one of them."))
@@ -261,7 +263,7 @@ fn parse_tokens(text: &str) -> Result<Tokens, String> {
 }
 
 fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigError> {
-    let store = settings.get("store");
+    let store = settings.get(table::STORE);
     if !store.is_set() {
         return Ok(StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE)));
     }
@@ -283,7 +285,7 @@ pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
 }
 
 fn data_dir(settings: &Settings, variables: &Variables) -> Result<PathBuf, ConfigError> {
-    let setting = settings.get("data_dir");
+    let setting = settings.get(table::DATA_DIR);
     if setting.is_set() {
         return setting.parse(value::path);
     }

@@ -64,6 +64,14 @@ pub(crate) fn namespaces(names: &[String]) -> String {
     if names.is_empty() { "all".to_owned() } else { names.join(", ") }
 }
 
+/// Digits of an identity in lists: enough to recognise it.
+const IDENTITY_DIGITS: usize = 12;
+
+/// The first digits of an identity.
+pub(crate) fn short(identity: &str) -> String {
+    identity.chars().take(IDENTITY_DIGITS).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

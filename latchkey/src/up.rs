@@ -1,6 +1,7 @@
 //! `latchkey up`: the server and Envoy in front of a service on this machine.
 
 mod addresses;
+mod arguments;
 mod child;
 mod envoy;
 mod gateway;
@@ -10,29 +11,17 @@ mod server;
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::up::UpArguments;
 use crate::config::{default_data_dir, process_variables};
-use crate::{say, say_aside};
+use crate::output::print;
+pub(crate) use arguments::UpArguments;
 use gateway::Gateway;
 
-/// Runs `latchkey up`.
-pub(crate) fn main(arguments: &UpArguments) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.context("cannot start the runtime").and_then(|it| it.block_on(run(arguments))) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            say_aside(&format!("latchkey: {error:#}\n"));
-            ExitCode::FAILURE
-        }
-    }
-}
-
-async fn run(arguments: &UpArguments) -> Result<()> {
+/// Runs the gateway until a signal stops it.
+pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let (folder, _lock) = folder(arguments)?;
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
     let gateway = Gateway::prepare(arguments, folder).await?;
@@ -43,7 +32,7 @@ async fn run(arguments: &UpArguments) -> Result<()> {
     let start = async {
         let (server, dashboard) = server::start(&gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
-        say(&invitation(arguments, &gateway, &dashboard));
+        print(&invitation(arguments, &gateway, &dashboard));
         anyhow::Ok((server, envoy))
     };
     let (mut server, mut envoy) = tokio::select! {

@@ -23,7 +23,7 @@ fn text(value: &Value) -> String {
 
 #[test]
 fn the_manual_has_every_setting() {
-    let rows = settings::SETTINGS.map(|(name, _, default, help)| {
+    let rows = settings::SETTINGS.iter().map(|settings::Row { name, default, help, .. }| {
         let default: Vec<_> = default.split(',').map(code).collect();
         [code(name), default.join(", "), help.replace('<', "&lt;")]
     });

@@ -1,11 +1,9 @@
 //! Signs entries that exist already: after a rotation of the secret, or because a person has accepted them.
 
 use std::collections::HashSet;
-use std::time::Duration;
 
 use latchkey_api::audit::AuditEntry;
 use latchkey_state::{Collection, StoreError};
-use tokio::time::Instant;
 
 use super::block::{ChainBlock, Digest, StoredBlock};
 use super::chain::{AuditLog, BLOCKS_CHUNK};
@@ -13,15 +11,6 @@ use super::report::Verified;
 
 /// How many entries or branches one block names at most.
 const REFERENCES_MAX: usize = 200;
-
-/// How often a server looks whether its secrets have changed.
-const SECRETS_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How often it looks for entries of servers that still sign with another secret.
-const SIGN_AGAIN_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// How long it waits after a failure.
-const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 impl AuditLog {
     /// Signs what `verified` has found not covered. `entry` says who has accepted that, and why.
@@ -31,34 +20,6 @@ impl AuditLog {
     pub async fn accept(&self, verified: Verified, entry: AuditEntry) -> Result<(), StoreError> {
         self.append(&[entry]).await?;
         self.vouch_for(verified.acceptable).await
-    }
-
-    /// Calls [`Self::sign_again`] at once, whenever the secrets change, and every hour. Never returns.
-    pub async fn follow_rotations(self) {
-        let mut last_secrets = None;
-        let mut due = Instant::now();
-        loop {
-            let secrets = self.secrets.read().await.ok().map(|text| Digest::of(&text));
-            if secrets != last_secrets || Instant::now() >= due {
-                last_secrets = secrets;
-                let pause = match self.sign_again().await {
-                    Ok(0) => SIGN_AGAIN_INTERVAL,
-                    Ok(entries) => {
-                        tracing::info!(entries, "signed the audit log with the first secret");
-                        SIGN_AGAIN_INTERVAL
-                    }
-                    Err(error) => {
-                        tracing::warn!(
-                            %error,
-                            "cannot sign the audit log with the first secret. Keep the other secrets until this works"
-                        );
-                        RETRY_INTERVAL
-                    }
-                };
-                due = Instant::now() + pause;
-            }
-            tokio::time::sleep(SECRETS_INTERVAL).await;
-        }
     }
 
     /// Signs with the first secret what only the other secrets have signed. Returns the number of such entries.

@@ -84,9 +84,24 @@ async fn start(world: &World, file: &str, preview: &Value) -> String {
     format!("/settlements/{}", response.json()["id"].as_str().unwrap())
 }
 
+impl crate::AdminPlane {
+    /// Repeats the worker's step, as a server's background task does. Never returns.
+    async fn run_settlements(self) {
+        let Some(mut worker) = self.settlement_worker() else {
+            return std::future::pending().await;
+        };
+        loop {
+            let _tried_again = worker.run_next_part().await;
+            let _is_due =
+                tokio::time::timeout(std::time::Duration::from_secs(2), worker.wait_for_work())
+                    .await;
+        }
+    }
+}
+
 /// Lets the server work until the latest settlement is as wanted.
 async fn work_until(world: &World, is_wanted: impl Fn(&Value) -> bool) -> Value {
-    let worker = tokio::spawn(world.plane.clone().settle());
+    let worker = tokio::spawn(world.plane.clone().run_settlements());
     for _ in 0..2_000 {
         let latest = world.get("/settlements").await["settlements"][0].clone();
         if is_wanted(&latest) {

@@ -1,7 +1,5 @@
 //! A server whose `secret_file` changes while it runs.
 
-use std::time::Duration;
-
 use latchkey_admin_api::Integrity::Intact;
 use latchkey_admin_api::{AuditLog, GatewaySecrets, SecretFile};
 use latchkey_api::audit::Action;
@@ -34,18 +32,16 @@ async fn the_last_secret_signs_while_the_file_is_missing_empty_or_no_text() {
     assert_eq!(secrets.read().await.unwrap(), history.secrets);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_running_server_signs_the_log_again_soon_after_its_secrets_change() {
+#[tokio::test]
+async fn a_running_server_signs_the_log_again_with_the_secrets_that_its_file_has_now() {
     let mut history = History::of_days(3).await;
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, SECRET).unwrap();
     let secrets = GatewaySecrets::File(SecretFile::open(file.path().to_owned()));
-    let task = tokio::spawn(AuditLog::new(history.driver.clone(), secrets).follow_rotations());
-    // The runtime's clock is paused. It moves only when the task has nothing to do.
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    let log = AuditLog::new(history.driver.clone(), secrets);
+    assert_eq!(log.sign_again().await, Ok(0));
     std::fs::write(&file, format!("the-new-secret {SECRET}")).unwrap();
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    task.abort();
+    log.sign_again().await.unwrap();
     history.secrets = "the-new-secret".to_owned();
     assert_eq!(history.findings().await, (Intact, vec![]));
 }

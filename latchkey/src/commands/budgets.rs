@@ -1,15 +1,44 @@
-//! `budgets`.
+//! `latchkey budgets`.
 
+use clap::Args;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 
-use super::failure::Failure;
-use super::http::Client;
-use super::stats::ALL;
-use super::table::Table;
-use super::{print, print_json, text};
-use crate::cli::operator::BudgetsArguments;
+use super::shared::arguments::Watched;
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::{ALL, Table};
+use crate::output::{print, print_aside, print_json};
+use crate::text;
 
-pub(super) fn run(arguments: &BudgetsArguments) -> Result<(), Failure> {
+/// The arguments of `budgets`.
+#[derive(Args, Debug)]
+pub struct BudgetsArguments {
+    /// The page, with 1024 budgets each
+    #[arg(long, value_name = "N", conflicts_with = "raise")]
+    pub page: Option<usize>,
+
+    /// Raise this rule's budget, and that of each of its clients
+    #[arg(long, value_name = "RULE", requires_all = ["per_s", "reason"], conflicts_with = "watch")]
+    pub raise: Option<String>,
+
+    /// With --raise: how many more retries a second. 0 ends a raise
+    #[arg(long, value_name = "N", requires = "raise")]
+    pub per_s: Option<u32>,
+
+    /// With --raise: for how long
+    #[arg(long, value_name = "N", default_value_t = 15, requires = "raise")]
+    pub minutes: u32,
+
+    /// With --raise: why, for the audit log
+    #[arg(long, value_name = "TEXT", requires = "raise")]
+    pub reason: Option<String>,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+pub(crate) fn run(arguments: &BudgetsArguments) -> Result<(), Failure> {
     let BudgetsArguments { page, raise, per_s, minutes, reason, watched } = arguments;
     let client = Client::new(&watched.server)?;
     let Some(rule) = raise.clone() else {
@@ -59,6 +88,6 @@ fn list(BudgetList { budgets, total, .. }: BudgetList) {
     }
     table.print("No retry budget activity in the last day.\n");
     if listed < total {
-        crate::say_aside(&format!("{listed} of {total} budgets. Use --page for the others.\n"));
+        print_aside(&format!("{listed} of {total} budgets. Use --page for the others.\n"));
     }
 }

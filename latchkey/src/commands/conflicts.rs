@@ -1,4 +1,4 @@
-//! `conflicts`.
+//! `latchkey conflicts`.
 
 use std::cmp::Reverse;
 
@@ -7,18 +7,18 @@ use latchkey_api::statistics::{
 };
 use serde_json::json;
 
-use super::failure::Failure;
-use super::http::Client;
-use super::key_table::short;
-use super::stats::NO_RULE;
-use super::table::Table;
-use super::{print, print_json, text};
-use crate::cli::operator::WindowArguments;
+use super::shared::arguments::WindowArguments;
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::{NO_RULE, Table};
+use crate::output::{print, print_aside, print_json};
+use crate::text;
+use crate::text::short;
 
 /// The most keys in the table. JSON has all.
 const KEYS_MAX: usize = 20;
 
-pub(super) fn list(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
+pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
     let (client, minutes) = (Client::new(&watched.server)?, Some(*minutes));
     let query = StatisticsQuery {
         minutes,
@@ -46,7 +46,7 @@ pub(super) fn list(WindowArguments { minutes, watched }: &WindowArguments) -> Re
         print(&format!("\n{}", table.lines()));
     }
     if keys.len() > KEYS_MAX {
-        crate::say_aside(&format!("{KEYS_MAX} of {} keys. --json has all.\n", keys.len()));
+        print_aside(&format!("{KEYS_MAX} of {} keys. --json has all.\n", keys.len()));
     }
     Ok(())
 }

@@ -1,81 +1,123 @@
-//! `keys list` and `keys show`.
+//! `latchkey keys`, with one module for each subcommand. `keys settle` is in [`settlements`].
+//!
+//! A change is made in the open: the command shows the key and what will happen to it. The server changes the key
+//! only if it is still as it was shown.
 
-use latchkey_api::keys::KeyState;
-use latchkey_api::keys::list::{KeyPage, KeyQuery};
+mod approve;
+mod change;
+mod delete;
+mod deprecated;
+mod details;
+mod end_proposal;
+mod find;
+mod keep;
+mod key_table;
+mod list;
+mod release;
+mod resolve;
+mod show;
 
-use super::failure::Failure;
-use super::http::{ApiResponse, Client};
-use super::key_table::table;
-use super::{deprecated, find, print, print_json, show, text};
-use crate::cli::keys::{ListArguments, ShowArguments};
+use clap::Subcommand;
 
-/// Keys per page, unless you say otherwise.
-const LIMIT: usize = 50;
+use super::settlements;
+use super::shared::arguments::SERVER_HELP;
+use super::shared::failure::Failure;
+use super::shared::watch::watch;
 
-/// `keys list`.
-pub(super) fn list(arguments: &ListArguments) -> Result<(), Failure> {
-    let client = Client::new(&arguments.watched.server)?;
-    let filters = find::query(&arguments.filters);
-    let query = KeyQuery {
-        stuck: arguments.stuck.then_some(true),
-        needs_approval: arguments.needs_approval.then_some(true),
-        sort: arguments.sort,
-        reverse: arguments.reverse.then_some(true),
-        page: arguments.page,
-        limit: arguments.limit,
-        age_min_s: arguments.deprecated.age_min_s.or(filters.age_min_s),
-        attempt_min: arguments.deprecated.attempt_min,
-        cursor: arguments.deprecated.cursor.clone(),
-        ..filters
-    };
-    let ApiResponse { text, body: page } =
-        if arguments.all { find::all(&client, query)? } else { client.get("/keys", &query)? };
-    if arguments.watched.server.json {
-        print_json(&text);
-    } else {
-        table(&page.keys, page.now_us, arguments.wide).print("");
-    }
-    if page.keys.iter().any(|key| key.expiry_warning(page.now_us).is_some()) {
-        crate::say_aside(
-            "Once a stuck key has expired, its next retry runs again. Decide it, or use `latchkey keys keep`.\n",
-        );
-    }
-    if arguments.filters.state == Some(KeyState::Completed) {
-        crate::say_aside("Completed keys are not listed. Find one with `latchkey keys show`.\n");
-    } else if arguments.deprecated.cursor.is_none() {
-        let (number, limit) = (arguments.page.unwrap_or(1), arguments.limit.unwrap_or(LIMIT));
-        crate::say_aside(&more(&page, number, limit));
-    } else if let Some(next) = &page.next {
-        crate::say_aside(&format!("More: --cursor {}\n", text::shown(next)));
-    }
-    Ok(())
+/// What can be done with keys.
+#[derive(Debug, Subcommand)]
+pub enum KeysCommand {
+    /// List the keys without a final result, stuck ones first
+    #[command(after_long_help = SERVER_HELP)]
+    List(Box<list::ListArguments>),
+
+    /// Show everything about a key
+    #[command(after_long_help = SERVER_HELP)]
+    Show(show::ShowArguments),
+
+    /// Let the next retry run
+    ///
+    /// Name keys, or select stuck ones with --rule, --cause and other filters. With --force also if a
+    /// request is still running: the upstream may then process both.
+    #[command(after_long_help = SERVER_HELP)]
+    Release(Box<release::ReleaseArguments>),
+
+    /// Record the result of a stuck key; all retries receive it
+    ///
+    /// Name keys, or select stuck ones with --rule, --cause and other filters. With --body-file or
+    /// --header retries get that response. Without them they get 409 and the status.
+    #[command(after_long_help = SERVER_HELP)]
+    Resolve(Box<resolve::ResolveArguments>),
+
+    /// Settle stuck keys from your provider's file
+    ///
+    /// Resolves the keys of paid lines, and releases those of unpaid ones. You say which values mean
+    /// what, and see a preview first.
+    #[command(after_long_help = settlements::HELP)]
+    Settle(Box<settlements::SettleArguments>),
+
+    /// Keep stuck keys from expiring while you find out what happened
+    ///
+    /// Name keys, or select stuck ones with --rule, --cause and other filters. Once a key has expired, its
+    /// next retry runs as a new request.
+    #[command(after_long_help = SERVER_HELP)]
+    Keep(Box<keep::KeepArguments>),
+
+    /// Delete a finished key or event; the next request with it runs as a new one
+    #[command(name = "delete", alias = "forget", after_long_help = SERVER_HELP)]
+    Delete(delete::DeleteArguments),
+
+    /// Make the change that another operator has proposed for a key
+    ///
+    /// Rules with `second_person` need this. To approve many keys, repeat the other operator's command.
+    #[command(after_long_help = SERVER_HELP)]
+    Approve(approve::ApproveArguments),
+
+    /// Decline the change that another operator has proposed for a key
+    #[command(after_long_help = SERVER_HELP)]
+    Decline(end_proposal::EndProposalArguments),
+
+    /// Withdraw the change that you have proposed for a key
+    #[command(after_long_help = SERVER_HELP)]
+    Withdraw(end_proposal::EndProposalArguments),
 }
 
-/// `keys show`.
-pub(super) fn show(arguments: &ShowArguments) -> Result<(), Failure> {
-    let client = Client::new(&arguments.server)?;
-    let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
-    let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
-    let response = find::detail(&client, &name, arguments.client.as_deref())?;
-    if arguments.server.json {
-        print_json(&response.text);
-    } else {
-        print(&show::all(&response.body));
+pub(crate) fn run(command: &KeysCommand) -> Result<(), Failure> {
+    match command {
+        KeysCommand::List(arguments) => watch(&arguments.watched, || list::run(arguments)),
+        KeysCommand::Show(arguments) => show::run(arguments),
+        KeysCommand::Release(arguments) => release::run(arguments),
+        KeysCommand::Resolve(arguments) => resolve::run(arguments),
+        KeysCommand::Settle(arguments) => settlements::run(arguments),
+        KeysCommand::Keep(arguments) => keep::run(arguments),
+        KeysCommand::Delete(arguments) => delete::run(arguments),
+        KeysCommand::Approve(arguments) => approve::run(arguments),
+        KeysCommand::Decline(arguments) => end_proposal::decline(arguments),
+        KeysCommand::Withdraw(arguments) => end_proposal::withdraw(arguments),
     }
-    Ok(())
 }
 
-/// How many keys match, and how to get the next page.
-fn more(page: &KeyPage, number: usize, limit: usize) -> String {
-    let open = if page.more { " The store has more open keys. Stuck ones come first." } else { "" };
-    match (page.total, page.keys.len()) {
-        (0, _) => "No matching keys.\n".to_owned(),
-        (1, 1) => "1 key.\n".to_owned(),
-        (total, shown) if total == shown => format!("{total} keys.{open}\n"),
-        (total, shown) if number * limit >= total => format!("{shown} of {total} keys.{open}\n"),
-        (total, shown) => {
-            let next = number + 1;
-            format!("{shown} of {total} keys.{open} More: --page {next} or --all\n")
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use crate::cli::Cli;
+
+    fn takes(line: &[&str]) -> bool {
+        Cli::try_parse_from(["latchkey", "keys"].iter().chain(line)).is_ok()
+    }
+
+    #[test]
+    fn causes_are_written_with_either_line() {
+        for cause in ["gateway-lost", "gateway_lost"] {
+            assert!(takes(&["release", "--cause", cause, "--older-than", "10m"]));
         }
+        assert!(!takes(&["release", "--cause", "bad-luck"]));
+    }
+
+    #[test]
+    fn headers_are_lines() {
+        let with = |line| takes(&["resolve", "order-17", "--status", "201", "--header", line]);
+        assert!(with("Location: /payments/1") && !with("nothing") && !with(": nameless"));
     }
 }

@@ -1,24 +1,22 @@
-//! `outages`.
+//! `latchkey outages`.
 
 use latchkey_api::outages::{Outage, OutageList, OutageQuery};
 
-use super::failure::Failure;
-use super::http::Client;
-use super::table::Table;
-use super::{print, text};
-use crate::cli::operator::WindowArguments;
+use super::shared::arguments::WindowArguments;
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::Table;
+use crate::output::{print, print_aside};
+use crate::text;
 
-pub(super) fn list(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
+pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
     let query = OutageQuery { minutes: Some(*minutes) };
     Client::new(&watched.server)?.show("/outages", &query, |OutageList { outages, total }| {
         print(&outages.iter().map(card).collect::<Vec<_>>().join("\n"));
         if total == 0 {
-            crate::say_aside(&format!("No outages in the last {minutes} minutes.\n"));
+            print_aside(&format!("No outages in the last {minutes} minutes.\n"));
         } else if total > outages.len() {
-            crate::say_aside(&format!(
-                "These are the latest {} of {total} outages.\n",
-                outages.len()
-            ));
+            print_aside(&format!("These are the latest {} of {total} outages.\n", outages.len()));
         }
     })
 }

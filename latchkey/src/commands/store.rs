@@ -1,87 +1,119 @@
-//! Opening the store next to a server, or without one.
+//! `latchkey store`: commands for a whole store.
 
-use std::sync::Arc;
-use std::time::Duration;
+mod acknowledge;
+mod copy;
+mod inspect;
+mod opened;
+mod restore;
 
-use latchkey_state::{Driver, StoreUrl};
+use std::path::PathBuf;
 
-use super::failure::Failure;
-use crate::cli::token::StoreArguments;
-use crate::config::{process_variables, resolve_secrets, resolve_store};
-use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
+use clap::Subcommand;
+use serde_json::Value;
 
-/// What to do if the store is a file that does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Absent {
-    /// Create it, as `serve` would.
-    Make,
-    /// Say that it is missing: you look in the wrong place.
-    Tell,
+use super::shared::failure::Failure;
+use super::shared::open_store::StoreArguments;
+use crate::output::{print, print_json};
+
+/// The commands for a whole store.
+#[derive(Debug, Subcommand)]
+pub enum StoreCommand {
+    /// Copy everything into an empty store of any kind
+    ///
+    /// Stop all servers first. No server uses the copy until it is whole. If you interrupt the command,
+    /// run it again.
+    #[command(after_long_help = HELP)]
+    Copy {
+        /// The store to read, as for --store
+        from: String,
+        /// The store to fill
+        to: String,
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+    },
+
+    /// Write a backup into a new file, while servers run
+    ///
+    /// The file is a SQLite store, whatever kind yours is. It appears when it is whole.
+    #[command(after_long_help = HELP)]
+    Backup {
+        /// The new file
+        file: PathBuf,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+
+    /// Add what the store has lost from a backup, while servers run
+    ///
+    /// Newer keys stay. The command lists the time that is still missing, keys without an outcome, and
+    /// tokens. If you interrupt it, run it again.
+    #[command(after_long_help = HELP)]
+    Restore {
+        /// A file from `latchkey store backup`, or a whole copy of a SQLite store
+        file: PathBuf,
+        /// Also accept a backup of another store
+        #[arg(long)]
+        merge: bool,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
+
+    /// Read the whole store, and report damage and lost data
+    #[command(after_long_help = HELP)]
+    Check(StoreArguments),
+
+    /// Show how many entries the store has, and how much space it takes
+    #[command(after_long_help = HELP)]
+    Size(StoreArguments),
+
+    /// Confirm that you have seen a loss of data
+    ///
+    /// The alert ends, and rules that reject requests after a loss run them again.
+    #[command(after_long_help = HELP)]
+    Acknowledge {
+        /// Reason for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// The store.
+        #[command(flatten)]
+        store: StoreArguments,
+    },
 }
 
-/// The store of `arguments`, and where it is, without passwords.
-pub(super) async fn open(
-    arguments: &StoreArguments,
-    absent: Absent,
-) -> Result<(Arc<Driver>, String), Failure> {
-    let url = locate(arguments, absent)?;
-    let opened = crate::store::open(&url, Duration::ZERO).await;
-    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
-    Ok((driver, url.to_string()))
-}
+/// The end of the help.
+pub(crate) const HELP: &str = "\
+These commands open the store directly. Use the same settings as `latchkey serve`, and with SQLite the
+same user.
 
-/// The URL of the store of `arguments`.
-pub(super) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
-    let url = resolve_store(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
-    if url.file().is_some_and(|path| !path.exists()) {
-        if absent == Absent::Tell {
-            return Err(Failure::Unreachable(format!(
-                "No store at {url}. Pass the server's --store or --data-dir, or its \
-                 configuration file with --config."
-            )));
+Exit codes:
+  0  done
+  1  not done, or the store is damaged or has a loss that is not acknowledged
+  2  wrong usage, or an invalid setting
+  3  a store is unavailable
+
+Examples:
+  latchkey store backup monday.sqlite --config /etc/latchkey/server.toml
+  latchkey store check --store sqlite:monday.sqlite
+  latchkey store copy sqlite:/var/lib/latchkey/state.sqlite redis://127.0.0.1:6379
+
+More: docs/stores.md.";
+
+pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
+    match command {
+        StoreCommand::Copy { from, to, json } => copy::copy(from, to, *json).await,
+        StoreCommand::Backup { file, store } => copy::backup(file, store).await,
+        StoreCommand::Restore { file, merge, store } => restore::restore(file, *merge, store).await,
+        StoreCommand::Check(store) => inspect::check(store).await,
+        StoreCommand::Size(store) => inspect::size(store).await,
+        StoreCommand::Acknowledge { reason, store } => {
+            acknowledge::acknowledge(reason, store).await
         }
-        crate::say_aside(&format!(
-            "This creates a new store at {url}. If the server has another one, pass its \
-             --store, --data-dir or --config.\n"
-        ));
     }
-    Ok(url)
 }
 
-/// Who runs these commands, in the audit log.
-pub(super) fn actor() -> Actor {
-    Actor::without_token("command line", COMMAND_ADDRESS)
-}
-
-/// The audit log of `driver`, with the secret that the server's settings name.
-pub(super) fn audit_log(
-    driver: &Arc<Driver>,
-    arguments: &StoreArguments,
-) -> Result<AuditLog, Failure> {
-    let secrets =
-        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
-    Ok(AuditLog::new(Arc::clone(driver), secrets))
-}
-
-/// The audit log for a command that appends to it. Warns if the command cannot sign its entries.
-pub(super) async fn audit_log_to_append(
-    driver: &Arc<Driver>,
-    arguments: &StoreArguments,
-) -> Result<AuditLog, Failure> {
-    let log = audit_log(driver, arguments)?;
-    // If the store fails, the command itself reports that.
-    if log.lacks_secret().await.unwrap_or(false) {
-        crate::say_aside(
-            "This command has no secret, so `latchkey audit verify` will report its audit entries as not \
-             covered. To sign them, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
-        );
-    }
-    Ok(log)
-}
-
-/// Runs a command that opens a store.
-pub(super) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let failed = |why| Failure::Unreachable(format!("The runtime cannot be started: {why}."));
-    runtime.map_err(failed)?.block_on(command)
+fn report(as_json: bool, json: &Value, text: &str) {
+    if as_json { print_json(&json.to_string()) } else { print(text) }
 }

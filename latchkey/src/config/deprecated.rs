@@ -2,15 +2,15 @@
 
 use latchkey_state::StoreUrl;
 
-use super::ConfigError;
 use super::settings::Settings;
+use super::{ConfigError, table};
 
 /// Adds `sqlite_synchronous` to the URL of a SQLite file, unless the URL has this option.
 pub(super) fn with_synchronous(
     url: StoreUrl,
     settings: &Settings,
 ) -> Result<StoreUrl, ConfigError> {
-    let setting = settings.get("sqlite_synchronous");
+    let setting = settings.get(table::SQLITE_SYNCHRONOUS);
     if !setting.is_set() || url.file().is_none() || url.option("synchronous").is_some() {
         return Ok(url);
     }
@@ -55,8 +55,11 @@ mod tests {
         ] {
             let filter = super::with_new_modules(&format!("info,{old}=debug"));
             let filter: tracing_subscriber::filter::Targets = filter.parse().unwrap();
-            let modules =
-                ["latchkey::serve::door", "latchkey_admin_api::audit", "latchkey_state::endpoint"];
+            let modules = [
+                "latchkey::serve::listeners",
+                "latchkey_admin_api::audit",
+                "latchkey_state::endpoint",
+            ];
             assert_eq!(modules.map(|it| filter.would_enable(it, &Level::DEBUG)), selected, "{old}");
         }
     }

@@ -8,7 +8,7 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use toml::Spanned;
 
 use super::ConfigError;
-use super::table::{DEPRECATED, SETTINGS};
+use super::table::{self, DEPRECATED, Kind, Row, SETTINGS};
 
 /// Variables of the environment.
 pub type Variables = BTreeMap<String, String>;
@@ -28,11 +28,10 @@ const OTHER_VARIABLES: [&str; 8] =
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {
     let is_unknown = |name: &str| {
         // Kubernetes sets these for each Service whose name begins with `latchkey`.
-        let is_link = name.split('_').any(|word| ["PORT", "SERVICE"].contains(&word));
-        !is_link && !OTHER_VARIABLES.contains(&name)
+        let is_of_kubernetes = name.split('_').any(|word| ["PORT", "SERVICE"].contains(&word));
+        !is_of_kubernetes && !OTHER_VARIABLES.contains(&name)
     };
-    let is_setting =
-        |name: &String| SETTINGS.iter().chain(&DEPRECATED).any(|it| variable(it.0) == *name);
+    let is_setting = |name: &String| all_rows().any(|row| variable(row.name) == *name);
     variables
         .keys()
         .filter(move |it| it.strip_prefix("LATCHKEY_").is_some_and(is_unknown) && !is_setting(it))
@@ -42,9 +41,19 @@ pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String>
 #[derive(Clone, Debug, Default)]
 pub struct Flags(pub BTreeMap<&'static str, String>);
 
+impl Flags {
+    /// The flags of a command that only has to find the store.
+    pub(crate) fn of_store(store: Option<String>, data_dir: Option<String>) -> Self {
+        let mut flags = BTreeMap::new();
+        flags.extend(store.map(|store| (table::STORE.name, store)));
+        flags.extend(data_dir.map(|data_dir| (table::DATA_DIR.name, data_dir)));
+        Self(flags)
+    }
+}
+
 impl FromArgMatches for Flags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let names = SETTINGS.iter().chain(&DEPRECATED).map(|(name, ..)| *name);
+        let names = all_rows().map(|row| row.name);
         let flag = |name| Some((name, matches.get_one::<String>(name)?.clone()));
         Ok(Self(names.filter_map(flag).collect()))
     }
@@ -57,13 +66,7 @@ impl FromArgMatches for Flags {
 
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        command.args(SETTINGS.into_iter().chain(DEPRECATED).map(|(name, kind, default, help)| {
-            let default =
-                if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
-            let arg = Arg::new(name).long(name.replace('_', "-")).value_name(kind);
-            let arg = arg.help(format!("{help}{default}")).hide(help.is_empty());
-            if kind == "BOOLEAN" { arg.num_args(0..=1).default_missing_value("true") } else { arg }
-        }))
+        command.args(all_rows().map(argument))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -71,18 +74,43 @@ impl Args for Flags {
     }
 }
 
-/// All settings. A flag overrides a variable, and a variable overrides the file.
+fn all_rows() -> impl Iterator<Item = Row> {
+    SETTINGS.iter().chain(DEPRECATED).copied()
+}
+
+fn argument(Row { name, kind, default, help }: Row) -> Arg {
+    let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
+    let argument = Arg::new(name).long(name.replace('_', "-"));
+    let argument = argument.help(format!("{help}{default}")).hide(help.is_empty());
+    match kind {
+        Kind::Boolean => {
+            argument.value_name("BOOLEAN").num_args(0..=1).default_missing_value("true")
+        }
+        Kind::Seconds => argument.value_name("SECONDS"),
+        Kind::Days => argument.value_name("DAYS"),
+        Kind::Text(value_name) => argument.value_name(value_name),
+    }
+}
+
+/// The settings that you have set. A flag overrides a variable, and a variable overrides the file.
 pub(super) struct Settings(BTreeMap<&'static str, Setting>);
 
 /// The value of a setting, and where it comes from.
+#[derive(Clone)]
 pub(super) struct Setting {
     name: &'static str,
     text: String,
-    origin: String,
+    origin: Origin,
 }
 
-/// The origin of settings that are not set.
-const DEFAULT: &str = "the default";
+#[derive(Clone, PartialEq, Eq)]
+enum Origin {
+    Flag,
+    Variable,
+    /// The file's path and the line, such as `server.toml:3`.
+    File(String),
+    Default,
+}
 
 impl Settings {
     pub(super) fn read(
@@ -91,30 +119,33 @@ impl Settings {
         variables: &Variables,
     ) -> Result<Self, ConfigError> {
         let file = file.or_else(|| variables.get("LATCHKEY_CONFIG").map(Path::new));
-        let mut file = file.map(read_file).transpose()?.unwrap_or_default();
-        let setting = |(name, _, default, _): (&'static str, _, &str, _)| {
-            let flag = flags.0.get(name).map(|it| (it.clone(), flag(name)));
-            let variable = variable(name);
-            let variable = variables.get(&variable).map(|it| (it.clone(), variable));
-            let set = flag.or(variable).or(file.remove(name));
-            let (text, origin) = set.unwrap_or_else(|| (default.to_owned(), DEFAULT.to_owned()));
-            (name, Setting { name, text, origin })
-        };
-        Ok(Self(SETTINGS.into_iter().chain(DEPRECATED).map(setting).collect()))
+        let mut settings = file.map(read_file).transpose()?.unwrap_or_default();
+        for Row { name, .. } in all_rows() {
+            if let Some(text) = flags.0.get(name) {
+                settings.insert(name, Setting { name, text: text.clone(), origin: Origin::Flag });
+            } else if let Some(text) = variables.get(&variable(name)) {
+                settings
+                    .insert(name, Setting { name, text: text.clone(), origin: Origin::Variable });
+            }
+        }
+        Ok(Self(settings))
     }
 
-    pub(super) fn get(&self, name: &str) -> &Setting {
-        &self.0[name]
+    pub(super) fn get(&self, Row { name, default, .. }: Row) -> Setting {
+        match self.0.get(name) {
+            Some(setting) => setting.clone(),
+            None => Setting { name, text: default.to_owned(), origin: Origin::Default },
+        }
     }
 }
 
 impl Setting {
     pub(super) fn is_set(&self) -> bool {
-        self.origin != DEFAULT
+        self.origin != Origin::Default
     }
 
     pub(super) fn is_flag(&self) -> bool {
-        self.origin.starts_with("--")
+        self.origin == Origin::Flag
     }
 
     pub(super) fn parse<T>(
@@ -125,7 +156,13 @@ impl Setting {
     }
 
     pub(super) fn error(&self, reason: impl Display) -> ConfigError {
-        ConfigError(format!("{} (from {}): {reason}", self.name, self.origin))
+        let origin = match &self.origin {
+            Origin::Flag => flag(self.name),
+            Origin::Variable => variable(self.name),
+            Origin::File(place) => place.clone(),
+            Origin::Default => "the default".to_owned(),
+        };
+        ConfigError(format!("{} (from {origin}): {reason}", self.name))
     }
 }
 
@@ -137,8 +174,8 @@ pub(super) fn variable(name: &str) -> String {
     format!("LATCHKEY_{}", name.to_uppercase())
 }
 
-/// The values in the file at `path`, each with its line.
-fn read_file(path: &Path) -> Result<BTreeMap<String, (String, String)>, ConfigError> {
+/// The settings in the file at `path`, by name.
+fn read_file(path: &Path) -> Result<BTreeMap<&'static str, Setting>, ConfigError> {
     let path = path.display();
     let text = std::fs::read_to_string(path.to_string())
         .map_err(|error| ConfigError(format!("cannot read {path}: {error}. Check the path.")))?;
@@ -149,21 +186,21 @@ fn read_file(path: &Path) -> Result<BTreeMap<String, (String, String)>, ConfigEr
             let start = error.span().unwrap_or_default().start;
             ConfigError(format!("{}: {}", place(start), error.message()))
         })?;
-    let field = |(name, value): (String, Spanned<toml::Value>)| {
+    let mut settings = BTreeMap::new();
+    for (name, value) in fields {
         let place = place(value.span().start);
-        let Some((_, kind, ..)) =
-            SETTINGS.iter().chain(&DEPRECATED).find(|(known, ..)| *known == name)
-        else {
-            let known = SETTINGS.map(|(known, ..)| known).join(", ");
+        let Some(row) = all_rows().find(|row| row.name == name) else {
+            let known: Vec<_> = SETTINGS.iter().map(|row| row.name).collect();
+            let known = known.join(", ");
             return Err(ConfigError(format!("{place}: unknown field `{name}`. Use {known}.")));
         };
-        let text = match (value.into_inner(), *kind) {
+        let text = match (value.into_inner(), row.kind) {
             (toml::Value::String(text), _) => text,
-            (toml::Value::Integer(number), "SECONDS" | "DAYS") => number.to_string(),
-            (toml::Value::Boolean(yes), "BOOLEAN") => yes.to_string(),
+            (toml::Value::Integer(number), Kind::Seconds | Kind::Days) => number.to_string(),
+            (toml::Value::Boolean(yes), Kind::Boolean) => yes.to_string(),
             _ => return Err(ConfigError(format!("{place}: `{name}` must be a string in quotes."))),
         };
-        Ok((name, (text, place)))
-    };
-    fields.into_iter().map(field).collect()
+        settings.insert(row.name, Setting { name: row.name, text, origin: Origin::File(place) });
+    }
+    Ok(settings)
 }

@@ -7,16 +7,17 @@ use openidconnect::IssuerUrl;
 
 use super::ConfigError;
 use super::settings::Settings;
+use super::table::{self, Row};
 use latchkey_admin_api::{Rights, SsoSettings};
 
 /// The settings that single sign-on needs besides the issuer.
-const OTHERS: [&str; 3] =
-    ["admin_oidc_client_id", "admin_oidc_client_secret_file", "admin_oidc_groups"];
+const OTHERS: [Row; 3] =
+    [table::ADMIN_OIDC_CLIENT_ID, table::ADMIN_OIDC_CLIENT_SECRET_FILE, table::ADMIN_OIDC_GROUPS];
 
 pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, ConfigError> {
-    let issuer = settings.get("admin_oidc_issuer");
+    let issuer = settings.get(table::ADMIN_OIDC_ISSUER);
     if !issuer.is_set() {
-        let unused = OTHERS.map(|name| settings.get(name)).into_iter().find(|it| it.is_set());
+        let unused = OTHERS.map(|row| settings.get(row)).into_iter().find(|it| it.is_set());
         return match unused {
             Some(setting) => Err(setting.error("set admin_oidc_issuer, too.")),
             None => Ok(None),
@@ -25,10 +26,10 @@ pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, Config
     if !cfg!(feature = "sso") {
         return Err(issuer.error("this build has no single sign-on. Use `cargo xtask build`."));
     }
-    if let Some(missing) = OTHERS.into_iter().find(|name| !settings.get(name).is_set()) {
-        return Err(issuer.error(format!("set {missing}, too.")));
+    if let Some(missing) = OTHERS.into_iter().find(|row| !settings.get(*row).is_set()) {
+        return Err(issuer.error(format!("set {}, too.", missing.name)));
     }
-    let [client_id, secret, groups] = OTHERS.map(|name| settings.get(name));
+    let [client_id, secret, groups] = OTHERS.map(|row| settings.get(row));
     Ok(Some(SsoSettings {
         #[cfg(feature = "sso")]
         issuer: issuer.parse(issuer_url)?,

@@ -1,105 +1,231 @@
 //! The settings of `latchkey serve`. Each one is a flag, a variable and a field of the file.
 
-/// The name, the kind of value, the default and the help of each setting.
-pub(super) const SETTINGS: [(&str, &str, &str, &str); 30] = [
-    ("only", "PART", "", "Run only the `state` endpoint or only the `admin` API [default: both]"),
-    (
-        "listen",
-        "ADDRESS",
-        "127.0.0.1:7070",
-        "IP address and port for filters. Port 0 is any free port",
-    ),
-    ("metrics_listen", "ADDRESS", "127.0.0.1:7071", "IP address and port for metrics, or `off`"),
-    (
-        "admin_listen",
-        "ADDRESS",
-        "127.0.0.1:7072",
-        "IP address and port for the admin API, or `off`",
-    ),
-    (
-        "admin_base_path",
-        "PATH",
-        "",
-        "Prefix of the admin API's paths behind a proxy, for example `/latchkey`",
-    ),
-    (
-        "admin_hosts",
-        "HOSTS",
-        "",
-        "Host names of the admin API or of a proxy in front, separated by commas",
-    ),
-    (
-        "admin_trusted_proxies",
-        "NETWORKS",
-        "",
-        "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by commas",
-    ),
-    ("admin_read_only", "BOOLEAN", "false", "Reject all changes in the admin API"),
-    ("admin_environment", "NAME", "", "Name of this deployment, for example `production`"),
-    ("admin_stuck_after_s", "SECONDS", "300", "Requests that run for longer count as stuck"),
-    (
-        "admin_links",
-        "LINKS",
-        "",
-        "Links from a key, for example `Logs=https://logs.example/?q={identity}`, separated by spaces",
-    ),
-    (
-        "admin_redact",
-        "NAMES",
-        latchkey_admin_api::REDACTED,
-        "Fields of stored bodies that the admin API never shows, separated by commas",
-    ),
-    ("admin_oidc_issuer", "URL", "", "OpenID provider for single sign-on in the dashboard"),
-    ("admin_oidc_client_id", "ID", "", "This server's client id at the OpenID provider"),
-    ("admin_oidc_client_secret_file", "FILE", "", "File with the client secret"),
-    (
-        "admin_oidc_groups",
-        "GROUPS",
-        "",
-        "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
-    ),
-    ("audit_retention_days", "DAYS", "400", "How long the audit log is kept"),
-    ("statistics", "BOOLEAN", "true", "Keep statistics by rule and client for a day"),
-    (
-        "store",
-        "STORE",
-        "",
-        "The store: sqlite:<file>, postgres://<host>/<database> or redis://<host> [default: a SQLite \
-         file in the data directory]",
-    ),
-    (
-        "data_dir",
-        "DIRECTORY",
-        "",
-        "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]",
-    ),
-    (
-        "store_wait_s",
-        "SECONDS",
-        "30",
-        "How long to wait at the start for a store that is unavailable",
-    ),
-    ("store_must_exist", "BOOLEAN", "false", "Do not start with a store that is new or empty"),
-    ("token_file", "FILE", "", "File with the token that filters must send"),
-    ("secret_file", "FILE", "", "File with the gateways' secret, to read and record responses"),
-    ("tls_cert_file", "FILE", "", "Certificate of all listeners, PEM. Turns on TLS"),
-    ("tls_key_file", "FILE", "", "Private key of the certificate, PEM"),
-    (
-        "gateway_ca_file",
-        "FILE",
-        "",
-        "Authority of the gateways' certificates, PEM. Only gateways with one can connect",
-    ),
-    ("log", "FILTER", "info", "Log level, or directives such as `info,latchkey_state=debug`"),
-    ("log_format", "FORMAT", "text", "`text`, or `json` for a JSON object per line"),
-    (
-        "output_format",
-        "FORMAT",
-        "auto",
-        "The addresses on standard output: `text`, `json`, or `auto` for the logs' format if both go to one place",
-    ),
-];
+/// The definition of one setting.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Row {
+    /// The field of the file. The names of the flag and the variable follow from it.
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    /// Empty if the setting has no default.
+    pub(crate) default: &'static str,
+    pub(crate) help: &'static str,
+}
 
-/// Settings of earlier versions, without help. The module `deprecated` applies them.
-pub(super) const DEPRECATED: [(&str, &str, &str, &str); 1] =
-    [("sqlite_synchronous", "MODE", "", "")];
+/// The kind of a setting's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Boolean,
+    Seconds,
+    Days,
+    /// A string, with the word that stands for it in the help.
+    Text(&'static str),
+}
+
+/// Defines a constant for each row, and a list of all these rows.
+macro_rules! table {
+    ($(#[$comment:meta])* $list:ident; $($name:ident = $row:expr;)+) => {
+        $(pub(crate) const $name: Row = $row;)+
+
+        $(#[$comment])*
+        pub(crate) const $list: &[Row] = &[$($name),+];
+    };
+}
+
+table! {
+    /// The settings, in the order of the help.
+    SETTINGS;
+
+    ONLY = Row {
+        name: "only",
+        kind: Kind::Text("PART"),
+        default: "",
+        help: "Run only the `state` endpoint or only the `admin` API [default: both]",
+    };
+    LISTEN = Row {
+        name: "listen",
+        kind: Kind::Text("ADDRESS"),
+        default: "127.0.0.1:7070",
+        help: "IP address and port for filters. Port 0 is any free port",
+    };
+    METRICS_LISTEN = Row {
+        name: "metrics_listen",
+        kind: Kind::Text("ADDRESS"),
+        default: "127.0.0.1:7071",
+        help: "IP address and port for metrics, or `off`",
+    };
+    ADMIN_LISTEN = Row {
+        name: "admin_listen",
+        kind: Kind::Text("ADDRESS"),
+        default: "127.0.0.1:7072",
+        help: "IP address and port for the admin API, or `off`",
+    };
+    ADMIN_BASE_PATH = Row {
+        name: "admin_base_path",
+        kind: Kind::Text("PATH"),
+        default: "",
+        help: "Prefix of the admin API's paths behind a proxy, for example `/latchkey`",
+    };
+    ADMIN_HOSTS = Row {
+        name: "admin_hosts",
+        kind: Kind::Text("HOSTS"),
+        default: "",
+        help: "Host names of the admin API or of a proxy in front, separated by commas",
+    };
+    ADMIN_TRUSTED_PROXIES = Row {
+        name: "admin_trusted_proxies",
+        kind: Kind::Text("NETWORKS"),
+        default: "",
+        help: "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by commas",
+    };
+    ADMIN_READ_ONLY = Row {
+        name: "admin_read_only",
+        kind: Kind::Boolean,
+        default: "false",
+        help: "Reject all changes in the admin API",
+    };
+    ADMIN_ENVIRONMENT = Row {
+        name: "admin_environment",
+        kind: Kind::Text("NAME"),
+        default: "",
+        help: "Name of this deployment, for example `production`",
+    };
+    ADMIN_STUCK_AFTER_S = Row {
+        name: "admin_stuck_after_s",
+        kind: Kind::Seconds,
+        default: "300",
+        help: "Requests that run for longer count as stuck",
+    };
+    ADMIN_LINKS = Row {
+        name: "admin_links",
+        kind: Kind::Text("LINKS"),
+        default: "",
+        help: "Links from a key, for example `Logs=https://logs.example/?q={identity}`, separated by spaces",
+    };
+    ADMIN_REDACT = Row {
+        name: "admin_redact",
+        kind: Kind::Text("NAMES"),
+        default: latchkey_admin_api::REDACTED,
+        help: "Fields of stored bodies that the admin API never shows, separated by commas",
+    };
+    ADMIN_OIDC_ISSUER = Row {
+        name: "admin_oidc_issuer",
+        kind: Kind::Text("URL"),
+        default: "",
+        help: "OpenID provider for single sign-on in the dashboard",
+    };
+    ADMIN_OIDC_CLIENT_ID = Row {
+        name: "admin_oidc_client_id",
+        kind: Kind::Text("ID"),
+        default: "",
+        help: "This server's client id at the OpenID provider",
+    };
+    ADMIN_OIDC_CLIENT_SECRET_FILE = Row {
+        name: "admin_oidc_client_secret_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "File with the client secret",
+    };
+    ADMIN_OIDC_GROUPS = Row {
+        name: "admin_oidc_groups",
+        kind: Kind::Text("GROUPS"),
+        default: "",
+        help: "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
+    };
+    AUDIT_RETENTION_DAYS = Row {
+        name: "audit_retention_days",
+        kind: Kind::Days,
+        default: "400",
+        help: "How long the audit log is kept",
+    };
+    STATISTICS = Row {
+        name: "statistics",
+        kind: Kind::Boolean,
+        default: "true",
+        help: "Keep statistics by rule and client for a day",
+    };
+    STORE = Row {
+        name: "store",
+        kind: Kind::Text("STORE"),
+        default: "",
+        help: "The store: sqlite:<file>, postgres://<host>/<database> or redis://<host> [default: a SQLite \
+               file in the data directory]",
+    };
+    DATA_DIR = Row {
+        name: "data_dir",
+        kind: Kind::Text("DIRECTORY"),
+        default: "",
+        help: "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]",
+    };
+    STORE_WAIT_S = Row {
+        name: "store_wait_s",
+        kind: Kind::Seconds,
+        default: "30",
+        help: "How long to wait at the start for a store that is unavailable",
+    };
+    STORE_MUST_EXIST = Row {
+        name: "store_must_exist",
+        kind: Kind::Boolean,
+        default: "false",
+        help: "Do not start with a store that is new or empty",
+    };
+    TOKEN_FILE = Row {
+        name: "token_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "File with the token that filters must send",
+    };
+    SECRET_FILE = Row {
+        name: "secret_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "File with the gateways' secret, to read and record responses",
+    };
+    TLS_CERT_FILE = Row {
+        name: "tls_cert_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "Certificate of all listeners, PEM. Turns on TLS",
+    };
+    TLS_KEY_FILE = Row {
+        name: "tls_key_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "Private key of the certificate, PEM",
+    };
+    GATEWAY_CA_FILE = Row {
+        name: "gateway_ca_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "Authority of the gateways' certificates, PEM. Only gateways with one can connect",
+    };
+    LOG = Row {
+        name: "log",
+        kind: Kind::Text("FILTER"),
+        default: "info",
+        help: "Log level, or directives such as `info,latchkey_state=debug`",
+    };
+    LOG_FORMAT = Row {
+        name: "log_format",
+        kind: Kind::Text("FORMAT"),
+        default: "text",
+        help: "`text`, or `json` for a JSON object per line",
+    };
+    OUTPUT_FORMAT = Row {
+        name: "output_format",
+        kind: Kind::Text("FORMAT"),
+        default: "auto",
+        help: "The addresses on standard output: `text`, `json`, or `auto` for the logs' format if both go to one place",
+    };
+}
+
+table! {
+    /// Settings of earlier versions, without help. The module `deprecated` applies them.
+    DEPRECATED;
+
+    SQLITE_SYNCHRONOUS = Row {
+        name: "sqlite_synchronous",
+        kind: Kind::Text("MODE"),
+        default: "",
+        help: "",
+    };
+}

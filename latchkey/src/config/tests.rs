@@ -263,7 +263,7 @@ fn gateways_with_certificates_need_no_token() {
 
 /// The names of all settings, in alphabetical order.
 fn fields() -> Vec<&'static str> {
-    let mut names = SETTINGS.map(|(name, ..)| name).to_vec();
+    let mut names: Vec<_> = SETTINGS.iter().map(|row| row.name).collect();
     names.sort();
     names
 }

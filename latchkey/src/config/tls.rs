@@ -12,6 +12,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use webpki::{EndEntityCert, KeyUsage};
 
+use super::table::{self, Row};
 use super::{ConfigError, Settings, value};
 
 /// The files with the server's certificate.
@@ -29,20 +30,20 @@ pub struct TlsFiles {
 
 impl TlsFiles {
     pub(super) fn resolve(settings: &Settings) -> Result<Option<Self>, ConfigError> {
-        let path = |name| {
-            let setting = settings.get(name);
+        let path = |row| {
+            let setting = settings.get(row);
             setting.is_set().then(|| setting.parse(value::path)).transpose()
         };
-        let authority = path("gateway_ca_file")?;
-        match (path("tls_cert_file")?, path("tls_key_file")?) {
+        let authority = path(table::GATEWAY_CA_FILE)?;
+        match (path(table::TLS_CERT_FILE)?, path(table::TLS_KEY_FILE)?) {
             (Some(certificate), Some(key)) => {
                 let files = Self { certificate, key, caller_authority: authority };
                 files.read()?;
                 Ok(Some(files))
             }
             (None, None) if authority.is_none() => Ok(None),
-            (None, _) => Err(missing("tls_cert_file")),
-            (Some(_), None) => Err(missing("tls_key_file")),
+            (None, _) => Err(missing(table::TLS_CERT_FILE)),
+            (Some(_), None) => Err(missing(table::TLS_KEY_FILE)),
         }
     }
 
@@ -61,11 +62,13 @@ impl TlsFiles {
     /// For each setting, the Unix time at which the first certificate in its file expires.
     #[must_use]
     pub fn expiries(&self) -> Vec<(&'static str, u64)> {
-        let first = |field, path: &PathBuf| {
-            Some((field, read(field, path, certificates).ok()?.iter().filter_map(expiry).min()?))
+        let first = |setting: Row, path: &PathBuf| {
+            let certificates = read(setting, path, certificates).ok()?;
+            Some((setting.name, certificates.iter().filter_map(expiry).min()?))
         };
-        let authority = self.caller_authority.as_ref().and_then(|it| first("gateway_ca_file", it));
-        first("tls_cert_file", &self.certificate).into_iter().chain(authority).collect()
+        let authority =
+            self.caller_authority.as_ref().and_then(|it| first(table::GATEWAY_CA_FILE, it));
+        first(table::TLS_CERT_FILE, &self.certificate).into_iter().chain(authority).collect()
     }
 
     /// Checks the callers' certificates, if they need one. The authority's file can have revocation lists.
@@ -86,7 +89,10 @@ impl TlsFiles {
                 .allow_unknown_revocation_status();
             verifier.build().map_err(|error| error.to_string())
         };
-        self.caller_authority.as_ref().map(|path| read("gateway_ca_file", path, parse)).transpose()
+        self.caller_authority
+            .as_ref()
+            .map(|path| read(table::GATEWAY_CA_FILE, path, parse))
+            .transpose()
     }
 
     /// Reads the files.
@@ -94,8 +100,8 @@ impl TlsFiles {
     /// # Errors
     /// If one is unreadable or invalid, or the key belongs to another certificate.
     pub fn read(&self) -> Result<ServerConfig, ConfigError> {
-        let chain = read("tls_cert_file", &self.certificate, certificates)?;
-        let key = read("tls_key_file", &self.key, private_key)?;
+        let chain = read(table::TLS_CERT_FILE, &self.certificate, certificates)?;
+        let key = read(table::TLS_KEY_FILE, &self.key, private_key)?;
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| ConfigError(format!("cannot use TLS: {error}")))?;
@@ -126,17 +132,17 @@ fn expiry(certificate: &CertificateDer<'_>) -> Option<u64> {
     }
 }
 
-fn missing(field: &str) -> ConfigError {
-    ConfigError(format!("{field}: not set. TLS needs both tls_cert_file and tls_key_file."))
+fn missing(Row { name, .. }: Row) -> ConfigError {
+    ConfigError(format!("{name}: not set. TLS needs both tls_cert_file and tls_key_file."))
 }
 
 fn read<T>(
-    field: &str,
+    Row { name, .. }: Row,
     path: &Path,
     parse: impl Fn(&[u8]) -> Result<T, String>,
 ) -> Result<T, ConfigError> {
     let bytes = std::fs::read(path).map_err(|error| error.to_string());
     bytes.and_then(|bytes| parse(&bytes)).map_err(|error| {
-        ConfigError(format!("{field}: cannot use {}: {error}. Check the file.", path.display()))
+        ConfigError(format!("{name}: cannot use {}: {error}. Check the file.", path.display()))
     })
 }

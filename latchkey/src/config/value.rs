@@ -161,15 +161,15 @@ pub(super) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
 }
 
 /// Links as `NAME=ADDRESS` or `RULE/NAME=ADDRESS`, separated by white space.
-pub(super) fn links(text: &str) -> Result<Vec<LinkTemplate>, String> {
-    let links = text.split_whitespace().map(link).collect::<Result<Vec<_>, _>>()?;
+pub(super) fn tool_links(text: &str) -> Result<Vec<LinkTemplate>, String> {
+    let links = text.split_whitespace().map(tool_link).collect::<Result<Vec<_>, _>>()?;
     if links.len() > LINKS_MAX {
         return Err(format!("there are {} links. Write up to {LINKS_MAX}.", links.len()));
     }
     Ok(links)
 }
 
-fn link(text: &str) -> Result<LinkTemplate, String> {
+fn tool_link(text: &str) -> Result<LinkTemplate, String> {
     let (name, address) = text.split_once('=').unwrap_or_default();
     // Other schemes could run a script.
     let is_web = address.starts_with("https://") || address.starts_with("http://");
@@ -222,13 +222,15 @@ mod tests {
 
     #[test]
     fn links_have_names_and_addresses() {
-        let read = links("Logs=https://l.example/?q={identity}&a=b Trace=http://t/{rule}").unwrap();
+        let read =
+            tool_links("Logs=https://l.example/?q={identity}&a=b Trace=http://t/{rule}").unwrap();
         assert_eq!(read[0].name, "Logs");
         assert_eq!(read[0].address, "https://l.example/?q={identity}&a=b");
         assert_eq!(read[1].name, "Trace");
-        let of_rule = links("payments/Stripe=https://s.example/{upstream_key}").unwrap().remove(0);
+        let of_rule =
+            tool_links("payments/Stripe=https://s.example/{upstream_key}").unwrap().remove(0);
         assert_eq!((of_rule.name.as_str(), of_rule.rule.as_deref()), ("Stripe", Some("payments")));
-        assert_eq!(links(" ").unwrap(), []);
+        assert_eq!(tool_links(" ").unwrap(), []);
     }
 
     #[test]
@@ -242,8 +244,8 @@ mod tests {
             "a/=http://a",
             "/a=http://a",
         ] {
-            assert!(links(invalid).is_err(), "{invalid}");
+            assert!(tool_links(invalid).is_err(), "{invalid}");
         }
-        assert!(links(&"A=http://a ".repeat(LINKS_MAX + 1)).is_err());
+        assert!(tool_links(&"A=http://a ".repeat(LINKS_MAX + 1)).is_err());
     }
 }

@@ -5,33 +5,41 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The maximum age of the last successful ping.
-pub(super) const READY: Duration = Duration::from_secs(3);
+pub(crate) const READY: Duration = Duration::from_secs(3);
 
 /// What this server has seen, for metrics. The store cannot count its own losses.
 #[derive(Debug, Default)]
-pub(super) struct Losses {
-    pub(super) count: AtomicU64,
-    pub(super) is_open: AtomicBool,
+pub(crate) struct Losses {
+    pub(crate) count: AtomicU64,
+    pub(crate) is_open: AtomicBool,
+}
+
+/// How many pings have succeeded and failed since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct PingCounts {
+    pub(crate) answered: u64,
+    pub(crate) failed: u64,
 }
 
 /// The result of the last ping.
 #[derive(Debug)]
-pub(super) struct StoreHealth {
+pub(crate) struct StoreHealth {
     last: Mutex<Last>,
-    pub(super) losses: Losses,
+    pub(crate) losses: Losses,
 }
 
 #[derive(Debug)]
 struct Last {
-    good: Instant,
+    pings: PingCounts,
+    answered_at: Instant,
     failure: Option<String>,
     /// For each [`Writes`], since when they fail although pings do not, and why.
     failing: [Option<(Instant, String)>; 2],
 }
 
-/// What a store that answers may still refuse.
+/// What a store that answers may still reject.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Writes {
+pub(crate) enum Writes {
     /// A change of its stamp.
     Changes,
     /// A new entry. Replays and running requests need none.
@@ -40,7 +48,7 @@ pub(super) enum Writes {
 
 /// What a ping changed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(crate) enum Change {
     /// Nothing.
     None,
     /// The store stopped answering.
@@ -52,20 +60,30 @@ pub(super) enum Change {
 impl StoreHealth {
     /// A store that just answered.
     #[must_use]
-    pub(super) fn up() -> Self {
+    pub(crate) fn up() -> Self {
         Self {
-            last: Mutex::new(Last { good: Instant::now(), failure: None, failing: [None, None] }),
+            last: Mutex::new(Last {
+                pings: PingCounts::default(),
+                answered_at: Instant::now(),
+                failure: None,
+                failing: [None, None],
+            }),
             losses: Losses::default(),
         }
     }
 
     /// Records the result of a ping.
-    pub(super) fn note(&self, ping: Result<(), String>, now: Instant) -> Change {
+    pub(crate) fn note(&self, ping: Result<(), String>, now: Instant) -> Change {
         let mut last = self.last();
+        if ping.is_ok() {
+            last.pings.answered += 1;
+        } else {
+            last.pings.failed += 1;
+        }
         match ping {
             Ok(()) => {
-                let silent = now.saturating_duration_since(last.good);
-                last.good = now;
+                let silent = now.saturating_duration_since(last.answered_at);
+                last.answered_at = now;
                 match last.failure.take() {
                     Some(_) => Change::Up(silent),
                     None => Change::None,
@@ -78,8 +96,12 @@ impl StoreHealth {
         }
     }
 
+    pub(crate) fn ping_counts(&self) -> PingCounts {
+        self.last().pings
+    }
+
     /// Records why a write failed, or that it did not.
-    pub(super) fn note_write(&self, writes: Writes, failure: Option<String>, now: Instant) {
+    pub(crate) fn note_write(&self, writes: Writes, failure: Option<String>, now: Instant) {
         let mut last = self.last();
         let failure = failure.filter(|_| last.failure.is_none());
         let failing = &mut last.failing[writes as usize];
@@ -87,8 +109,8 @@ impl StoreHealth {
         *failing = failure.map(|why| (since, why));
     }
 
-    /// Why a store that answers refuses `writes`, if it has done so for a while.
-    pub(super) fn refuses(&self, writes: Writes, now: Instant) -> Option<String> {
+    /// Why a store that answers rejects `writes`, if it has done so for a while.
+    pub(crate) fn rejects(&self, writes: Writes, now: Instant) -> Option<String> {
         let last = self.last();
         let (since, why) = last.failing[writes as usize].as_ref()?;
         let lasts = last.failure.is_none() && now.saturating_duration_since(*since) > READY;
@@ -96,30 +118,30 @@ impl StoreHealth {
     }
 
     /// Why a store that answers takes no new keys.
-    pub(super) fn unwritable(&self, now: Instant) -> Option<String> {
-        self.refuses(Writes::Changes, now).or_else(|| self.refuses(Writes::NewEntries, now))
+    pub(crate) fn unwritable(&self, now: Instant) -> Option<String> {
+        self.rejects(Writes::Changes, now).or_else(|| self.rejects(Writes::NewEntries, now))
     }
 
     /// Whether new requests can run.
     ///
     /// # Errors
     /// If they cannot, with the reason.
-    pub(super) fn ready(&self, now: Instant) -> Result<(), String> {
+    pub(crate) fn ready(&self, now: Instant) -> Result<(), String> {
         self.serves_old_keys(now)?;
-        self.refuses(Writes::NewEntries, now).map_or(Ok(()), Err)
+        self.rejects(Writes::NewEntries, now).map_or(Ok(()), Err)
     }
 
     /// Whether retries get their replays, and running requests can end.
     ///
     /// # Errors
     /// If not, with the reason.
-    pub(super) fn serves_old_keys(&self, now: Instant) -> Result<(), String> {
-        self.refuses(Writes::Changes, now).map_or(Ok(()), Err)?;
+    pub(crate) fn serves_old_keys(&self, now: Instant) -> Result<(), String> {
+        self.rejects(Writes::Changes, now).map_or(Ok(()), Err)?;
         let last = self.last();
         if let Some(why) = &last.failure {
             return Err(why.clone());
         }
-        let age = now.saturating_duration_since(last.good);
+        let age = now.saturating_duration_since(last.answered_at);
         if age > READY {
             return Err(format!("the store last answered {} s ago", age.as_secs()));
         }

@@ -11,7 +11,8 @@ use axum::routing::get;
 use latchkey_state::endpoint::{Endpoint, problem};
 use tower_http::compression::CompressionLayer;
 
-use super::{Metrics, StoreHealth};
+use super::health::StoreHealth;
+use super::metrics::Metrics;
 
 /// The state endpoint, `/healthz` for liveness and `/readyz` for readiness.
 pub(super) fn state_routes(endpoint: &Endpoint, health: Arc<StoreHealth>) -> Router {

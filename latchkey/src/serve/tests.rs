@@ -1,25 +1,22 @@
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{Request, StatusCode};
-use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::endpoint::Tokens;
 use latchkey_state::stores::memory::MemoryStore;
-use latchkey_state::{Change, Collection, Kept, Name, Store as _, StoreClock, Value, Write};
-use std::sync::atomic::Ordering;
+use latchkey_state::{Collection, Name, Store as _, StoreClock, Write};
 use tower::ServiceExt as _;
 
 use super::*;
 use latchkey_state::faulty::{Fault, Faulty};
 
-const START: StoreTime = StoreTime(1_800_000_000_000_000);
+pub(super) const START: StoreTime = StoreTime(1_800_000_000_000_000);
 
-async fn start() -> (Arc<Faulty>, Arc<Driver>) {
+pub(super) async fn start() -> (Arc<Faulty>, Arc<Driver>) {
     let clock = StoreClock::manual(START);
     Faulty::start(Arc::new(MemoryStore::new(clock.clone())), clock, Fault::IsDown).await
 }
@@ -34,7 +31,8 @@ async fn get(routes: Router, path: &str) -> (StatusCode, String) {
 
 fn metrics(driver: &Arc<Driver>, health: Arc<StoreHealth>) -> Metrics {
     let endpoint = Endpoint::new(driver.clone(), Tokens::none());
-    Metrics::new(endpoint, driver.clone(), health, Connections::none(1, false), None)
+    let connections = Connections::new(ListenerKind::State, 1);
+    Metrics::new(endpoint, driver.clone(), health, connections, None, TaskStatuses::default())
 }
 
 #[tokio::test]
@@ -71,109 +69,6 @@ async fn event_streams_are_not_compressed() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_store_is_asked_every_interval_also_after_failures() {
-    let (store, driver) = start().await;
-    let health = Arc::new(StoreHealth::up());
-    let endpoint = Endpoint::new(driver.clone(), Tokens::default());
-    let task = tokio::spawn(keeper::ping(driver, endpoint, health.clone()));
-    tokio::time::sleep(PING_INTERVAL * 3 + PING_INTERVAL / 2).await;
-    assert_eq!(store.swaps.load(Ordering::SeqCst), 4, "at once, and after each interval");
-    store.fail(0, usize::MAX);
-    tokio::time::sleep(PING_INTERVAL).await;
-    assert!(health.ready(Instant::now()).is_err());
-    store.fail(0, 0);
-    tokio::time::sleep(PING_INTERVAL).await;
-    assert_eq!(health.ready(Instant::now()), Ok(()));
-    task.abort();
-}
-
-/// Sweeps with an audit retention of an hour.
-fn start_sweep(driver: &Arc<Driver>) -> tokio::task::JoinHandle<()> {
-    let log = AuditLog::new(driver.clone(), GatewaySecrets::None);
-    tokio::spawn(sweep::sweep(driver.clone(), log, Duration::from_secs(3600)))
-}
-
-/// Puts `count` expired entries into the store.
-async fn put_expired(store: &Faulty, count: u16) {
-    let put = |nth: u16| {
-        let mut name = [0; 32];
-        name[..2].copy_from_slice(&nth.to_be_bytes());
-        let change = Change::Put(Value::new(Vec::new()), Kept::Until(StoreTime(1)));
-        Write { change, ..Write::check(Name(name), None) }
-    };
-    let answers = store.store.swap(Collection::Records, (0..count).map(put).collect()).await;
-    assert!(answers.iter().all(Result::is_ok));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_sweep_continues_until_it_is_done_and_repeats() {
-    let (store, driver) = start().await;
-    let left = async || {
-        // Dropping them all says how many there were.
-        store.store.drop_expired(usize::MAX).await.unwrap()
-    };
-    put_expired(&store, 1_700).await;
-    let task = start_sweep(&driver);
-    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
-    assert_eq!(left().await, 0, "in several steps");
-    store.fail(0, usize::MAX);
-    put_expired(&store, 10).await;
-    tokio::time::sleep(sweep::SWEEP_INTERVAL).await;
-    assert_eq!(left().await, 10, "the store is away");
-    put_expired(&store, 10).await;
-    store.fail(0, 0);
-    tokio::time::sleep(sweep::SWEEP_INTERVAL + Duration::from_secs(1)).await;
-    assert_eq!(left().await, 0, "which was not the end");
-    task.abort();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_sweep_deletes_old_entries_of_the_audit_log() {
-    let clock = StoreClock::manual(StoreTime(1_800_000_000_000_000));
-    let driver = Arc::new(Driver::new(Arc::new(MemoryStore::new(clock.clone())), clock.clone()));
-    driver.ping().await.unwrap();
-    driver.append(vec!["old".to_owned(); 1_200]).await.unwrap();
-    clock.advance(3_000_000_000);
-    driver.append(vec!["new".to_owned()]).await.unwrap();
-    clock.advance(1_000_000_000);
-    let task = start_sweep(&driver);
-    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
-    let left = driver.log(None, 10).await.unwrap();
-    assert_eq!(left.into_iter().map(|(_, text)| text).collect::<Vec<_>>(), ["new"]);
-    task.abort();
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_sweep_deletes_finished_keys_while_lists_fail() {
-    let (store, driver) = start().await;
-    store.fails_lists.store(true, Ordering::SeqCst);
-    put_expired(&store, 1_700).await;
-    let task = start_sweep(&driver);
-    tokio::time::sleep(sweep::SWEEP_INTERVAL / 2).await;
-    assert_eq!(store.store.drop_expired(usize::MAX).await.unwrap(), 0);
-    task.abort();
-}
-
-#[tokio::test(start_paused = true)]
-async fn after_a_large_jump_the_audit_log_stays_until_the_clock_is_steady() {
-    let (store_clock, own_clock) = (StoreClock::manual(START), StoreClock::manual(START));
-    let store = Arc::new(MemoryStore::new(store_clock.clone()));
-    let driver = Arc::new(Driver::new(store, own_clock.clone()));
-    driver.ping().await.unwrap();
-    driver.append(vec!["an entry".to_owned()]).await.unwrap();
-    store_clock.advance(1_000 * LARGE_JUMP_US);
-    driver.ping().await.unwrap();
-    let task = start_sweep(&driver);
-    for (passed_us, entries_left) in [(STEADY_US - 1, 1), (1, 0)] {
-        store_clock.advance(passed_us);
-        own_clock.advance(passed_us);
-        tokio::time::sleep(sweep::SWEEP_INTERVAL * 2).await;
-        assert_eq!(driver.log(None, 10).await.unwrap().len(), entries_left);
-    }
-    task.abort();
-}
-
 #[tokio::test]
 async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     let (store, driver) = start().await;
@@ -201,6 +96,11 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_duplicates_total counter
     # TYPE latchkey_stranger_keys_dropped_total counter
     # TYPE latchkey_buffer_dropped_total counter
+    # TYPE latchkey_background_task_runs_total counter
+    # TYPE latchkey_background_task_failures_total counter
+    # TYPE latchkey_background_task_failing gauge
+    # TYPE latchkey_background_task_last_success_timestamp_seconds gauge
+    # TYPE latchkey_background_task_last_error gauge
     # TYPE latchkey_expiry_timestamp_seconds gauge
     # TYPE latchkey_restored_total counter
     # TYPE latchkey_suspected_duplicates_total counter

@@ -26,7 +26,7 @@ pub(super) struct Child {
 /// Writes a line of the log.
 pub(super) fn log(name: &str, text: &str) {
     let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
-    crate::say_aside(&format!("{} {name:<7} {}\n", &time[11..], text.trim_end()));
+    crate::output::print_aside(&format!("{} {name:<7} {}\n", &time[11..], text.trim_end()));
 }
 
 /// A command for [`Child::start`]. It gets no settings from the environment, which may name a real store.

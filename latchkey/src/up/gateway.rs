@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use latchkey_check::{Document, Endpoint, Values, human, local, needs_api_key, variables};
 
 use super::addresses::{chosen, free, reachable, service};
+use super::arguments::UpArguments;
 use super::child::log;
 use super::sample;
-use crate::cli::up::UpArguments;
 use crate::embedded::{FILTER, FILTER_FILE};
 use crate::{api_keys, environment};
 
@@ -40,13 +40,13 @@ impl Gateway {
             Some(upstream) => service(upstream)?,
             None => sample::start().await?,
         };
-        let held = [
+        let reserved_ports = [
             chosen("--listen", arguments.listen, 10000)?,
             chosen("--admin-listen", arguments.admin_listen, 7072)?,
             free(0)?,
             free(0)?,
         ];
-        let [listen, dashboard, state, envoy_admin] = held.map(|it| it.local_addr());
+        let [listen, dashboard, state, envoy_admin] = reserved_ports.map(|it| it.local_addr());
         let (listen, dashboard, state, envoy_admin) = (listen?, dashboard?, state?, envoy_admin?);
         ensure!(
             reachable(listen) != upstream,
@@ -85,7 +85,7 @@ impl Gateway {
         };
         let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
         if arguments.config.is_some() && !envoy.findings.all().is_empty() {
-            crate::say_aside(&human(&envoy.findings));
+            crate::output::print_aside(&human(&envoy.findings));
         }
         ensure!(
             envoy.findings.exit_code(false) == 0,

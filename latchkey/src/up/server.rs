@@ -30,12 +30,12 @@ pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
         return Err(server.ended().await);
     }
     let printed = String::from_utf8_lossy(&printed);
-    let link = printed.split_whitespace().last().unwrap_or_default();
-    let hint = match link.contains("/login") {
+    let sign_in_link = printed.split_whitespace().last().unwrap_or_default();
+    let hint = match sign_in_link.contains("/login") {
         true => "The link signs in one browser, within 10 minutes. Each start prints a new one.",
         false => "Sign in with your token.",
     };
-    Ok((server, format!("{link}\n           {hint}")))
+    Ok((server, format!("{sign_in_link}\n           {hint}")))
 }
 
 fn shorten(line: &str) -> &str {

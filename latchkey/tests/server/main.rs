@@ -1,5 +1,6 @@
 //! The server as a process: its messages, its errors, and how it ends.
 
+mod background;
 mod full;
 mod http2;
 mod metrics;

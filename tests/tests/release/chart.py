@@ -76,8 +76,8 @@ assert sorted(paths) == ["/run/latchkey/secret", "/run/latchkey/token"], paths
 
 # The schema has exactly the server's settings, deprecated ones too, but not those that the chart sets.
 table = (ROOT / "latchkey/src/config/table.rs").read_text()
-known = set(re.findall(r'\(\s*"([a-z0-9_]+)",\s*"[A-Z_]*",', table))
-assert len(known) == sum(map(int, re.findall(r"&str\); (\d+)\]", table))), "cannot read all settings of table.rs"
+known = set(re.findall(r'name: "([a-z0-9_]+)",', table))
+assert len(known) == table.count(" = Row {"), "cannot read all settings of table.rs"
 reserved = {"store", "token_file", "listen", "metrics_listen", "tls_cert_file", "tls_key_file"}
 allowed = known - reserved | {"config", "server", "ca_file", "admin_token"}
 schema = json.loads((ROOT / "deploy/helm/latchkey/values.schema.json").read_text())

@@ -12,7 +12,7 @@ use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
 use latchkey_core::record::{CompletedBy, State};
 use latchkey_state::endpoint::STORE_TIMEOUT;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::actor;
 use super::parts::{self, Part, Step};
@@ -27,30 +27,59 @@ use crate::settlements::plan::verdict::Verdict;
 
 const LEASE_US: u64 = 5_000_000;
 
-/// How often a server looks for settlements that other servers have left.
-const LOOK: Duration = Duration::from_secs(2);
-
 /// Leaves the store to claims between two parts.
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// The time limit for a part, if the store hangs.
-const PART_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// After this many runs of a part, keys that the store does not confirm stay unknown.
 const TRIES_MAX: u32 = 3;
 
-/// Never returns. A read-only server leaves the work to others.
-pub(crate) async fn work(admin: Arc<Admin>) {
-    if admin.settings.read_only {
-        return std::future::pending().await;
+/// One server's work on settlements. A background task of the server calls it.
+pub struct SettlementWorker {
+    admin: Arc<Admin>,
+    /// Names this worker in the leases that it takes.
+    id: String,
+    has_run_part: bool,
+}
+
+/// Why a worker could not run a part. Its next call tries again.
+#[derive(Debug)]
+pub enum WorkerError {
+    /// The store has failed.
+    StoreUnavailable(String),
+    /// Anything else, such as an unreadable entry.
+    Other(String),
+}
+
+impl SettlementWorker {
+    pub(crate) fn new(admin: Arc<Admin>) -> Self {
+        Self { admin, id: random_hex::<8>(), has_run_part: false }
     }
-    let me = random_hex::<8>();
-    loop {
-        // Other tasks report a store that is down.
-        if let Ok(Ok(true)) = timeout(PART_TIMEOUT, next_part(&admin, &me)).await {
+
+    /// Runs a part of the oldest settlement that no other server works on, if there is one.
+    ///
+    /// # Errors
+    /// If the part was not finished.
+    pub async fn run_next_part(&mut self) -> Result<(), WorkerError> {
+        self.has_run_part = false;
+        match next_part(&self.admin, &self.id).await {
+            Ok(has_run_part) => {
+                self.has_run_part = has_run_part;
+                Ok(())
+            }
+            Err(error) if error.code == Code::StoreUnavailable => {
+                Err(WorkerError::StoreUnavailable(error.detail))
+            }
+            Err(error) => Err(WorkerError::Other(error.detail)),
+        }
+    }
+
+    /// Returns when this server knows of more work: soon after a part, or when a settlement starts here.
+    /// It does not notice the settlements that other servers have left.
+    pub async fn wait_for_work(&self) {
+        if self.has_run_part {
             sleep(PAUSE).await;
         } else {
-            let _is_due = timeout(LOOK, admin.settlements.started.notified()).await;
+            self.admin.settlements.started.notified().await;
         }
     }
 }

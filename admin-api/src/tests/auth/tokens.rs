@@ -101,8 +101,7 @@ async fn a_server_with_both_secrets_signs_an_older_token_again() {
 
     for (read_only, warned) in [(true, json!("older_secret")), (false, Value::Null)] {
         let both = with_server(&olga, &[PRESENT, OLD], read_only);
-        let signing = both.plane.clone().sign_tokens();
-        let _never = tokio::time::timeout(Duration::from_secs(5), signing).await;
+        both.plane.sign_tokens().await.unwrap();
         assert_eq!(warning(&both, "olga").await, warned);
     }
     assert_eq!(resolve(&with_server(&olga, &[PRESENT], false)).await.json()["outcome"], "resolved");
@@ -115,8 +114,7 @@ async fn a_server_signs_no_token_that_none_of_its_secrets_has_signed() {
         (GatewaySecrets::Text("of-another-fleet".to_owned()), "unknown_secret"),
     ] {
         let olga = with_server(&with_token_of(secrets).await, &[PRESENT, OLD], false);
-        let signing = olga.plane.clone().sign_tokens();
-        let _never = tokio::time::timeout(Duration::from_secs(5), signing).await;
+        olga.plane.sign_tokens().await.unwrap();
         assert_eq!(warning(&olga, "olga").await, warned);
         resolve(&olga).await.check(403, "forbidden");
     }

@@ -88,7 +88,7 @@ async fn to_continue_a_colleagues_settlement_does_not_approve_your_own_proposals
     settle(&anna, 1).await;
     finish(&anna).await;
     anna.post(&format!("{path}/continue"), &Value::Null).await;
-    let worker = anna.plane.clone().settle();
+    let worker = anna.plane.clone().run_settlements();
     let _never = tokio::time::timeout(std::time::Duration::from_secs(10), worker).await;
     assert_eq!(anna.get("/settlements").await["settlements"][1]["state"], "done");
     assert_eq!(state(&anna, "order-0").await, "held");

@@ -36,7 +36,7 @@ async fn another_server_finishes_wherever_the_first_one_ends() {
         let (world, _) = started(4).await;
         let (faulty, plane) = faulty_server(&world, Fault::IsDown).await;
         faulty.fail(last, 1_000);
-        let _ended = tokio::time::timeout(Duration::from_secs(1), plane.settle()).await;
+        let _ended = tokio::time::timeout(Duration::from_secs(1), plane.run_settlements()).await;
         world.clock.advance(6 * SECOND_US);
         assert_eq!(finish(&world).await["summary"], "2 resolved. 2 released.", "call {last}");
         let made = [Some(OperationOutcome::Resolved), Some(OperationOutcome::Released)];
@@ -69,9 +69,9 @@ async fn only_one_of_two_servers_runs_a_settlement_and_a_read_only_one_never() {
     let (world, _) = started(450).await;
     let server = |settings| AdminPlane::new(world.driver.clone(), world.endpoint.clone(), settings);
     let reader = server(AdminSettings { read_only: true, ..defaults() });
-    let _never = tokio::time::timeout(Duration::from_secs(10), reader.settle()).await;
+    let _never = tokio::time::timeout(Duration::from_secs(10), reader.run_settlements()).await;
     assert_eq!(world.get("/settlements").await["settlements"][0]["done"], 0);
-    tokio::spawn(server(defaults()).settle());
+    tokio::spawn(server(defaults()).run_settlements());
     assert_eq!(finish(&world).await["summary"], "225 resolved. 225 released.");
     assert_eq!(world.driver.log(None, 2_000).await.unwrap().len(), 2 + 2 * 450);
 }
@@ -83,7 +83,8 @@ async fn a_stopped_settlement_changes_nothing_until_it_is_continued() {
     world.clock.advance(6 * SECOND_US);
     let stopped = world.post(&format!("{path}/stop"), &Value::Null).await.json();
     assert_eq!(stopped["state"], "stopped");
-    let _never = tokio::time::timeout(Duration::from_secs(10), world.plane.clone().settle()).await;
+    let _never =
+        tokio::time::timeout(Duration::from_secs(10), world.plane.clone().run_settlements()).await;
     assert_eq!(result(&world, &path).await.matches(",to_re").count(), 250);
     assert_eq!(state(&world, "order-200").await, "held");
     world.post(&format!("{path}/continue"), &Value::Null).await;

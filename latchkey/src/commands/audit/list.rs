@@ -1,0 +1,142 @@
+//! `latchkey audit` without a subcommand: lists or exports the log.
+
+use latchkey_api::Named as _;
+use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::keys::{doubts, is_identity};
+
+use super::AuditArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
+use crate::output::{print, print_aside, print_json};
+use crate::text;
+use crate::text::short;
+
+/// The longest reason in lists, in characters.
+const REASON_SHOWN: usize = 60;
+
+/// The API's default for the entries of a page.
+const ENTRIES: usize = 100;
+
+pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
+    let client = Client::new(&arguments.server)?;
+    let query = AuditQuery {
+        actor: arguments.actor.clone(),
+        action: arguments.action,
+        subject: arguments.subject.clone(),
+        grouped: None,
+        before: arguments.before,
+        limit: arguments.limit,
+    };
+    if arguments.export {
+        return client.lines("/audit/export", &query, print_json);
+    }
+    // The server looks at a limited number of entries for each page, so a page can be empty.
+    let mut page = client.get::<AuditPage>("/audit", &query)?.body;
+    let wanted = query.limit.unwrap_or(ENTRIES);
+    while page.next.is_some() && page.entries.len() < wanted {
+        let limit = Some(wanted - page.entries.len());
+        let rest = AuditQuery { before: page.next, limit, ..query.clone() };
+        let older = client.get::<AuditPage>("/audit", &rest)?.body;
+        page.entries.extend(older.entries);
+        page.next = older.next;
+    }
+    let AuditPage { entries, next } = &page;
+    if arguments.server.json {
+        print_json(&serde_json::to_string(&page).unwrap_or_default());
+    } else if !entries.is_empty() {
+        print(&log(entries, arguments.wide));
+    }
+    let count = entries.len();
+    let entries = if count == 1 { "entry" } else { "entries" };
+    print_aside(&match next {
+        Some(next) => {
+            format!("{count} {entries} on this page. More: --before {next}\n")
+        }
+        None => format!("{count} {entries}.\n"),
+    });
+    Ok(())
+}
+
+fn log(entries: &[AuditEntry], wide: bool) -> String {
+    let mut head = vec!["NUMBER", "WHEN", "WHO", "FROM", "ACTION", "SUBJECT", "OUTCOME", "REASON"];
+    if wide {
+        head.extend(["INTENT", "REQUEST"]);
+    }
+    head.push("LABEL");
+    let has_expiries = entries.iter().any(|entry| entry.expired_key.is_some());
+    if has_expiries {
+        head.extend(["RULE", "CLIENT", "UPSTREAM KEY"]);
+    }
+    let mut table = Table::new(&head);
+    for entry in entries {
+        let subject = entry.subject.clone().unwrap_or_default();
+        let subject = if !wide && is_identity(&subject) { short(&subject) } else { subject };
+        let force = if entry.force { " --force" } else { "" };
+        let days = entry.keep_days.map(|days| format!(" --days {days}")).unwrap_or_default();
+        let kinds: Vec<_> = doubts::kinds(&entry.despite).iter().map(|kind| kind.name()).collect();
+        let despite = if kinds.is_empty() {
+            String::new()
+        } else {
+            format!(" --despite {}", kinds.join(","))
+        };
+        let reason = &entry.reason;
+        let mut cells = vec![
+            entry.number.to_string(),
+            text::time(entry.at_us),
+            entry.who(),
+            entry.address.clone(),
+            format!("{}{force}{days}{despite}", entry.action.name()),
+            subject,
+            outcome(entry).to_owned(),
+            if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
+        ];
+        if wide {
+            let intent = entry.intent.map(|intent| intent.to_string()).unwrap_or_default();
+            cells.extend([intent, entry.request.clone()]);
+        }
+        cells.push(entry.label.clone().unwrap_or_default());
+        if has_expiries {
+            let key = entry.expired_key.clone();
+            cells.extend(
+                key.map(|key| [key.rule, key.client, key.upstream_key]).unwrap_or_default(),
+            );
+        }
+        table.add(cells);
+    }
+    table.lines()
+}
+
+/// The result, in one word.
+fn outcome(entry: &AuditEntry) -> &'static str {
+    match (entry.phase, entry.outcome, entry.action) {
+        (Phase::Intent, _, _) => "(intent)",
+        (Phase::Outcome, Some(outcome), _) => outcome.name(),
+        (
+            Phase::Outcome,
+            None,
+            Action::Release | Action::Resolve | Action::Forget | Action::Keep,
+        ) => "unknown",
+        (Phase::Outcome, None, Action::Expire) => "undecided",
+        (
+            Phase::Outcome,
+            None,
+            Action::SeeBody
+            | Action::CreateToken
+            | Action::RevokeToken
+            | Action::SignIn
+            | Action::SignOut
+            | Action::AcknowledgeLoss
+            | Action::AcceptAudit
+            | Action::Restore
+            | Action::Settle
+            | Action::RaiseBudget
+            | Action::ShareReport
+            | Action::EndSession
+            | Action::ConfirmTokens
+            | Action::WithdrawProposal
+            | Action::DeclineProposal
+            | Action::RevokeReportLink,
+        ) => "done",
+    }
+}

@@ -1,0 +1,31 @@
+//! `latchkey gateways`.
+
+use latchkey_api::gateways::GatewayList;
+
+use super::shared::arguments::ServerArguments;
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::Table;
+use crate::text;
+use crate::text::short;
+
+const MICROSECONDS: u64 = 1_000_000;
+
+pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
+    Client::new(server)?.show("/gateways", &(), |GatewayList { workers }| {
+        let head = ["NODE", "WORKER", "FILTER", "CONFIGURATION", "RUNNING", "SEEN", "LIVE"];
+        let mut table = Table::new(&head);
+        for worker in workers {
+            table.add([
+                worker.node,
+                worker.worker,
+                worker.filter_version,
+                short(&worker.configuration_hash),
+                worker.executions_in_flight.to_string(),
+                format!("{} ago", text::span(worker.silent_s.saturating_mul(MICROSECONDS))),
+                text::yes_no(worker.live),
+            ]);
+        }
+        table.print("No gateways since this server started.\n");
+    })
+}

@@ -1,0 +1,68 @@
+//! `latchkey keys approve`.
+
+use clap::Args;
+use latchkey_api::keys::operations::{Proposal, Selected};
+
+use super::change::{Overrides, Wanted, is_done, plan, report, unknown};
+use super::find::{Filters, Which};
+use super::{details, find};
+use crate::commands::shared::arguments::ChangeArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::terminal;
+use crate::output::print_aside;
+
+/// The arguments of `keys approve`.
+#[derive(Args, Debug)]
+pub struct ApproveArguments {
+    /// The key, by one of its names as in `keys show`
+    #[arg(value_name = "KEY")]
+    pub key: String,
+
+    /// Only a key of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Only this proposal, by its id in `keys show`. Required with --yes, because its author can replace it
+    #[arg(long, value_name = "ID", required_if_eq("yes", "true"))]
+    pub proposal: Option<String>,
+
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+pub(super) fn run(
+    ApproveArguments { key, client: of_client, proposal: id, overrides, change }: &ApproveArguments,
+) -> Result<(), Failure> {
+    terminal::check(change)?;
+    let client = Client::new(&change.server)?;
+    let filters = Filters { client: of_client.clone(), ..Default::default() };
+    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
+    let identity =
+        find::selected(&client, &which)?.0.pop().map(|it| it.identity).unwrap_or_default();
+    let detail = find::detail(&client, &identity, None)?.body;
+    let Some(proposal) = &detail.proposal else {
+        let why = "No change of this key waits for approval. A proposal ends after three days, with its author's token, or when the key changes.";
+        return Err(Failure::NotDone(why.to_owned()));
+    };
+    if id.as_ref().is_some_and(|it| *it != details::proposal_id(proposal)) {
+        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    }
+    let action = proposal.key_action();
+    let Proposal { seen, force, status, response, .. } = proposal.clone();
+    print_aside(
+        &(details::all(&detail) + &plan(std::slice::from_ref(&detail.summary), action, force)),
+    );
+    let (keys, reason) = (vec![Selected { identity, seen }], terminal::reason(change)?);
+    terminal::confirm(change)?;
+    let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
+    let results = wanted.send(&client, keys, reason).map_err(unknown)?.results;
+    report(&results, change.server.json);
+    is_done(action, &results)
+}

@@ -1,0 +1,218 @@
+//! What `keys release`, `resolve`, `delete` and `approve` share.
+//!
+//! The keys are shown first, with what will happen. After you confirm, the server changes each of them
+//! if it is still as it was shown.
+
+use clap::Args;
+use latchkey_api::Named as _;
+use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::doubts::DoubtKind;
+use latchkey_api::keys::operations::{
+    BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
+    Resolve, Selected, SuppliedResponse,
+};
+use latchkey_api::keys::{KeyState, KeySummary};
+
+use super::deprecated::Results;
+use super::find::Which;
+use super::key_table::table;
+use super::{details, find};
+use crate::commands::shared::arguments::{ChangeArguments, named};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
+use crate::commands::shared::terminal;
+use crate::output::{print, print_aside, print_json};
+use crate::text;
+use crate::text::short;
+
+/// What to do after an unknown result.
+const AFTER_UNKNOWN: &str =
+    "Check with `latchkey keys show` and `latchkey audit` before you try again.";
+
+/// The doubts that you override.
+#[derive(Args, Clone, Debug, Default)]
+pub struct Overrides {
+    /// Change one key although a doubt of this kind speaks against it; the audit log records that
+    #[arg(long, value_name = "DOUBT", value_delimiter = ',', value_parser = named::<DoubtKind>())]
+    pub despite: Vec<DoubtKind>,
+}
+
+/// What to do to the keys.
+pub(super) struct Wanted {
+    pub(super) action: KeyAction,
+    pub(super) force: bool,
+    /// The status and the response to record.
+    pub(super) status: Option<u16>,
+    pub(super) response: Option<SuppliedResponse>,
+    pub(super) despite: Vec<DoubtKind>,
+}
+
+impl Wanted {
+    pub(super) fn new(action: KeyAction, force: bool, overrides: &Overrides) -> Self {
+        Self { action, force, status: None, response: None, despite: overrides.despite.clone() }
+    }
+
+    /// Asks the server to change `keys`.
+    pub(super) fn send(
+        &self,
+        client: &Client,
+        mut keys: Vec<Selected>,
+        reason: String,
+    ) -> Result<BulkOperated, Failure> {
+        let (force, response, despite) = (self.force, self.response.clone(), self.despite.clone());
+        // The API deletes keys and overrides doubts only one key at a time.
+        if self.action != KeyAction::Delete && despite.is_empty() {
+            return match self.status {
+                Some(status) => client
+                    .post("/keys/resolve", &BulkResolve { keys, reason, force, status, response }),
+                None => client.post("/keys/release", &BulkRelease { keys, reason, force }),
+            };
+        }
+        let Some(Selected { identity, seen }) = keys.pop() else {
+            return Err(Failure::NotDone("No matching keys.".to_owned()));
+        };
+        let path = format!("/keys/{identity}/{}", self.action.name());
+        let operated = match (self.action, self.status) {
+            (KeyAction::Delete, _) => client.post(&path, &Forget { seen, reason, despite }),
+            (_, Some(status)) => {
+                client.post(&path, &Resolve { seen, reason, force, status, response, despite })
+            }
+            (_, None) => client.post(&path, &Release { seen, reason, force, despite }),
+        };
+        Ok(BulkOperated { results: vec![operated?] })
+    }
+}
+
+/// Changes the keys, up to [`BULK_MAX`] with each call.
+pub(super) fn change_keys(
+    which: &Which,
+    change: &ChangeArguments,
+    wanted: &Wanted,
+    result: &str,
+) -> Result<(), Failure> {
+    let (action, force) = (wanted.action, wanted.force);
+    terminal::check(change)?;
+    let client = Client::new(&change.server)?;
+    let (keys, now_us) = find::selected(&client, which)?;
+    if keys.is_empty() {
+        return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
+    }
+    // A filter that matches one key today is still a selection.
+    let is_selection = keys.len() > 1 || which.keys.is_empty();
+    if is_selection && !wanted.despite.is_empty() {
+        let why = "--despite is for one key that you name. Nothing was changed. Read each key's doubts \
+                   with `latchkey keys show`, and change it on its own.";
+        return Err(Failure::Usage(why.to_owned()));
+    }
+    if let [key] = keys.as_slice() {
+        let detail = find::detail(&client, &key.identity, None)?.body;
+        print_aside(&details::all(&detail));
+    } else {
+        print_aside(&table(&keys, now_us, false).lines());
+    }
+    print_aside(&format!("{}{result}\n", plan(&keys, action, force)));
+    let reason = terminal::reason(change)?;
+    terminal::confirm(change)?;
+    let mut results = Vec::new();
+    for chunk in keys.chunks(BULK_MAX) {
+        let selected = chunk.iter().map(Selected::of).collect();
+        match wanted.send(&client, selected, reason.clone()) {
+            Ok(response) => results.extend(response.results),
+            Err(failure) => {
+                if !results.is_empty() {
+                    report(&results, change.server.json);
+                }
+                return Err(unknown(failure));
+            }
+        }
+        if keys.len() > BULK_MAX {
+            print_aside(&format!("{} of {} keys\n", results.len(), keys.len()));
+        }
+    }
+    report(&results, change.server.json);
+    is_done(action, &results)
+}
+
+/// What will happen to the keys in each state.
+pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
+    let mut plan = String::new();
+    for state in KeyState::all() {
+        let count = keys.iter().filter(|key| key.state == state).count();
+        if count == 0 {
+            continue;
+        }
+        let effect = match action.effect(state) {
+            Effect::Does(effect) => effect.to_owned(),
+            Effect::DoesByForce(effect) if force => effect.to_owned(),
+            Effect::DoesByForce(_) => {
+                "A request is running. Nothing will be changed. Wait, or use --force.".to_owned()
+            }
+            Effect::Impossible(why) => format!("Nothing will be changed. {why}"),
+        };
+        plan += &format!("\n{} ({count}): {effect}\n", state.label());
+    }
+    // Older servers do not say how long a result stays.
+    let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
+    if action == KeyAction::Resolve && shortest_us > 0 {
+        let retention = latchkey_api::keys::retention::rounded_down(shortest_us);
+        plan += &format!(
+            "\nThe result stays for {retention}. After that, a retry runs as a new request.\n"
+        );
+    }
+    let listening = keys.iter().filter(|key| key.listening_until_us.is_some()).count();
+    if listening > 0 {
+        plan += &format!("\nWarning, timed out ({listening}): {STILL_LISTENING}\n");
+    }
+    plan
+}
+
+/// Prints the result of each key.
+pub(super) fn report(results: &[Operated], as_json: bool) {
+    if as_json {
+        let all = Results::new(results);
+        // Texts and numbers, which serialise.
+        print_json(&serde_json::to_string(&all).unwrap_or_default());
+    } else if let [one] = results {
+        print(&format!("{}: {}\n", one.outcome.name(), text::shown(&one.detail)));
+    } else {
+        let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "DETAIL", "NAME"]);
+        for Operated { identity, name, outcome, detail, .. } in results {
+            outcomes.add([
+                short(identity),
+                outcome.name().to_owned(),
+                detail.clone(),
+                name.clone(),
+            ]);
+        }
+        print(&outcomes.lines());
+    }
+}
+
+/// Whether the keys are as you wanted them.
+pub(super) fn is_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
+    let all = results.len();
+    let count = |fits: fn(&OperationOutcome) -> bool| {
+        results.iter().filter(|result| fits(&result.outcome)).count()
+    };
+    let unknown = count(|outcome| *outcome == OperationOutcome::Unknown);
+    if unknown > 0 {
+        let why = format!("We don't know whether {unknown} of {all} keys were changed.");
+        return Err(Failure::Unknown(format!("{why} {AFTER_UNKNOWN}")));
+    }
+    let mut failed = count(|outcome| outcome.status() != 200);
+    if action == KeyAction::Resolve {
+        // The result that you entered was not recorded.
+        failed += count(|outcome| *outcome == OperationOutcome::AlreadyCompleted);
+    }
+    if failed == 0 {
+        return Ok(());
+    }
+    Err(Failure::NotDone(format!("{failed} of {all} keys were not changed.")))
+}
+
+/// A change that was sent and got no response may have been made.
+pub(super) fn unknown(failure: Failure) -> Failure {
+    let Failure::Unreachable(why) = failure else { return failure };
+    Failure::Unknown(format!("We don't know whether anything was changed: {why} {AFTER_UNKNOWN}"))
+}

@@ -1,0 +1,42 @@
+//! `latchkey keys delete`.
+
+use clap::Args;
+use latchkey_api::keys::actions::KeyAction;
+
+use super::change::{Overrides, Wanted, change_keys};
+use super::deprecated::KeyFlags;
+use super::find::{Filters, Which};
+use crate::commands::shared::arguments::ChangeArguments;
+use crate::commands::shared::failure::Failure;
+
+/// The arguments of `keys delete`.
+#[derive(Args, Debug)]
+pub struct DeleteArguments {
+    /// The key, by one of its names as in `keys show`
+    #[arg(value_name = "KEY", required = true)]
+    pub key: Option<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
+
+    /// Only a key of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+pub(super) fn run(arguments: &DeleteArguments) -> Result<(), Failure> {
+    let DeleteArguments { key, client, overrides, change, deprecated } = arguments;
+    let filters = Filters { client: client.clone(), ..Default::default() };
+    let which =
+        Which { keys: key.iter().cloned().collect(), filters, deprecated: deprecated.clone() };
+    change_keys(&which, change, &Wanted::new(KeyAction::Delete, false, overrides), "")
+}

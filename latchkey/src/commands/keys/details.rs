@@ -1,0 +1,135 @@
+//! Prints a key's details.
+
+use latchkey_api::Named as _;
+use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
+
+use crate::commands::shared::table::{Table, fields};
+use crate::text;
+
+/// Digits of an execution in a timeline.
+const EXECUTION_DIGITS: usize = 8;
+
+/// The details of a key.
+pub(super) fn all(detail: &KeyDetail) -> String {
+    let mut output = facts(detail);
+    if !detail.timeline.is_empty() {
+        output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
+    }
+    let doubts = detail.doubts.all();
+    if !doubts.is_empty() {
+        output += "\nDoubts\n";
+    }
+    for doubt in doubts {
+        output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
+    }
+    if let Some(response) = &detail.response {
+        let by = if response.by_operator { "an operator's" } else { "the upstream's" };
+        output += &format!(
+            "\nOutcome: {by}, status {}. The response is encrypted with the client's key.\n",
+            response.status
+        );
+    }
+    if let Some(proposal) = &detail.proposal {
+        output +=
+            &format!("\nWaiting for a second operator: {}\n", text::shown(&proposal.sentence()));
+        for line in proposal.response_text().unwrap_or_default().lines() {
+            output += &format!("  {}\n", text::shown(line));
+        }
+        output += &format!("Proposal id: {}\n", proposal_id(proposal));
+    }
+    output
+}
+
+/// The proposal's id. Servers of 0.3.0 send none.
+pub(super) fn proposal_id(proposal: &Proposal) -> String {
+    if proposal.id.is_empty() {
+        latchkey_admin_api::proposal_id(proposal)
+    } else {
+        proposal.id.clone()
+    }
+}
+
+fn facts(detail: &KeyDetail) -> String {
+    let key = &detail.summary;
+    let now = detail.now_us;
+    let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
+    let expires = detail.summary.expires_at_us;
+    let left = text::span(expires.saturating_sub(now));
+    let too_long = key.stuck && key.state == KeyState::InProgress;
+    let too_long = if too_long { " for too long" } else { "" };
+    let name = match &*key.key {
+        "" => "not stored any more".to_owned(),
+        name => name.to_owned(),
+    };
+    let status = key.last_status.map(|status| status.to_string()).unwrap_or_default();
+    let rejected = detail.last_rejected_at_us.filter(|_| detail.rejected_retries > 0);
+    let rejected =
+        rejected.map(|at_us| format!("{}, the last at {}", detail.rejected_retries, ago(at_us)));
+    let listening = key.listening_until_us.map(|until| {
+        let left = text::span(until.saturating_sub(now));
+        format!("{} (in {left}): the upstream may still be working", text::time(until))
+    });
+    fields(&[
+        ("key", name),
+        ("label", key.label.clone()),
+        ("state", format!("{}{too_long}: {}", key.state.label(), meaning(key))),
+        ("why", key.why().unwrap_or_default()),
+        ("request", key.request.clone()),
+        ("request id", key.request_id.clone()),
+        ("upstream key", key.upstream_key.clone()),
+        ("client", key.client.clone()),
+        ("rule", key.rule.clone()),
+        ("gateway", key.gateway.clone()),
+        ("last status", status),
+        ("attempts", format!("{} of {}", key.sent, key.attempts_max)),
+        ("rejected retries", rejected.unwrap_or_default()),
+        (
+            "rejected other requests",
+            if detail.mismatches > 0 {
+                format!("{}, which did not run", detail.mismatches)
+            } else {
+                String::new()
+            },
+        ),
+        ("first used", ago(key.created_at_us)),
+        ("changed", ago(key.changed_at_us)),
+        ("expires", format!("{} (in {left})", text::time(expires))),
+        ("lease left", key.lease_left_us.map(text::span).unwrap_or_default()),
+        ("listening until", listening.unwrap_or_default()),
+        ("if unknown", detail.on_ambiguous.clone()),
+        ("namespace", key.namespace.clone()),
+        ("identity", key.identity.clone()),
+        ("fingerprint", format!("{}…", detail.fingerprint_prefix)),
+        ("fence", key.fence.to_string()),
+        ("revision", key.revision.to_string()),
+    ])
+}
+
+/// What a state means, in few words.
+fn meaning(key: &KeySummary) -> &'static str {
+    match key.state {
+        KeyState::InProgress => "the upstream has not responded yet",
+        KeyState::Lost => "the gateway that sent the request stopped responding",
+        KeyState::Retryable => "the next retry is sent to the upstream",
+        KeyState::Exhausted => "retries are rejected until you release the key",
+        KeyState::Held => "we don't know whether the request went through",
+        KeyState::Completed => "all retries get the stored result",
+    }
+}
+
+fn timeline(timeline: &[Happening], now_us: u64) -> String {
+    let mut table = Table::new(&["WHEN", "AGO", "WHAT", "WHO", "DETAIL"]);
+    for happening in timeline {
+        let execution = happening.execution.as_deref().unwrap_or_default();
+        let execution = execution.chars().take(EXECUTION_DIGITS).collect();
+        table.add([
+            text::time(happening.at_us),
+            text::age(happening.at_us, now_us),
+            happening.what.name().to_owned(),
+            happening.actor.clone().unwrap_or(execution),
+            happening.detail.clone(),
+        ]);
+    }
+    table.lines()
+}

@@ -1,0 +1,76 @@
+//! `latchkey keys withdraw` and `latchkey keys decline`.
+
+use clap::Args;
+use latchkey_api::keys::operations::{EndProposal, Proposal};
+use serde_json::json;
+
+use super::find::{Filters, Which};
+use super::{details, find};
+use crate::commands::shared::arguments::ChangeArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::terminal;
+use crate::output::{print, print_aside, print_json};
+
+/// The arguments of `keys decline` and `keys withdraw`.
+#[derive(Args, Debug)]
+pub struct EndProposalArguments {
+    /// The key, by one of its names as in `keys show`
+    #[arg(value_name = "KEY")]
+    pub key: String,
+
+    /// Only a key of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Only this proposal, by its id in `keys show`
+    #[arg(long, value_name = "ID")]
+    pub proposal: Option<String>,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+pub(super) fn withdraw(arguments: &EndProposalArguments) -> Result<(), Failure> {
+    end(arguments, "withdraw", "Withdrawn")
+}
+
+pub(super) fn decline(arguments: &EndProposalArguments) -> Result<(), Failure> {
+    end(arguments, "decline", "Declined")
+}
+
+/// `verb` is the last part of the API's path, and `done` is what the command prints afterwards.
+fn end(arguments: &EndProposalArguments, verb: &str, done: &str) -> Result<(), Failure> {
+    let EndProposalArguments { key, client, proposal: wanted_id, change } = arguments;
+    terminal::check(change)?;
+    let api = Client::new(&change.server)?;
+    let filters = Filters { client: client.clone(), ..Filters::default() };
+    let which = Which { keys: vec![key.clone()], filters, deprecated: Default::default() };
+    let (mut keys, _) = find::selected(&api, &which)?;
+    let identity = keys.pop().map(|key| key.identity).unwrap_or_default();
+    let detail = find::detail(&api, &identity, None)?.body;
+    let Some(waiting) = &detail.proposal else {
+        let why = "No change of this key waits for approval. It may have been approved: check `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    };
+    let id = details::proposal_id(waiting);
+    if wanted_id.as_ref().is_some_and(|wanted_id| *wanted_id != id) {
+        let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
+        return Err(Failure::NotDone(why.to_owned()));
+    }
+    print_aside(&format!(
+        "{}\nYou {verb} this proposal. The key stays as it is.\n",
+        details::all(&detail)
+    ));
+    let reason = terminal::reason(change)?;
+    terminal::confirm(change)?;
+    let path = format!("/keys/{identity}/proposal/{verb}");
+    let ended: Proposal = api.post(&path, &EndProposal { proposal: id, reason })?;
+    if change.server.json {
+        print_json(&json!(ended).to_string());
+    } else {
+        print(&format!("{done}. The key was not changed.\n"));
+    }
+    Ok(())
+}

@@ -1,0 +1,183 @@
+//! The keys that you name or select.
+
+use std::collections::HashSet;
+
+use clap::Args;
+use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
+use latchkey_api::keys::{Cause, KeyDetail, KeyState, KeySummary, is_identity};
+use latchkey_api::problem::Code;
+
+use super::deprecated::KeyFlags;
+use super::{deprecated, key_table};
+use crate::commands::shared::arguments::named;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::{ApiResponse, Client};
+use crate::commands::shared::terminal;
+use crate::output::print_aside;
+use crate::text;
+
+/// Which keys, by what they have in common.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filters {
+    /// Only keys in this state
+    #[arg(long, value_name = "STATE", value_parser = named::<KeyState>())]
+    pub state: Option<KeyState>,
+
+    /// Only keys whose last attempt ended for this reason
+    #[arg(long, value_name = "CAUSE", value_parser = named::<Cause>())]
+    pub cause: Option<Cause>,
+
+    /// Only keys of this rule
+    #[arg(long, value_name = "NAME")]
+    pub rule: Option<String>,
+
+    /// Only keys of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Only keys whose latest request ran on this gateway
+    #[arg(long, value_name = "NAME")]
+    pub gateway: Option<String>,
+
+    /// Only keys older than this, for example 90s, 10m, 2h or 1d
+    #[arg(long, value_name = "TIME")]
+    pub older_than: Option<humantime::Duration>,
+}
+
+/// The keys of a change.
+#[derive(Args, Clone, Debug)]
+pub struct Which {
+    /// Keys, each by a whole name: the client's key, 8 or more digits of an identity, the upstream's
+    /// key, or a request id
+    #[arg(id = "key", value_name = "KEY")]
+    pub keys: Vec<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
+
+    /// Or stuck keys that match.
+    #[command(flatten)]
+    pub filters: Filters,
+}
+
+/// Everything about the key that `name` names, or is a part of.
+pub(super) fn detail(
+    client: &Client,
+    name: &str,
+    of_client: Option<&str>,
+) -> Result<ApiResponse<KeyDetail>, Failure> {
+    let identity = if is_identity(name) {
+        name.to_owned()
+    } else {
+        one(client, name, of_client, false)?.0.identity
+    };
+    client.get(&format!("/keys/{identity}"), &()).map_err(|failure| {
+        let is_absent =
+            matches!(failure, Failure::ErrorResponse { code: Some(Code::NotFound), .. });
+        if is_absent { not_found(name) } else { failure }
+    })
+}
+
+/// The one key that `name` names, and the store's time. To change a key you need its `whole` name.
+fn one(
+    client: &Client,
+    name: &str,
+    of_client: Option<&str>,
+    whole: bool,
+) -> Result<(KeySummary, u64), Failure> {
+    let text = terminal::name_or_input(name)?;
+    let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
+    let found = client.post::<FoundKeys>("/keys/find", &query)?;
+    match found.keys.as_slice() {
+        [] if found.more => Err(Failure::NotDone(format!(
+            "Key not found: {}. The store has more keys than a search looks at, so it may exist. Use its \
+             identity, or the client's whole key with --client.",
+            text::shown(name)
+        ))),
+        [] => Err(not_found(name)),
+        [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
+        several => {
+            // A client can have one key under several identities. Only the wide table has whole ones.
+            let clients: HashSet<_> = several.iter().map(|it| &it.client).collect();
+            let needs_identity = found.exact && clients.len() < several.len();
+            print_aside(&key_table::table(several, found.now_us, needs_identity).lines());
+            let why = match (several.len(), found.exact) {
+                (_, false) if found.more => {
+                    "More keys than these match. Use a whole name.".to_owned()
+                }
+                (1, _) => "This key has another name. Use its whole name to change it.".to_owned(),
+                (number, true) if needs_identity => {
+                    format!("{number} keys have this name. Use the identity of one instead.")
+                }
+                (number, true) => format!("{number} keys have this name. Add --client."),
+                (number, false) => format!("{number} keys match. Use a whole name."),
+            };
+            Err(Failure::Usage(why))
+        }
+    }
+}
+
+/// Up to 10,000 keys that match.
+pub(super) fn all(client: &Client, query: KeyQuery) -> Result<ApiResponse<KeyPage>, Failure> {
+    client.get("/keys", &KeyQuery { limit: Some(PAGE_MAX), ..query })
+}
+
+/// The keys of a change, and the store's time.
+pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary>, u64), Failure> {
+    let Which { keys, filters, deprecated } = which;
+    let identity = deprecated::identity(deprecated, filters.client.as_deref())?;
+    let keys: Vec<_> = keys.iter().chain(&identity).collect();
+    let others = Filters { client: None, ..filters.clone() };
+    match (keys.is_empty(), *filters == Filters::default()) {
+        (true, true) => {
+            let why = "Name keys, or select stuck ones with --rule, --client, --cause, --gateway, \
+                       --state or --older-than.";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        (true, false) => {
+            let page = all(client, KeyQuery { stuck: Some(true), ..query(filters) })?.body;
+            if page.more || page.total > page.keys.len() {
+                print_aside(
+                    "These are not all keys that match. Repeat the command for the others.\n",
+                );
+            }
+            return Ok((page.keys, page.now_us));
+        }
+        (false, _) if others != Filters::default() => {
+            let why = "Only --client can be combined with named keys. Nothing was changed.";
+            return Err(Failure::Usage(why.to_owned()));
+        }
+        (false, _) => {}
+    }
+    let (mut found, mut now_us) = (Vec::<KeySummary>::new(), 0);
+    for name in keys {
+        let (key, now) = if is_identity(name) {
+            let detail = detail(client, name, None)?.body;
+            (detail.summary, detail.now_us)
+        } else {
+            one(client, name, filters.client.as_deref(), true)?
+        };
+        now_us = now;
+        if found.iter().all(|known| known.identity != key.identity) {
+            found.push(key);
+        }
+    }
+    Ok((found, now_us))
+}
+
+/// What `filters` say to the server.
+pub(super) fn query(filters: &Filters) -> KeyQuery {
+    let Filters { state, cause, rule, client, gateway, older_than } = filters.clone();
+    let age_min_s = older_than.map(|time| time.as_secs());
+    KeyQuery { state, cause, rule, client, gateway, age_min_s, ..KeyQuery::default() }
+}
+
+fn not_found(name: &str) -> Failure {
+    Failure::NotDone(format!(
+        "Key not found: {}. It never existed, expired or was deleted. For a completed key, use a whole name: \
+         its label, key, event id, the upstream's key, or the id of the request that ran. \
+         `latchkey report CLIENT` has requests that were rejected.",
+        text::shown(name)
+    ))
+}

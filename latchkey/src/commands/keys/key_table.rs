@@ -1,0 +1,55 @@
+//! Keys as a table.
+
+use latchkey_api::keys::{Cause, KeySummary};
+
+use crate::commands::shared::table::Table;
+use crate::text;
+use crate::text::short;
+
+/// The longest name in lists, in characters.
+const NAME_MAX: usize = 32;
+
+/// Keys, a line each.
+pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
+    let mut head = vec!["IDENTITY", "KEY", "STATE", "CAUSE", "AGE", "ATTEMPTS", "RULE", "CLIENT"];
+    head.push("GATEWAY");
+    if wide {
+        head.extend(["NAMESPACE", "REQUEST", "REQUEST ID", "UPSTREAM KEY", "CHANGED"]);
+    }
+    let has_labels = keys.iter().any(|key| !key.label.is_empty());
+    head.extend(has_labels.then_some("LABEL"));
+    let has_warnings = keys.iter().any(|key| key.expiry_warning(now_us).is_some());
+    head.extend(has_warnings.then_some("WARNING"));
+    let has_proposals = keys.iter().any(|key| key.proposed_by.is_some());
+    head.extend(has_proposals.then_some("PROPOSED BY"));
+    let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
+    let mut table = Table::new(&head);
+    for key in keys {
+        let identity = if wide { key.identity.clone() } else { short(&key.identity) };
+        let cause = match (key.cause, key.last_status) {
+            (Some(Cause::ErrorStatus) | None, Some(status)) => format!("Status {status}"),
+            (cause, _) => cause.map_or("", Cause::label).to_owned(),
+        };
+        let mut cells = vec![
+            identity,
+            name(&key.key),
+            key.state.label().to_owned(),
+            cause,
+            text::age(key.created_at_us, now_us),
+            format!("{}/{}", key.sent, key.attempts_max),
+            name(&key.rule),
+            name(&key.client),
+            name(&key.gateway),
+        ];
+        if wide {
+            let changed = text::age(key.changed_at_us, now_us);
+            let (request, id) = (key.request.clone(), key.request_id.clone());
+            cells.extend([key.namespace.clone(), request, id, key.upstream_key.clone(), changed]);
+        }
+        cells.extend(has_labels.then(|| name(&key.label)));
+        cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
+        cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
+        table.add(cells);
+    }
+    table
+}

@@ -1,0 +1,34 @@
+//! `latchkey keys release`.
+
+use clap::Args;
+use latchkey_api::keys::actions::KeyAction;
+
+use super::change::{Overrides, Wanted, change_keys};
+use super::find::Which;
+use crate::commands::shared::arguments::ChangeArguments;
+use crate::commands::shared::failure::Failure;
+
+/// The arguments of `keys release`.
+#[derive(Args, Debug)]
+pub struct ReleaseArguments {
+    /// Which.
+    #[command(flatten)]
+    pub which: Which,
+
+    /// Also if a request is running: the upstream may process both
+    #[arg(long)]
+    pub force: bool,
+
+    /// Which doubts do not count.
+    #[command(flatten)]
+    pub overrides: Overrides,
+
+    /// Why, and where.
+    #[command(flatten)]
+    pub change: ChangeArguments,
+}
+
+pub(super) fn run(arguments: &ReleaseArguments) -> Result<(), Failure> {
+    let ReleaseArguments { which, force, overrides, change } = arguments;
+    change_keys(which, change, &Wanted::new(KeyAction::Release, *force, overrides), "")
+}

@@ -1,0 +1,44 @@
+//! `latchkey keys show`.
+
+use clap::Args;
+
+use super::deprecated::KeyFlags;
+use super::{deprecated, details, find};
+use crate::commands::shared::arguments::ServerArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::output::{print, print_json};
+
+/// The arguments of `keys show`.
+#[derive(Args, Debug)]
+pub struct ShowArguments {
+    /// The client's key or a part of it, the first digits of an identity, the upstream's key, or a
+    /// request id; - reads it from standard input
+    #[arg(value_name = "KEY", required = true)]
+    pub key: Option<String>,
+
+    /// Flags of 0.1.0.
+    #[command(flatten)]
+    pub deprecated: KeyFlags,
+
+    /// Only keys of this client; '' for anonymous clients
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// Where.
+    #[command(flatten)]
+    pub server: ServerArguments,
+}
+
+pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
+    let client = Client::new(&arguments.server)?;
+    let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
+    let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
+    let response = find::detail(&client, &name, arguments.client.as_deref())?;
+    if arguments.server.json {
+        print_json(&response.text);
+    } else {
+        print(&details::all(&response.body));
+    }
+    Ok(())
+}

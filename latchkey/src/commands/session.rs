@@ -1,0 +1,79 @@
+//! `latchkey session`.
+
+use clap::Subcommand;
+use latchkey_api::Named as _;
+use latchkey_api::access::{EndAccess, SessionList};
+
+use super::shared::arguments::{SERVER_HELP, ServerArguments};
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::Table;
+use super::shared::terminal;
+use crate::output::{print_aside, print_json};
+use crate::text;
+
+/// The commands for browsers that are signed in.
+#[derive(Debug, Subcommand)]
+pub enum SessionCommand {
+    /// List the sessions
+    #[command(after_long_help = SERVER_HELP)]
+    List(ServerArguments),
+
+    /// End sessions. Their users can sign in again while they have a token or a group
+    #[command(after_long_help = SERVER_HELP)]
+    End {
+        /// A session's id, or a user as the list shows them
+        #[arg(value_name = "ID_OR_USER")]
+        which: String,
+
+        /// Why, for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+
+        /// The server.
+        #[command(flatten)]
+        server: ServerArguments,
+    },
+}
+
+pub(crate) fn run(command: &SessionCommand) -> Result<(), Failure> {
+    match command {
+        SessionCommand::List(server) => Client::new(server)?.show("/sessions", &(), print),
+        SessionCommand::End { which, reason, server } => end(which, reason, server),
+    }
+}
+
+fn end(which: &str, reason: &str, server: &ServerArguments) -> Result<(), Failure> {
+    let (client, reason) = (Client::new(server)?, terminal::valid_reason(reason)?);
+    let open = client.get::<SessionList>("/sessions", &())?.body.sessions;
+    let mut sessions = Vec::new();
+    for session in open.iter().filter(|it| it.id == which || it.actor == which) {
+        let path = format!("/sessions/{}/end", session.id);
+        sessions.push(client.post(&path, &EndAccess { reason: reason.clone() })?);
+    }
+    if sessions.is_empty() {
+        let which = text::shown(which);
+        return Err(Failure::NotDone(format!(
+            "No session of {which}. `latchkey session list` shows all."
+        )));
+    }
+    print_aside(&format!("Ended sessions: {}.\n", sessions.len()));
+    if server.json {
+        print_json(&serde_json::to_string(&SessionList { sessions }).unwrap_or_default());
+    }
+    Ok(())
+}
+
+fn print(SessionList { sessions }: SessionList) {
+    let mut table = Table::new(&["ID", "USER", "ROLE", "FROM", "LAST USED"]);
+    for it in sessions {
+        table.add([
+            it.id,
+            it.actor,
+            it.role.name().to_owned(),
+            it.address,
+            text::time(it.used_at_us),
+        ]);
+    }
+    table.print("No sessions.\n");
+}

@@ -1,0 +1,12 @@
+//! What several commands share. Nothing here knows a single command.
+
+pub(crate) mod address;
+pub(crate) mod arguments;
+mod certificates;
+pub(crate) mod failure;
+pub(crate) mod http;
+pub(crate) mod open_store;
+pub(crate) mod response;
+pub(crate) mod table;
+pub(crate) mod terminal;
+pub(crate) mod watch;

@@ -1,0 +1,100 @@
+//! Arguments and help that several commands share.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use latchkey_api::Named;
+
+/// The server, the token and the output format.
+#[derive(Args, Clone, Debug)]
+#[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
+pub struct ServerArguments {
+    /// The admin API, with the base path if it has one
+    #[arg(
+        long,
+        value_name = "URL",
+        env = "LATCHKEY_SERVER",
+        default_value = "http://127.0.0.1:7072"
+    )]
+    pub server: String,
+
+    /// Also trust certificates of this authority, PEM
+    #[arg(long, value_name = "FILE", env = "LATCHKEY_CA_FILE")]
+    pub ca_file: Option<PathBuf>,
+
+    /// Read the token from this file instead of LATCHKEY_ADMIN_TOKEN
+    #[arg(long, value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
+
+    /// Print the JSON of the API
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// The same for commands that can repeat.
+#[derive(Args, Clone, Debug)]
+pub struct Watched {
+    /// Show it again every two seconds, until you press Ctrl-C
+    #[arg(long, short)]
+    pub watch: bool,
+
+    /// The server.
+    #[command(flatten)]
+    pub server: ServerArguments,
+}
+
+/// The end of the help of commands that call the server.
+pub(crate) const SERVER_HELP: &str = "\
+Set the token in LATCHKEY_ADMIN_TOKEN or --token-file. `latchkey token create` creates one. Set the
+server in --server or LATCHKEY_SERVER.
+
+Exit codes:
+  0  done, now or before
+  1  not done: live, changed, refused, not_found, needs_approval, or you did not confirm
+  2  wrong usage, or the server rejected the request (4xx)
+  3  the server or its store is unavailable (5xx); nothing was changed
+  4  a change was sent, and its result is unknown
+
+More, with examples: docs/cli.md.";
+
+/// A value of the API by its name, written with `-` or `_`.
+pub(crate) fn named<T: Named + Copy + Send + Sync + 'static>() -> impl TypedValueParser<Value = T> {
+    let name = |value: T| {
+        let name = value.name();
+        PossibleValue::new(name.replace('_', "-")).alias(name)
+    };
+    PossibleValuesParser::new(T::all().map(name)).try_map(|given| {
+        let given = given.replace('-', "_");
+        T::all().find(|value| value.name() == given).ok_or("unknown value")
+    })
+}
+
+/// The arguments of `conflicts` and `outages`.
+#[derive(Args, Debug)]
+pub struct WindowArguments {
+    /// Time range in minutes, 1 to 1440
+    #[arg(long, value_name = "N", default_value_t = 1440,
+        value_parser = clap::value_parser!(u64).range(1..=1440))]
+    pub minutes: u64,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+/// What every change takes.
+#[derive(Args, Clone, Debug)]
+pub struct ChangeArguments {
+    /// Reason for the audit log. Required outside a terminal
+    #[arg(long, value_name = "TEXT")]
+    pub reason: Option<String>,
+
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub yes: bool,
+
+    /// Where.
+    #[command(flatten)]
+    pub server: ServerArguments,
+}

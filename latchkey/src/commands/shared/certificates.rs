@@ -1,0 +1,30 @@
+//! Which servers the command line trusts.
+
+use std::path::Path;
+
+use latchkey_admin_api::tls::trusting;
+use latchkey_state::stores::tls::{certificates, system_authorities};
+use ureq::tls::TlsConfig;
+
+use super::failure::Failure;
+
+/// Trusts the authorities of this system, and those in the file `own`.
+pub(crate) fn tls(own: Option<&Path>) -> Result<TlsConfig, Failure> {
+    let mut trusted = system_authorities();
+    if let Some(path) = own {
+        let pem = std::fs::read(path).map_err(|error| error.to_string());
+        let read = pem.and_then(|pem| certificates(&pem)).map_err(|why| {
+            Failure::Usage(format!("--ca-file or LATCHKEY_CA_FILE: {}: {why}.", path.display()))
+        });
+        trusted.extend(read?);
+    }
+    Ok(trusting(&trusted))
+}
+
+/// Why the server's certificate is not trusted, if the request failed for this reason.
+pub(crate) fn why_untrusted(error: &ureq::Error) -> Option<String> {
+    let ureq::Error::Io(error) = error else { return None };
+    let error = error.get_ref()?.downcast_ref()?;
+    let rustls::Error::InvalidCertificate(why) = error else { return None };
+    Some(why.to_string())
+}

@@ -1,0 +1,120 @@
+//! For commands that open the store themselves, next to a server or without one.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
+use latchkey_state::{Driver, StoreUrl};
+
+use super::failure::Failure;
+use crate::config::{Flags, process_variables, resolve_secrets, resolve_store};
+use crate::output::print_aside;
+
+/// The store, with the same settings as for `serve`.
+#[derive(Args, Clone, Debug)]
+#[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
+pub struct StoreArguments {
+    /// Read settings from this TOML file [env: LATCHKEY_CONFIG]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+
+    /// The store: sqlite:<file>, postgres://<host>/<database> or redis://<host>
+    /// [default: a SQLite file in the data directory]
+    #[arg(long, value_name = "STORE")]
+    pub store: Option<String>,
+
+    /// The directory with the SQLite file
+    /// [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]
+    #[arg(long, value_name = "DIRECTORY")]
+    pub data_dir: Option<String>,
+
+    /// Print JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl StoreArguments {
+    /// The same flags for `serve`.
+    #[must_use]
+    pub fn flags(&self) -> Flags {
+        Flags::of_store(self.store.clone(), self.data_dir.clone())
+    }
+}
+
+/// What to do if the store is a file that does not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absent {
+    /// Create it, as `serve` would.
+    Make,
+    /// Say that it is missing: you look in the wrong place.
+    Tell,
+}
+
+/// The store of `arguments`, and where it is, without passwords.
+pub(crate) async fn open(
+    arguments: &StoreArguments,
+    absent: Absent,
+) -> Result<(Arc<Driver>, String), Failure> {
+    let url = locate(arguments, absent)?;
+    let opened = crate::store::open(&url, Duration::ZERO).await;
+    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
+    Ok((driver, url.to_string()))
+}
+
+/// The URL of the store of `arguments`.
+pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
+    let url = resolve_store(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+    if url.file().is_some_and(|path| !path.exists()) {
+        if absent == Absent::Tell {
+            return Err(Failure::Unreachable(format!(
+                "No store at {url}. Pass the server's --store or --data-dir, or its \
+                 configuration file with --config."
+            )));
+        }
+        print_aside(&format!(
+            "This creates a new store at {url}. If the server has another one, pass its \
+             --store, --data-dir or --config.\n"
+        ));
+    }
+    Ok(url)
+}
+
+/// Who runs these commands, in the audit log.
+pub(crate) fn actor() -> Actor {
+    Actor::without_token("command line", COMMAND_ADDRESS)
+}
+
+/// The audit log of `driver`, with the secret that the server's settings name.
+pub(crate) fn audit_log(
+    driver: &Arc<Driver>,
+    arguments: &StoreArguments,
+) -> Result<AuditLog, Failure> {
+    let secrets =
+        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+    Ok(AuditLog::new(Arc::clone(driver), secrets))
+}
+
+/// The audit log for a command that appends to it. Warns if the command cannot sign its entries.
+pub(crate) async fn audit_log_to_append(
+    driver: &Arc<Driver>,
+    arguments: &StoreArguments,
+) -> Result<AuditLog, Failure> {
+    let log = audit_log(driver, arguments)?;
+    // If the store fails, the command itself reports that.
+    if log.lacks_secret().await.unwrap_or(false) {
+        print_aside(
+            "This command has no secret, so `latchkey audit verify` will report its audit entries as not \
+             covered. To sign them, set LATCHKEY_SECRET or LATCHKEY_SECRET_FILE.\n",
+        );
+    }
+    Ok(log)
+}
+
+/// Runs a command that opens a store.
+pub(crate) fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let failed = |why| Failure::Unreachable(format!("The runtime cannot be started: {why}."));
+    runtime.map_err(failed)?.block_on(command)
+}

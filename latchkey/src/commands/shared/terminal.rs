@@ -1,0 +1,102 @@
+//! Questions at the terminal.
+
+use std::io::{BufRead as _, IsTerminal as _};
+
+use latchkey_api::keys::operations;
+use latchkey_api::keys::operations::REASON_MAX;
+
+use super::arguments::ChangeArguments;
+use super::failure::Failure;
+use crate::output::print_aside;
+
+/// The longest line that is read, in bytes.
+const LINE_BYTES_MAX: u64 = 64 << 10;
+
+/// Stands for standard input.
+const STANDARD_INPUT: &str = "-";
+
+/// Whether questions can be asked here.
+pub(crate) fn is_there() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+/// A line from standard input, without its end.
+pub(crate) fn line() -> Result<String, Failure> {
+    let mut line = String::new();
+    let read = std::io::Read::take(std::io::stdin().lock(), LINE_BYTES_MAX).read_line(&mut line);
+    read.map_err(|why| Failure::Usage(format!("Standard input cannot be read: {why}.")))?;
+    let line = line.strip_suffix('\n').unwrap_or(&line);
+    Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
+}
+
+/// Checks that everything is given, or can be asked for. Before anything is printed.
+pub(crate) fn check(arguments: &ChangeArguments) -> Result<(), Failure> {
+    if let Some(reason) = &arguments.reason {
+        valid_reason(reason)?;
+    }
+    let missing = match (&arguments.reason, arguments.yes) {
+        (Some(_), true) => return Ok(()),
+        (None, true) => "--reason",
+        (Some(_), false) => "--yes",
+        (None, false) => "--reason and --yes",
+    };
+    if is_there() {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!("Not running in a terminal. Pass {missing}. Nothing was changed.")))
+}
+
+/// The reason, as it was given or is typed now.
+pub(crate) fn reason(arguments: &ChangeArguments) -> Result<String, Failure> {
+    if let Some(reason) = &arguments.reason {
+        return valid_reason(reason);
+    }
+    print_aside("Reason, for the audit log: ");
+    valid_reason(&line()?)
+}
+
+/// Asks whether to continue.
+pub(crate) fn confirm(arguments: &ChangeArguments) -> Result<(), Failure> {
+    if arguments.yes {
+        return Ok(());
+    }
+    print_aside("Continue? [y/N] ");
+    let answer = line()?;
+    if ["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()) {
+        return Ok(());
+    }
+    Err(Failure::NotDone("Nothing was changed.".to_owned()))
+}
+
+/// Checks a reason as the server does, so that you don't confirm what it then rejects.
+pub(crate) fn valid_reason(text: &str) -> Result<String, Failure> {
+    operations::reason(text).map(str::to_owned).ok_or_else(|| {
+        Failure::Usage(format!(
+            "--reason: write 1 to {REASON_MAX} characters on one line. Nothing was changed."
+        ))
+    })
+}
+
+/// `name`, or a line of standard input if it is `-`.
+pub(crate) fn name_or_input(name: &str) -> Result<String, Failure> {
+    if name != STANDARD_INPUT {
+        return Ok(name.to_owned());
+    }
+    if is_there() {
+        print_aside("Key: ");
+    }
+    line()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_says_something_on_one_line() {
+        assert_eq!(valid_reason(" ticket 4711 ").unwrap(), "ticket 4711");
+        for wrong in ["", "  ", "two\nlines", &"x".repeat(REASON_MAX + 1)] {
+            assert!(valid_reason(wrong).is_err(), "{wrong:?}");
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! `--watch`.
+
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use super::arguments::Watched;
+use super::failure::{EXIT_UNREACHABLE, Failure};
+use crate::output::{print, print_error};
+
+const EVERY: Duration = Duration::from_secs(2);
+
+/// Moves to the top left corner, and erases the screen (ECMA-48, 8.3.21 and 8.3.39).
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+/// Calls `show` once, or with `--watch` until the output is closed.
+pub(crate) fn watch(it: &Watched, show: impl Fn() -> Result<(), Failure>) -> Result<(), Failure> {
+    if !it.watch {
+        return show();
+    }
+    let is_screen = std::io::stdout().is_terminal() && !it.server.json;
+    loop {
+        if is_screen {
+            print(CLEAR);
+        }
+        match show() {
+            // An outage is when you watch.
+            Err(failure) if failure.exit_code() == EXIT_UNREACHABLE => print_error(&failure),
+            shown => shown?,
+        }
+        if crate::output::OUTPUT_IS_CLOSED.load(std::sync::atomic::Ordering::Relaxed) {
+            return Ok(());
+        }
+        std::thread::sleep(EVERY);
+    }
+}

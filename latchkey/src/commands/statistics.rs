@@ -1,0 +1,169 @@
+//! `latchkey stats`.
+
+use clap::Args;
+use latchkey_api::keys::KeyState;
+use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, Whole};
+
+use super::shared::arguments::{Watched, named};
+use super::shared::failure::Failure;
+use super::shared::http::Client;
+use super::shared::table::{ALL, NO_RULE, Table, fields};
+use crate::output::print;
+
+/// The arguments of `stats`.
+#[derive(Args, Debug)]
+pub struct StatsArguments {
+    /// Time range in minutes, 1 to 1440
+    #[arg(long, value_name = "N", default_value_t = 15,
+        value_parser = clap::value_parser!(u64).range(1..=1440))]
+    pub minutes: u64,
+
+    /// Group by
+    #[arg(long, value_name = "WHAT", default_value = "rule", value_parser = named::<By>())]
+    pub by: By,
+
+    /// Only this rule
+    #[arg(long, value_name = "NAME")]
+    pub rule: Option<String>,
+
+    /// Only this client
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
+    /// The server.
+    #[command(flatten)]
+    pub watched: Watched,
+}
+
+pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
+    let query = StatisticsQuery {
+        minutes: Some(arguments.minutes),
+        by: Some(arguments.by),
+        // JSON output has everything.
+        spans: Some(arguments.watched.server.json),
+        spans_from_s: None,
+        rule: arguments.rule.clone(),
+        client: arguments.client.clone(),
+    };
+    let client = Client::new(&arguments.watched.server)?;
+    client.show("/statistics", &query, |statistics: Statistics| {
+        let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
+        let none = format!("No requests in the last {} minutes.\n", arguments.minutes);
+        sums(&statistics.wholes, unnamed).print(&none);
+        observed(&statistics.wholes);
+        print(&format!("\n{}", now(&statistics)));
+    })?;
+    // Older servers do not count them.
+    if !arguments.watched.server.json
+        && let Ok(savings) = client.get::<Savings>("/savings", &())
+        && let Some((saved, trend)) = savings.body.sentences()
+    {
+        print(&format!("\n{saved} {trend}\n"));
+    }
+    Ok(())
+}
+
+/// What rules in observe mode would have done, if there are any.
+fn observed(wholes: &[Whole]) {
+    let heads = [
+        "RULE",
+        "CLIENT",
+        "OBSERVED",
+        "RAN TWICE",
+        "PREVENTABLE",
+        "LIKE RETRIES",
+        "WOULD REJECT",
+        "WOULD BLOCK",
+    ];
+    let mut table = Table::new(&heads);
+    let observing: Vec<_> = wholes.iter().filter(|it| it.sums.observed.requests > 0).collect();
+    for Whole { rule, client, sums: Sums { observed: it, .. }, .. } in &observing {
+        let numbers =
+            [it.requests, it.ran_twice(), it.prevented, it.alike, it.would_reject(), it.blocked];
+        table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
+    }
+    if !observing.is_empty() {
+        print(&format!("\nObserve mode\n{}", table.lines()));
+    }
+}
+
+/// Request outcomes, a line for each rule or client.
+fn sums(wholes: &[Whole], unnamed: &str) -> Table {
+    let mut table = Table::new(&[
+        "RULE",
+        "CLIENT",
+        "REQUESTS",
+        "FIRST",
+        "AGAIN",
+        "REPLAYS",
+        "CONFLICTS",
+        "MISMATCHES",
+        "REFUSED",
+        "FAILURES",
+        "UNKEYED",
+        "STATE",
+        "CLAIM P50",
+        "CLAIM P99",
+        "UPSTREAM ERRORS",
+    ]);
+    // Failures count under no rule, but their rule's line has them as upstream errors.
+    let has_more = |it: &&Whole| {
+        !it.rule.is_empty() || it.requests + it.sums.unkeyed + it.sums.state_failures > 0
+    };
+    for whole in wholes.iter().filter(has_more) {
+        let Sums { first_executions, re_executions, mismatches, failures, .. } = whole.sums;
+        table.add([
+            if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
+            whole.client.clone(),
+            whole.requests.to_string(),
+            first_executions.to_string(),
+            re_executions.to_string(),
+            share(whole.sums.replays, whole.replay_rate),
+            share(whole.sums.conflicts, whole.conflict_rate),
+            mismatches.to_string(),
+            whole.sums.refused().to_string(),
+            failures.to_string(),
+            whole.sums.unkeyed.to_string(),
+            whole.sums.state_failures.to_string(),
+            bound(whole, whole.claim_p50_ms),
+            bound(whole, whole.claim_p99_ms),
+            whole.sums.failed().to_string(),
+        ]);
+    }
+    table
+}
+
+fn share(number: u64, rate: f64) -> String {
+    if number == 0 { "0".to_owned() } else { format!("{number} ({:.1}%)", rate * 100.0) }
+}
+
+/// How long claims took: an upper bound.
+fn bound(whole: &Whole, ms: Option<u64>) -> String {
+    let none = whole.sums.claim_ms.iter().all(|number| *number == 0);
+    match ms {
+        Some(ms) => format!("{ms} ms"),
+        None if none => String::new(),
+        None => "> 1 s".to_owned(),
+    }
+}
+
+/// The open keys, and the totals since the store was created.
+fn now(statistics: &Statistics) -> String {
+    let (open, ever) = (&statistics.open, &statistics.ever);
+    let more = if open.more { "+" } else { "" };
+    let number = |number: u64| format!("{number}{more}");
+    fields(&[
+        (KeyState::InProgress.label(), number(open.in_progress)),
+        (KeyState::Lost.label(), number(open.lost)),
+        (KeyState::Retryable.label(), number(open.retryable)),
+        (KeyState::Exhausted.label(), number(open.exhausted)),
+        (KeyState::Held.label(), number(open.held)),
+        ("stuck", number(open.stuck)),
+        ("oldest running", open.oldest_in_progress_s.map(|s| format!("{s}s")).unwrap_or_default()),
+        ("suspected duplicates, ever", ever.suspected_duplicates.to_string()),
+        ("take-overs, ever", ever.take_overs.to_string()),
+        ("holds, ever", ever.holds.to_string()),
+        ("restored, ever", ever.restored.to_string()),
+        ("expired unresolved, ever", ever.expired_unresolved.to_string()),
+    ])
+}

@@ -1,0 +1,30 @@
+//! `latchkey store acknowledge`.
+
+use latchkey_admin_api::acknowledge_loss;
+use serde_json::json;
+
+use super::{opened, report};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::{Absent, StoreArguments};
+use crate::commands::shared::{open_store, terminal};
+use crate::data_loss;
+
+pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Result<(), Failure> {
+    let reason = terminal::valid_reason(reason)?;
+    let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
+    let log = open_store::audit_log_to_append(&driver, arguments).await?;
+    let failed = |error| opened::failure(&location, &error);
+    let seen = data_loss::status(&driver).await.map_err(failed)?.loss;
+    let mut text = format!("{location} has no loss to acknowledge.\n");
+    if let Some(seen) = &seen {
+        let status =
+            acknowledge_loss(&driver, &log, &open_store::actor(), seen.until_us, &reason).await;
+        if let Some(more) = status.map_err(failed)?.loss {
+            let advice = "It is still losing data. Check that all servers use the same store.";
+            return Err(Failure::NotDone(format!("{} {advice}", data_loss::sentence(&more))));
+        }
+        text = format!("Acknowledged: {}\n", data_loss::sentence(seen));
+    }
+    report(arguments.json, &json!({ "acknowledged": seen }), &text);
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! `store copy` and `store backup`: whole, or not at all.
+
+use std::path::{Path, PathBuf};
+
+use latchkey_state::transfer::{
+    Filling, copy_log_since, is_served, latest_link_number, put, whole_stamp,
+};
+use latchkey_state::{Collection, Entry, StoreUrl};
+use serde_json::json;
+
+use super::opened::Opened;
+use super::report;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
+use crate::config::parse_store;
+use crate::data_loss;
+use crate::text::time;
+
+pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure> {
+    let (from, to) = (url("FROM", from)?, url("TO", to)?);
+    // Opening it for writing would create it.
+    from.file().map(Opened::file).transpose()?;
+    let from = Opened::at(from).await?;
+    let served = || {
+        Failure::NotDone(format!(
+            "A server uses {}, so the copy would lack its next keys. Stop all servers, and run the \
+             command again.",
+            from.url
+        ))
+    };
+    if from.ask(is_served(&*from.store)).await? {
+        return Err(served());
+    }
+    from.verify(false).await?;
+    let (before, stamp) = (from.ask(whole_stamp(&*from.store)).await?, from.stamp().await?);
+    let to = Opened::at(to).await?;
+    let (filling, keys) = fill(&from, &to).await?;
+    if from.ask(whole_stamp(&*from.store)).await? != before {
+        return Err(served());
+    }
+    to.ask(filling.finish(&stamp)).await?;
+    let text = format!(
+        "Copied {keys} keys with tokens, audit log and statistics to {}. Start all servers with this store.\n",
+        to.url
+    );
+    report(json, &json!({ "keys": keys }), &text);
+    Ok(())
+}
+
+pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<(), Failure> {
+    let name = file.display();
+    if file.exists() {
+        return Err(Failure::NotDone(format!(
+            "{name} exists. Name a new file, or remove it first."
+        )));
+    }
+    if file == Path::new("-") || !file.with_file_name(".").is_dir() {
+        return Err(Failure::Usage(format!("{name}: name a file in a folder that exists.")));
+    }
+    let from = Opened::at(locate(arguments, Absent::Tell)?).await?;
+    from.verify(false).await?;
+    // Before the entries, so that the backup has everything until this time.
+    let mut stamp = from.stamp().await?;
+    // A server may start on this file one day. It cannot know which tokens were revoked until then.
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+    stamp.doubts_tokens_before_us =
+        stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
+    let partial = PathBuf::from(format!("{name}.partial"));
+    let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
+    let (filling, keys) = fill(&from, &to).await?;
+    to.ask(filling.finish(&stamp)).await?;
+    drop(to);
+    publish(&partial, file)
+        .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
+    let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.written_at_us()));
+    report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
+    // A nightly job must not replace the good backups.
+    stamp.open_loss().map_or(Ok(()), |it| {
+        let lost = data_loss::sentence(&data_loss::view(it));
+        Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
+    })
+}
+
+/// Gives a closed SQLite file its name, also through a power failure.
+fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
+    if Path::new(&format!("{}-wal", partial.display())).exists() {
+        return Err(std::io::Error::other(
+            "the disk is full, or another program has the file open",
+        ));
+    }
+    std::fs::rename(partial, file)?;
+    std::fs::File::open(file.with_file_name("."))?.sync_all()
+}
+
+/// Copies all entries, and returns how many keys there are among them.
+async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize), Failure> {
+    let filling = to.ask(Filling::begin(&*to.store)).await?.ok_or_else(|| {
+        Failure::NotDone(format!(
+            "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
+             this one with `latchkey store backup` and `latchkey store restore --merge`.",
+            to.url
+        ))
+    })?;
+    let mut keys = 0;
+    let write = async |page: Vec<Entry>| {
+        let written = to.ask(put(&*to.store, page, |_, _| true)).await?;
+        keys += written.iter().filter(|it| it.collection == Collection::Records).count();
+        Ok(())
+    };
+    let link_number = from.ask(latest_link_number(&*from.store)).await?;
+    from.read("Copying", write).await?;
+    from.ask(copy_log_since(&*from.store, &*to.store, link_number)).await?;
+    to.take_counts(from).await?;
+    Ok((filling, keys))
+}
+
+fn url(name: &str, text: &str) -> Result<StoreUrl, Failure> {
+    let url = parse_store(text).map_err(|why| Failure::Usage(format!("{name}: {why}")))?;
+    if url.has_password() {
+        let why =
+            "the URL contains a password, and other users can read arguments. Use ?password_file=";
+        return Err(Failure::Usage(format!("{name}: {why}")));
+    }
+    Ok(url)
+}

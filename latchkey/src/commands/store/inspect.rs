@@ -1,0 +1,113 @@
+//! `store check` and `store size`.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::record::mark::Stored;
+use latchkey_core::wire::decode_stored;
+use latchkey_state::{Collection, Entry};
+use serde::Serialize;
+use serde_json::json;
+
+use super::opened::Opened;
+use super::report;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
+use crate::commands::shared::table::{Table, fields};
+use crate::data_loss;
+use crate::text::time;
+
+pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
+    let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
+    opened.verify(true).await?;
+    let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
+    let (mut entries, mut keys, mut open, mut unreadable) = (0, 0, 0, Vec::new());
+    let look = async |page: Vec<Entry>| {
+        entries += page.len();
+        for entry in page.iter().filter(|it| it.collection == Collection::Records) {
+            match decode_stored(&entry.value.bytes) {
+                Ok(Stored::Mark(_)) => continue,
+                Ok(Stored::Record(record)) => open += u64::from(record.unresolved()),
+                Err(_) => unreadable.push(format!("{:?}", entry.name)),
+            }
+            keys += 1;
+        }
+        Ok(())
+    };
+    opened.read("Checking", look).await?;
+    let loss = stamp.as_ref().and_then(|it| it.open_loss()).map(data_loss::view);
+    let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
+    let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
+    let (created, written) = stamp.map(|it| (it.born_us, it.written_at_us())).unzip();
+    let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
+    let mut text = fields(&[
+        ("Store", opened.url.to_string()),
+        ("Id", known(id.clone())),
+        ("Created", known(created.map(time))),
+        ("Last written", known(written.map(time))),
+        ("Keys", format!("{keys}, {open} of them without an outcome")),
+    ]);
+    let mut problems = Vec::new();
+    if id.is_none() && entries == 0 {
+        problems
+            .push("The store is empty, and no server has used it. Check its address.".to_owned());
+    }
+    if let Some(first) = unreadable.first() {
+        problems.push(format!(
+            "{} keys are unreadable, such as {first}. Their retries get 503. `latchkey store restore` \
+             replaces those that a backup has.",
+            unreadable.len()
+        ));
+    }
+    problems.extend(
+        loss.as_ref().map(|it| format!("{} {}", data_loss::sentence(it), data_loss::ADVICE)),
+    );
+    if problems.is_empty() {
+        text += "No damage, and no open loss.\n";
+    }
+    if doubts_tokens {
+        text +=
+            "A server on this store rejects older tokens until you run `latchkey token confirm`.\n";
+    }
+    let json = json!({
+        "id": id, "created_at_us": created, "written_at_us": written, "keys": keys, "open_keys": open,
+        "unreadable": unreadable, "loss": loss,
+    });
+    report(arguments.json, &json, &text);
+    if problems.is_empty() { Ok(()) } else { Err(Failure::NotDone(problems.join("\n"))) }
+}
+
+#[derive(Default, Serialize)]
+struct Size {
+    entries: u64,
+    bytes: u64,
+}
+
+pub(super) async fn size(arguments: &StoreArguments) -> Result<(), Failure> {
+    let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
+    let mut kinds = BTreeMap::from([("keys", Size::default())]);
+    let add = async |page: Vec<Entry>| {
+        for Entry { collection, value, .. } in page {
+            let kind = if collection == Collection::Records { "keys" } else { collection.name() };
+            let size = kinds.entry(kind).or_default();
+            size.entries += 1;
+            size.bytes += value.bytes.len() as u64;
+        }
+        Ok(())
+    };
+    opened.read("Reading", add).await?;
+    let bytes = opened.ask(opened.store.space()).await?.used;
+    let mut table = Table::new(&["KIND", "ENTRIES", "CONTENT"]);
+    for (kind, size) in &kinds {
+        table.add([(*kind).to_owned(), size.entries.to_string(), shown(size.bytes)]);
+    }
+    let text = format!("{}{} takes {} in all.\n", table.lines(), opened.url, shown(bytes));
+    report(arguments.json, &json!({ "kinds": kinds, "bytes": bytes }), &text);
+    Ok(())
+}
+
+fn shown(bytes: u64) -> String {
+    match bytes {
+        ..1_000_000 => format!("{} kB", bytes.div_ceil(1_000)),
+        _ => format!("{:.1} MB", bytes as f64 / 1e6),
+    }
+}

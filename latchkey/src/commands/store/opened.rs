@@ -1,0 +1,113 @@
+//! A store that a command reads or fills. Its errors name it, and long work shows progress.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use latchkey_core::data_loss::Stamp;
+use latchkey_core::time::StoreTime;
+use latchkey_core::wire::decode_record;
+use latchkey_state::open::connect;
+use latchkey_state::stores::sqlite::SqliteStore;
+use latchkey_state::transfer::{Pages, raise_counts, whole_stamp};
+use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
+
+use crate::commands::shared::failure::Failure;
+use crate::output::print_aside;
+
+const PROGRESS: Duration = Duration::from_secs(2);
+
+pub(super) struct Opened {
+    pub(super) store: Arc<dyn Inventory>,
+    pub(super) url: StoreUrl,
+}
+
+impl Opened {
+    /// Creates the store if it is missing.
+    pub(super) async fn at(url: StoreUrl) -> Result<Self, Failure> {
+        let url = url.patient();
+        Ok(Self { store: connect(&url).await.map_err(|error| failure(&url, &error))?, url })
+    }
+
+    /// Does not change a SQLite file, which may be a backup.
+    pub(super) async fn to_read(url: StoreUrl) -> Result<Self, Failure> {
+        match url.file() {
+            Some(file) => Self::file(file),
+            None => Self::at(url).await,
+        }
+    }
+
+    pub(super) fn file(file: &Path) -> Result<Self, Failure> {
+        let url = StoreUrl::sqlite(file);
+        let store = SqliteStore::open_to_read(file)
+            .map_err(|error| Failure::NotDone(format!("{url}: {error}.")))?;
+        Ok(Self { store: Arc::new(store), url })
+    }
+
+    /// Names this store in the error of `work`.
+    pub(super) async fn ask<T>(
+        &self,
+        work: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, Failure> {
+        work.await.map_err(|error| failure(&self.url, &error))
+    }
+
+    pub(super) async fn verify(&self, thorough: bool) -> Result<(), Failure> {
+        let progress = |seconds| print_aside(&format!("Checking {}: {seconds} s\n", self.url));
+        self.ask(crate::store::verify(&*self.store, thorough, progress)).await
+    }
+
+    /// The stamp for a copy. A store of an older version has everything until its latest key.
+    pub(super) async fn stamp(&self) -> Result<Stamp, Failure> {
+        if let Some(stamp) = self.ask(whole_stamp(&*self.store)).await? {
+            return Ok(stamp);
+        }
+        let mut latest = None;
+        let look = async |page: Vec<Entry>| {
+            let changed = |it: &Entry| match (it.collection, decode_record(&it.value.bytes)) {
+                (Collection::Records, Ok(record)) => record.changed_at,
+                _ => StoreTime(0),
+            };
+            latest = page.iter().map(changed).max().max(latest);
+            Ok(())
+        };
+        self.read("Reading", look).await?;
+        let empty = || {
+            Failure::NotDone(format!("{} is empty. Check that it is the server's store.", self.url))
+        };
+        Ok(Stamp::new(Version::random().0, latest.ok_or_else(empty)?))
+    }
+
+    /// Gives each page to `take`.
+    pub(super) async fn read(
+        &self,
+        doing: &str,
+        mut take: impl AsyncFnMut(Vec<Entry>) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let (mut pages, mut count, mut shown) = (Pages::of(&*self.store), 0, Instant::now());
+        while let Some(page) = self.ask(pages.next()).await? {
+            count += page.len();
+            take(page).await?;
+            if shown.elapsed() > PROGRESS {
+                shown = Instant::now();
+                print_aside(&format!("{doing} {}: {count} entries\n", self.url));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn take_counts(&self, from: &Self) -> Result<(), Failure> {
+        self.ask(raise_counts(&*self.store, from.ask(from.store.counts()).await?)).await
+    }
+}
+
+pub(super) fn failure(store: &dyn Display, error: &StoreError) -> Failure {
+    let text = format!("{store}: {error}.");
+    match error {
+        StoreError::Damaged(_) | StoreError::Unreadable(_) => Failure::NotDone(text),
+        StoreError::Down(_) | StoreError::Late(_) | StoreError::Busy(_) | StoreError::Unfit(_) => {
+            Failure::Unreachable(text)
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Standard output and standard error. `println!` would panic if they are closed, or if the disk is full.
+
+use std::io::Write as _;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use latchkey_check::Output;
+
+use crate::text;
+
+/// Set once a write to standard output has failed, for example because `head` has ended.
+pub(crate) static OUTPUT_IS_CLOSED: AtomicBool = AtomicBool::new(false);
+
+/// Prints a result to standard output.
+pub(crate) fn print(text: &str) {
+    let mut stdout = std::io::stdout().lock();
+    if stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()).is_err() {
+        OUTPUT_IS_CLOSED.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Prints a result for programs: one JSON text and a newline.
+pub(crate) fn print_json(json: &str) {
+    print(&format!("{}\n", text::shown_json(json.trim_end())));
+}
+
+/// Prints a message to standard error.
+pub(crate) fn print_aside(text: &str) {
+    let _closed = std::io::stderr().write_all(text.as_bytes());
+}
+
+/// Prints an error to standard error.
+pub(crate) fn print_error(error: &dyn std::error::Error) {
+    let _closed = writeln!(std::io::stderr(), "latchkey: {error}");
+}
+
+/// Prints what `check` or `envoy-config` has produced, and returns its exit code.
+pub(crate) fn print_output(output: &Output) -> ExitCode {
+    print(&output.stdout);
+    print_aside(&output.stderr);
+    ExitCode::from(output.code)
+}

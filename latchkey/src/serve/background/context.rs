@@ -1,0 +1,28 @@
+//! The parts of a server on which background tasks work.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use latchkey_admin_api::{AdminPlane, AuditLog, GatewaySecrets};
+use latchkey_state::Driver;
+use latchkey_state::endpoint::Endpoint;
+
+use crate::serve::health::StoreHealth;
+use crate::serve::listeners::certificate::CertificateSource;
+
+/// Each task takes what it needs from this when the server starts.
+pub(crate) struct Context {
+    pub(crate) driver: Arc<Driver>,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) health: Arc<StoreHealth>,
+    /// `None` if this server has no admin API.
+    pub(crate) admin: Option<AdminPlane>,
+    pub(crate) audit_log: Arc<AuditLog>,
+    pub(crate) audit_retention: Duration,
+    pub(crate) secrets: GatewaySecrets,
+    /// The file with the gateways' tokens.
+    pub(crate) token_file: Option<PathBuf>,
+    /// Empty without TLS.
+    pub(crate) certificate_sources: Vec<CertificateSource>,
+}

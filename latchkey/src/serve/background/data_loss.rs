@@ -1,0 +1,74 @@
+//! Writes the store's stamp, and reports if the stamp proves that the store has lost data.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use latchkey_state::endpoint::Endpoint;
+use latchkey_state::{Driver, StoreError};
+use tracing::{error, info};
+
+use super::context::Context;
+use super::runner::{Task, TaskError};
+use crate::data_loss::{ADVICE, sentence, view};
+use crate::serve::health::{StoreHealth, Writes};
+
+pub(super) struct WatchDataLoss {
+    driver: Arc<Driver>,
+    endpoint: Endpoint,
+    health: Arc<StoreHealth>,
+    /// The end of the latest loss that the log has.
+    reported_until_us: u64,
+}
+
+/// A loss that no operator has acknowledged.
+struct OpenLoss {
+    until_us: u64,
+    message: String,
+}
+
+impl Task for WatchDataLoss {
+    fn new(context: &Context) -> Option<Self> {
+        Some(Self {
+            driver: context.driver.clone(),
+            endpoint: context.endpoint.clone(),
+            health: context.health.clone(),
+            reported_until_us: 0,
+        })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        let stamped = self.driver.watch().await;
+        let failure = stamped.as_ref().err().map(ToString::to_string);
+        self.health.note_write(Writes::Changes, failure, Instant::now());
+        let open_loss = match &stamped {
+            Err(damage @ StoreError::Damaged(_)) => {
+                Some(OpenLoss { until_us: u64::MAX, message: damage.to_string() })
+            }
+            Ok(()) | Err(_) => self.driver.last_loss().map(|loss| OpenLoss {
+                until_us: loss.until_us,
+                message: format!("{} {ADVICE}", sentence(&view(&loss))),
+            }),
+        };
+        self.report(open_loss);
+        let now = self.driver.moment().now;
+        self.endpoint.statistics().note_incidents(now, &self.driver.find_repeated().await);
+        Ok(stamped?)
+    }
+}
+
+impl WatchDataLoss {
+    fn report(&mut self, open_loss: Option<OpenLoss>) {
+        let losses = &self.health.losses;
+        let was_open = losses.is_open.swap(open_loss.is_some(), Ordering::Relaxed);
+        match open_loss {
+            Some(OpenLoss { until_us, message }) if until_us > self.reported_until_us => {
+                self.reported_until_us = until_us;
+                error!("{message}");
+                losses.count.fetch_add(1, Ordering::Relaxed);
+            }
+            None if was_open => info!("the loss in the store is acknowledged"),
+            Some(_) | None => {}
+        }
+    }
+}

@@ -1,0 +1,21 @@
+//! Writes what the server has gathered in memory: statistics, reports, the search index, the results of labelled
+//! keys and the queues of strangers. After an error, the next run writes them.
+
+use latchkey_state::endpoint::Endpoint;
+
+use super::context::Context;
+use super::runner::{Task, TaskError};
+
+pub(super) struct FlushBuffers {
+    endpoint: Endpoint,
+}
+
+impl Task for FlushBuffers {
+    fn new(context: &Context) -> Option<Self> {
+        Some(Self { endpoint: context.endpoint.clone() })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        Ok(self.endpoint.flush(false).await?)
+    }
+}

@@ -1,0 +1,24 @@
+//! How the sweeps of keys share the store with the gateways' batches.
+
+use std::time::Duration;
+
+use latchkey_state::driver::Swept;
+use tokio::time::sleep;
+use tracing::debug;
+
+/// The size of a step. Batches must not wait long for it.
+pub(super) const STEP_RECORDS: usize = 500;
+
+/// The pause between steps, for batches.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The pause while there is more to delete. Keys must go as fast as they can come.
+pub(super) const BUSY_PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) async fn pause_after(Swept { dropped, unlisted, .. }: Swept) {
+    if dropped + unlisted > 0 {
+        debug!(dropped, unlisted, "swept");
+    }
+    let is_busy = dropped + unlisted > STEP_RECORDS / 2;
+    sleep(if is_busy { BUSY_PAUSE } else { PAUSE }).await;
+}

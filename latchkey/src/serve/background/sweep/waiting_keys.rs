@@ -1,0 +1,31 @@
+//! Deletes the unlisted keys that have expired while they waited for a retry, and pointers that are no longer needed.
+
+use std::sync::Arc;
+
+use latchkey_core::record::retention::Waiting;
+use latchkey_state::Driver;
+
+use super::pace::{STEP_RECORDS, pause_after};
+use crate::serve::background::context::Context;
+use crate::serve::background::runner::{Task, TaskError};
+
+pub(crate) struct SweepWaitingKeys {
+    driver: Arc<Driver>,
+}
+
+impl Task for SweepWaitingKeys {
+    fn new(context: &Context) -> Option<Self> {
+        Some(Self { driver: context.driver.clone() })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
+            let mut step = self.driver.sweep_waiting(kind, None, STEP_RECORDS).await?;
+            while step.next.is_some() {
+                pause_after(step).await;
+                step = self.driver.sweep_waiting(kind, step.next, STEP_RECORDS).await?;
+            }
+        }
+        Ok(())
+    }
+}

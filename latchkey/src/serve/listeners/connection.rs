@@ -1,0 +1,148 @@
+//! Serves one connection, with or without TLS.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::Extension;
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderValue, StatusCode};
+use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use latchkey_state::endpoint::Caller;
+use rustls::pki_types::CertificateDer;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio_io_timeout::TimeoutStream;
+use tokio_rustls::TlsAcceptor;
+use tracing::debug;
+use webpki::EndEntityCert;
+
+use super::certificate::{Certificate, revoked};
+use super::http2;
+use super::served::{FIRST_REQUEST, Served, stopped};
+
+/// The time limit for later requests. Gateways should close idle connections earlier, so that they never
+/// use one that is closing.
+const IDLE: Duration = Duration::from_secs(600);
+
+/// How long a client may read nothing of a response.
+const WRITE: Duration = Duration::from_secs(30);
+
+/// How much is read at once. Without a limit, an unfinished head takes four times its size.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// Serves a connection. If `stop` is true, it ends after the current request.
+pub(super) async fn serve_connection(
+    stream: TcpStream,
+    tls: Option<(TlsAcceptor, Certificate)>,
+    caller: Arc<Caller>,
+    served: Served,
+    stop: watch::Receiver<bool>,
+    _permit: OwnedSemaphorePermit,
+) {
+    if let Err(error) = stream.set_nodelay(true) {
+        debug!(%error, "no TCP_NODELAY");
+    }
+    let mut stream = TimeoutStream::new(stream);
+    stream.set_write_timeout(Some(WRITE));
+    let has_request = AtomicBool::new(false);
+    tokio::select! {
+        () = shake_hands_and_serve(Box::pin(stream), tls, caller, served, stop, &has_request) => {}
+        () = no_request_in_time(&has_request) => debug!("connection closed: no request in time"),
+    }
+}
+
+/// Serves a connection after its TLS handshake, if it needs one.
+async fn shake_hands_and_serve(
+    stream: Pin<Box<TimeoutStream<TcpStream>>>,
+    tls: Option<(TlsAcceptor, Certificate)>,
+    caller: Arc<Caller>,
+    served: Served,
+    mut stop: watch::Receiver<bool>,
+    has_request: &AtomicBool,
+) {
+    let Some((tls, files)) = tls else {
+        return serve_http1(stream, caller, served, stop, has_request).await;
+    };
+    let accepted = tokio::select! {
+        accepted = tls.accept(stream) => accepted,
+        () = stopped(&mut stop) => return,
+    };
+    match accepted {
+        Ok(stream) => {
+            let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
+            caller.identify(certificates.first().map(names).unwrap_or_default());
+            if stream.get_ref().1.alpn_protocol() == Some(http2::ALPN) {
+                // HTTP/2 has its own time limit for unauthenticated connections.
+                has_request.store(true, Ordering::Relaxed);
+                return http2::serve(stream, caller, served, stop).await;
+            }
+            let revoked = revoked(files, certificates.to_vec());
+            tokio::select! {
+                () = serve_http1(stream, caller, served, stop, has_request) => {}
+                () = revoked => {}
+            }
+        }
+        Err(error) => debug!(%error, "TLS handshake failed"),
+    }
+}
+
+/// The DNS names and URIs in a certificate.
+fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let Ok(certificate) = EndEntityCert::try_from(certificate) else { return Vec::new() };
+    let names = certificate.valid_dns_names().chain(certificate.valid_uri_names());
+    names.map(str::to_owned).collect()
+}
+
+async fn serve_http1(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    caller: Arc<Caller>,
+    served: Served,
+    mut stop: watch::Receiver<bool>,
+    has_request: &AtomicBool,
+) {
+    let routes = TowerToHyperService::new(served.routes.layer(Extension(caller.clone())));
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(IDLE)
+        .max_header_size(served.head_bytes)
+        .max_buf_size(BUFFER_BYTES)
+        .serve_connection(
+            TokioIo::new(stream),
+            service_fn(async |request| {
+                has_request.store(true, Ordering::Relaxed);
+                let mut response = routes.call(request).await?;
+                // An unauthenticated caller gets only one request, so `FIRST_REQUEST` limits how long it stays.
+                // And a gateway whose certificate was replaced must connect again to show the new one.
+                if !caller.is_known() || response.status() == StatusCode::UNAUTHORIZED {
+                    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+                }
+                Ok::<_, Infallible>(response)
+            }),
+        );
+    let mut connection = std::pin::pin!(connection);
+    let ended = tokio::select! {
+        ended = connection.as_mut() => ended,
+        () = stopped(&mut stop) => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = ended {
+        debug!(%error, "connection ended");
+    }
+}
+
+/// Returns if there is no request within [`FIRST_REQUEST`].
+async fn no_request_in_time(has_request: &AtomicBool) {
+    tokio::time::sleep(FIRST_REQUEST).await;
+    if has_request.load(Ordering::Relaxed) {
+        std::future::pending::<()>().await;
+    }
+}

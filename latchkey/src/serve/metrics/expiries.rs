@@ -1,0 +1,37 @@
+//! When certificates and tokens expire.
+
+use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
+
+use latchkey_api::access::TokenInfo;
+use latchkey_state::endpoint::Endpoint;
+
+use crate::serve::listeners::certificate::Certificate;
+
+/// An operator's token with a shorter life is meant to expire.
+const LASTING_US: u64 = 14 * 24 * 60 * 60 * 1_000_000;
+
+/// Unix times by kind and name. Of several tokens with one name, the last has replaced the others.
+pub(super) fn all(
+    certificate: Option<&Certificate>,
+    endpoint: &Endpoint,
+    tokens: Vec<TokenInfo>,
+) -> BTreeMap<(&'static str, String), u64> {
+    let mut all = BTreeMap::new();
+    for (setting, end) in certificate.map(|it| it.borrow().expiries.clone()).unwrap_or_default() {
+        all.insert(("certificate", setting.to_owned()), end);
+    }
+    for (line, end) in endpoint.token_expiries() {
+        let end = end.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        all.insert(("gateway_token", format!("line {line}")), end);
+    }
+    for TokenInfo { name, created_at_us, expires_at_us, .. } in tokens {
+        let end_us = expires_at_us.unwrap_or(u64::MAX);
+        if end_us.saturating_sub(created_at_us) > LASTING_US {
+            let end = all.entry(("admin_token", name)).or_default();
+            *end = (end_us / 1_000_000).max(*end);
+        }
+    }
+    all.retain(|_, end| *end < u64::MAX / 1_000_000);
+    all
+}
