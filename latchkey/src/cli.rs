@@ -1,4 +1,4 @@
-//! The list of all commands. Each command's arguments and its work are in [`crate::commands`].
+//! The list of all commands. Each command's arguments and its work are in the module `commands`.
 
 use std::process::ExitCode;
 

@@ -77,6 +77,8 @@ async fn a_task_runs_again_after_failures_and_its_status_keeps_the_last_error() 
 /// The lines of level `info` and above for a `story`. In it, `+` and `-` are pings that succeed and fail.
 /// `o` is a run that succeeds, `x` a run that fails with `kind`.
 fn logged(kind: ErrorKind, story: &str) -> Vec<String> {
+    // With only one subscriber, `tracing` turns a line off for all threads if another test reaches it first.
+    let _second_subscriber = tracing::Dispatch::new(tracing_subscriber::registry());
     let mut file = tempfile::tempfile().unwrap();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).without_time().with_target(false);
     let subscriber = subscriber.with_writer(file.try_clone().unwrap()).finish();
@@ -97,7 +99,6 @@ fn logged(kind: ErrorKind, story: &str) -> Vec<String> {
     text.lines().map(|line| line.trim().to_owned()).collect()
 }
 
-/// One test has all stories, because `tracing` shares between threads which lines are turned on.
 #[test]
 fn the_log_has_the_start_and_the_end_of_a_failure_but_not_an_outage_of_the_store() {
     assert_eq!(
