@@ -79,7 +79,12 @@ pub(super) async fn read(
     let mut read = Vec::new();
     let mut before = before;
     while read.len() < limit {
-        let part = admin.driver.log(before, CHUNK.min(limit - read.len())).await?;
+        let part = admin
+            .driver
+            .side_data()
+            .audit_entries()
+            .latest(before, CHUNK.min(limit - read.len()))
+            .await?;
         let Some((last, _)) = part.last() else { break };
         before = Some(*last);
         for (number, text) in part {

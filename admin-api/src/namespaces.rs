@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use latchkey_state::endpoint::Gateways;
+use latchkey_state::tables::{PlainText, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use sha2::{Digest as _, Sha256};
 
@@ -19,10 +20,7 @@ pub async fn add(
     for namespace in gateways.namespaces() {
         if known.len() < NAMESPACES_MAX && !known.contains(&namespace) {
             let name = Name(Sha256::digest(&namespace).into());
-            driver
-                .side_data()
-                .add(Collection::Namespaces, name, namespace.clone(), Kept::Listed)
-                .await?;
+            table(driver).add(name, &namespace, Kept::Listed).await?;
             known.insert(namespace);
         }
     }
@@ -31,7 +29,10 @@ pub async fn add(
 
 /// The namespaces in the store.
 pub(crate) async fn all(driver: &Driver) -> Result<BTreeSet<String>, StoreError> {
-    let texts =
-        driver.side_data().listed_texts(Collection::Namespaces, None, NAMESPACES_MAX).await?;
-    Ok(texts.into_iter().filter_map(|entry| entry.text.ok()).collect())
+    let rows = table(driver).rows(NAMESPACES_MAX).await?;
+    Ok(rows.into_iter().map(|(_, namespace)| namespace).collect())
+}
+
+fn table(driver: &Driver) -> Table<String, PlainText> {
+    Table::with_encoding(driver.side_data(), Collection::Namespaces, PlainText)
 }

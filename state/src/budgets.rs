@@ -31,7 +31,7 @@ mod priced;
 mod raises;
 
 pub use accounts::Accounts;
-pub use known::{KNOWN_MAX, sweep};
+pub use known::KNOWN_MAX;
 pub use raises::{Raise, Raises};
 
 /// How often first executions are written to the store. With windows of a few seconds, one may

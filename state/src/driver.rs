@@ -24,7 +24,6 @@
 mod apply;
 mod decision;
 mod homes;
-mod log;
 mod lost_writes;
 mod marks;
 mod open_keys;
@@ -32,7 +31,6 @@ mod owned;
 mod recent;
 mod records;
 mod repeated;
-mod revoked;
 mod space;
 mod stamps;
 mod sweep;
@@ -52,14 +50,11 @@ pub use crate::clocks::{Moment, SILENCE_US};
 pub(crate) use crate::tables::side_data::value as text_value;
 pub use crate::tables::side_data::{ListedText, Text};
 pub use apply::Applied;
-pub use log::LogRow;
-pub(crate) use log::{name as log_name, number as log_number};
 pub use open_keys::{OpenRecords, ReadLimits};
 pub use sweep::Swept;
 
 use crate::clocks::Clocks;
 use crate::tables::side_data::{SideData, busy};
-use log::LastEntry;
 use owned::Owned;
 use recent::Recent;
 use stamps::Stamps;
@@ -76,10 +71,8 @@ pub struct Driver {
     owned: Owned,
     recent: Recent,
     stamps: Stamps,
-    last_entry: LastEntry,
     bookkeeping: Bookkeeping,
     proven: space::Proven,
-    revoked: revoked::Revoked,
 }
 
 impl Driver {
@@ -87,7 +80,7 @@ impl Driver {
     #[must_use]
     pub fn new(store: Arc<dyn Store>, clock: StoreClock) -> Self {
         let clocks = Arc::new(Clocks::new(clock));
-        let side_data = SideData { store: store.clone(), clocks: clocks.clone() };
+        let side_data = SideData::new(store.clone(), clocks.clone());
         Self {
             bookkeeping: Bookkeeping::new(&side_data),
             side_data,
@@ -96,9 +89,7 @@ impl Driver {
             owned: Owned::default(),
             recent: Recent::default(),
             stamps: Stamps::default(),
-            last_entry: LastEntry::default(),
             proven: space::Proven::default(),
-            revoked: revoked::Revoked::default(),
         }
     }
 

@@ -22,6 +22,7 @@ use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::{Gateway, Sighting};
 use latchkey_core::wire::stream::{METHOD, SERVICE};
@@ -30,11 +31,13 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use crate::budgets::Budgets;
+use crate::reports::client_reports::ClientReports;
+use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
 use crate::reports::refused_events::Refusals;
 use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
-use crate::{Driver, StoreError};
+use crate::{Driver, Incident, StoreError};
 
 mod batch;
 mod body;
@@ -103,6 +106,8 @@ pub struct Endpoint(Arc<Inner>);
 
 struct Inner {
     driver: Arc<Driver>,
+    conflicts: Conflicts,
+    client_reports: ClientReports,
     observations: Observations,
     budgets: Budgets,
     tokens: RwLock<Tokens>,
@@ -132,6 +137,8 @@ impl Endpoint {
         Self(Arc::new(Inner {
             budgets: Budgets::new(Arc::clone(&driver)),
             driver,
+            conflicts: Conflicts::default(),
+            client_reports: ClientReports::default(),
             observations: Observations::default(),
             tokens: RwLock::new(tokens),
             gateways: Gateways::default(),
@@ -195,6 +202,24 @@ impl Endpoint {
         &self.0.statistics
     }
 
+    /// Which keys had their requests rejected.
+    #[must_use]
+    pub fn conflicts(&self) -> &Conflicts {
+        &self.0.conflicts
+    }
+
+    /// What each client got.
+    #[must_use]
+    pub fn client_reports(&self) -> &ClientReports {
+        &self.0.client_reports
+    }
+
+    /// Notes what went wrong with requests at `now`.
+    pub fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
+        self.0.statistics.note_incidents(now, incidents);
+        self.0.conflicts.note_incidents(now, incidents);
+    }
+
     /// What rules that only observe would have done.
     #[must_use]
     pub fn observations(&self) -> &Observations {
@@ -207,22 +232,29 @@ impl Endpoint {
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush(&self, is_last: bool) -> Result<(), StoreError> {
-        let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
+        let Inner { driver, statistics, conflicts, client_reports, observations, budgets, .. } =
+            &*self.0;
         let flushed = tokio::join!(
             driver.bookkeeping().flush(),
             statistics.flush(driver),
-            statistics.rejections().flush(driver, is_last),
+            conflicts.flush(driver, is_last),
+            client_reports.flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.exchange(),
         );
-        <[_; 5]>::from(flushed).into_iter().collect()
+        <[_; 6]>::from(flushed).into_iter().collect()
     }
 
     /// What each buffer has dropped instead of writing it.
     #[must_use]
     pub fn dropped(&self) -> Vec<Dropped> {
-        let Inner { driver, statistics, observations, budgets, .. } = &*self.0;
-        let mut dropped = statistics.rejections().dropped().to_vec();
+        let Inner { driver, statistics, conflicts, client_reports, observations, budgets, .. } =
+            &*self.0;
+        let mut dropped = vec![
+            conflicts.dropped_clashes(),
+            client_reports.dropped(),
+            conflicts.dropped_retries(),
+        ];
         dropped.extend([statistics.dropped(), observations.dropped(), budgets.dropped()]);
         dropped.extend(driver.bookkeeping().dropped());
         dropped
@@ -333,12 +365,14 @@ impl Endpoint {
                 let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
                 if self.0.notes {
                     self.0.statistics.note(now, took, &notes);
+                    self.0.conflicts.note(now, &notes);
+                    self.0.client_reports.note(now, &notes);
                     self.0.statistics.note_unguarded(
                         now,
                         &namespace.unwrap_or_default(),
                         unguarded,
                     );
-                    self.0.statistics.note_incidents(now, &incidents);
+                    self.note_incidents(now, &incidents);
                 } else {
                     self.0.statistics.count_for_metrics(&notes, &incidents);
                 }

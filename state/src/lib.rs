@@ -34,6 +34,7 @@ mod allowances;
 pub mod bookkeeping;
 pub mod budgets;
 pub mod clocks;
+pub mod collections;
 pub mod driver;
 pub mod endpoint;
 pub mod expiries;

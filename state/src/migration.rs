@@ -12,10 +12,11 @@ use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{FirstRecord, encode_record};
 
-use crate::driver::{log_name, text_value};
+use crate::driver::text_value;
 use crate::formats::records::kept;
 use crate::formats::stamps::stamp_entry;
 use crate::statistics::{Row, minute};
+use crate::tables::Log;
 use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 
 /// How often a long migration says how far it is.
@@ -94,7 +95,7 @@ impl<'a> Migration<'a> {
             entry["intent"] = self.numbers.get((intent as usize).wrapping_sub(1)).copied().into();
         }
         self.numbers.push(number);
-        Ok(listed(Collection::Audit, (log_name(number), entry.to_string())))
+        Ok(listed(Collection::Audit, (Log::name(number), entry.to_string())))
     }
 }
 

@@ -199,7 +199,7 @@ mod tests {
     fn replays_add_a_limited_number_of_keys_in_an_hour() {
         let clock = StoreClock::manual(StoreTime(0));
         let store = Arc::new(MemoryStore::new(clock.clone()));
-        let index = SearchIndex::new(SideData { store, clocks: Arc::new(Clocks::new(clock)) });
+        let index = SearchIndex::new(SideData::new(store, Arc::new(Clocks::new(clock))));
         let replay = |key: usize, now_us| {
             let item = Item { until: StoreTime(key as u64), bytes: [0; 37] };
             index.add_replayed(KeyNames(vec![item]), StoreTime(now_us));

@@ -7,16 +7,12 @@
 //!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
 //! * Failures, requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
-//! * Which keys and clients were rejected is in [`Rejections`].
+//! * Which keys and clients were rejected is in [`reports`](crate::reports).
 
-mod blocked;
-mod clashes;
 mod gathered;
-mod history;
 mod incidents;
 mod kept;
 mod note;
-mod rejections;
 #[cfg(test)]
 mod tests;
 
@@ -25,15 +21,13 @@ use std::time::Duration;
 use latchkey_core::time::StoreTime;
 pub use latchkey_statistics::Statistic;
 
-pub use blocked::Blocked;
-pub use clashes::Clash;
+use crate::collections::STATISTICS_KEPT_US;
+
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
-pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 pub use incidents::{IncidentCounts, RULES_MAX};
 pub(crate) use kept::minute;
-pub use kept::{Counted, each, read, sweep};
-pub(crate) use note::{CountedOperation, Note};
-pub use rejections::Rejections;
+pub use kept::{Counted, each, read};
+pub(crate) use note::{CountedOperation, Note, Who};
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
@@ -92,7 +86,7 @@ impl Width {
     pub const fn kept_s(self) -> u64 {
         match self {
             Self::TenSeconds => 60 * 60,
-            Self::Minute => 24 * 60 * 60,
+            Self::Minute => STATISTICS_KEPT_US / 1_000_000,
         }
     }
 

@@ -31,6 +31,7 @@ use latchkey_core::network::{LARGE_BYTES, WRITE_LIVES_US};
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
+pub use crate::collections::Collection;
 use network::TimeLimit;
 
 pub use error::StoreError;
@@ -178,59 +179,6 @@ pub struct Entry {
     pub kept: Kept,
 }
 
-/// What kind of entry it is. Each kind has names of its own, and is listed on its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Collection {
-    /// One for each key.
-    Records,
-    /// Retry budgets.
-    Accounts,
-    /// One for each server and span of time.
-    Statistics,
-    /// What operators did.
-    Audit,
-    /// Operators' tokens.
-    Tokens,
-    /// Browsers that are signed in.
-    Sessions,
-    /// The namespaces of gateways.
-    Namespaces,
-    /// The first runs of requests that are only observed.
-    Observed,
-    /// Which store this is, and when it was last written: one for each part.
-    Stamps,
-    /// The identities of completed keys with a scope. Only older versions write them.
-    Aliases,
-    /// The events that gateways have refused: one list for each namespace.
-    Refusals,
-    /// Files that settle stuck keys, and their results.
-    Settlements,
-    /// What leads from the names of completed keys to their identities.
-    Index,
-    /// Which requests were rejected: by key, and by client.
-    Rejections,
-    /// The limits of retry budgets, and how operators have raised them.
-    Budgets,
-    /// Links to a client's report.
-    Links,
-    /// The ids of revoked tokens.
-    Revoked,
-    /// The digests that chain the audit log.
-    Chain,
-    /// Changes of keys that wait for a second operator.
-    Proposals,
-    /// The keys that have had each label.
-    Labels,
-    /// The order in which the keys of strangers are dropped.
-    Strangers,
-    /// Pointers to unlisted keys that wait for a retry, and did nothing.
-    Waiting,
-    /// Pointers to unlisted keys that wait for a retry, and may have had an effect.
-    Unconfirmed,
-    /// Keys that have expired undecided, on their way into the audit log.
-    Expired,
-}
-
 /// An entry's name within its collection. The first four bits choose the [shard](Name::shard).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(pub [u8; 32]);
@@ -310,65 +258,6 @@ pub enum Swapped {
 // === impl Collection ===
 
 impl Collection {
-    /// All of them, in the order of their numbers.
-    pub const ALL: [Self; 24] = [
-        Self::Records,
-        Self::Accounts,
-        Self::Statistics,
-        Self::Audit,
-        Self::Tokens,
-        Self::Sessions,
-        Self::Namespaces,
-        Self::Observed,
-        Self::Stamps,
-        Self::Aliases,
-        Self::Refusals,
-        Self::Settlements,
-        Self::Index,
-        Self::Rejections,
-        Self::Budgets,
-        Self::Links,
-        Self::Revoked,
-        Self::Chain,
-        Self::Proposals,
-        Self::Labels,
-        Self::Strangers,
-        Self::Waiting,
-        Self::Unconfirmed,
-        Self::Expired,
-    ];
-
-    /// The name in stores.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Records => "records",
-            Self::Accounts => "accounts",
-            Self::Statistics => "statistics",
-            Self::Audit => "audit",
-            Self::Tokens => "tokens",
-            Self::Sessions => "sessions",
-            Self::Namespaces => "namespaces",
-            Self::Observed => "observed",
-            Self::Stamps => "stamps",
-            Self::Aliases => "aliases",
-            Self::Refusals => "refusals",
-            Self::Settlements => "settlements",
-            Self::Index => "index",
-            Self::Rejections => "rejections",
-            Self::Budgets => "budgets",
-            Self::Links => "links",
-            Self::Revoked => "revoked",
-            Self::Chain => "chain",
-            Self::Proposals => "proposals",
-            Self::Labels => "labels",
-            Self::Strangers => "strangers",
-            Self::Waiting => "waiting",
-            Self::Unconfirmed => "unconfirmed",
-            Self::Expired => "expired",
-        }
-    }
-
     /// The one that `is_it` chooses.
     pub(crate) fn find(is_it: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
         let newer = || StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned());

@@ -6,9 +6,9 @@ use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 
-use crate::driver::log_number;
 use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamps_of};
 use crate::stores::clock::wall_time;
+use crate::tables::Log;
 use crate::{
     Change, Collection, Cursor, Entry, Inventory, Kept, Name, Store, StoreError, Swapped, Value,
     Write,
@@ -183,7 +183,7 @@ pub async fn put(
 /// If the store cannot be read.
 pub async fn latest_link_number(store: &dyn Store) -> Result<u64, StoreError> {
     let latest = store.list(Collection::Chain, None, 1).await?;
-    Ok(latest.first().map_or(0, |(name, _)| log_number(name)))
+    Ok(latest.first().map_or(0, |(name, _)| Log::number(name)))
 }
 
 /// Copies what the audit log has gained since [`latest_link_number`] returned `link_number`.
@@ -205,7 +205,7 @@ pub async fn copy_log_since(
         loop {
             let mut page = Vec::new();
             for (name, value) in from.list(collection, after, PAGE).await? {
-                if log_number(&name) >= earliest {
+                if Log::number(&name) >= earliest {
                     after = Some(name);
                     page.push(Entry { collection, name, value, kept: Kept::Listed });
                 }

@@ -3,7 +3,7 @@
 //! The manual, the command line and the server's log call a block a link.
 
 use latchkey_core::hex;
-use latchkey_state::driver::LogRow;
+use latchkey_state::tables::LogRow;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

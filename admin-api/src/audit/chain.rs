@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use latchkey_api::audit::AuditEntry;
-use latchkey_state::{Collection, Driver, StoreError};
+use latchkey_state::{Driver, StoreError};
 
 use super::block::{ChainBlock, Digest, Reference, StoredBlock, first_block_number};
 use crate::{GatewaySecrets, Signer};
@@ -47,7 +47,7 @@ impl AuditLog {
         let text = |entry| serde_json::to_string(entry).unwrap_or_default();
         let texts: Vec<_> = entries.iter().map(text).collect();
         let digests: Vec<_> = texts.iter().map(|text| Digest::of(text)).collect();
-        let numbers = self.driver.append(texts).await?;
+        let numbers = self.driver.side_data().audit_entries().append(texts).await?;
         let mut block = ChainBlock::default();
         for (&number, digest) in numbers.iter().zip(digests) {
             block.entries.push(Reference { number, digest });
@@ -71,7 +71,7 @@ impl AuditLog {
         if signer.has_secret() {
             return Ok(false);
         }
-        let rows = self.driver.log_rows(Collection::Chain, None, RECENT_BLOCKS).await?;
+        let rows = self.driver.side_data().audit_blocks().rows(None, RECENT_BLOCKS).await?;
         Ok(rows.iter().any(|row| StoredBlock::read(row, &signer).has_signature))
     }
 
@@ -90,7 +90,7 @@ impl AuditLog {
             block.number = Some(number);
             let text = signer.sign(serde_json::to_string(&block).unwrap_or_default());
             let digest = Digest::of(&text);
-            if self.driver.add_link(number, text).await? {
+            if self.driver.side_data().audit_blocks().add_at(number, text).await? {
                 return Ok(digest);
             }
         }
@@ -101,7 +101,7 @@ impl AuditLog {
         &self,
         signer: &Signer,
     ) -> Result<Option<StoredBlock>, StoreError> {
-        let rows = self.driver.log_rows(Collection::Chain, None, 1).await?;
+        let rows = self.driver.side_data().audit_blocks().rows(None, 1).await?;
         Ok(rows.first().map(|row| StoredBlock::read(row, signer)))
     }
 }

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use latchkey_api::audit::{Action, AuditEntry};
-use latchkey_state::{Collection, Driver, Name, StoreError};
+use latchkey_state::{Driver, Name, StoreError};
 use tokio::time::Instant;
 
 use super::CHUNK;
@@ -84,7 +84,7 @@ impl Snapshot {
     ) -> Result<(), StoreError> {
         let mut after = None;
         loop {
-            let rows = driver.log_rows(Collection::Chain, after, BLOCKS_CHUNK).await?;
+            let rows = driver.side_data().audit_blocks().rows(after, BLOCKS_CHUNK).await?;
             for row in &rows {
                 if !self.block_names.insert(row.name) {
                     return Ok(());
@@ -111,7 +111,7 @@ impl Snapshot {
         let mut logged_tokens = HashSet::new();
         let mut after = None;
         loop {
-            let rows = driver.log_rows(Collection::Audit, after, CHUNK).await?;
+            let rows = driver.side_data().audit_entries().rows(after, CHUNK).await?;
             for row in &rows {
                 after = Some(row.name);
                 self.entries.push(StoredEntry {

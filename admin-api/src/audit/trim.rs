@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use latchkey_state::{Collection, Driver, StoreError};
+use latchkey_state::StoreError;
+use latchkey_state::tables::Log;
 
 use super::CHUNK;
 use super::block::{ChainBlock, StoredBlock};
@@ -25,14 +26,18 @@ impl AuditLog {
         let signer = self.secrets.signer().await;
         let delay_us = if signer.has_secret() { 0 } else { UNSIGNED_DELAY_US };
         let before = expired_before_us.saturating_sub(delay_us);
-        let Some((latest_expired, _)) = self.driver.log(Some(before), 1).await?.pop() else {
+        let Some((latest_expired, _)) =
+            self.driver.side_data().audit_entries().latest(Some(before), 1).await?.pop()
+        else {
             return Ok(());
         };
         // Not the time itself. After a wrong clock, that time could excuse entries that are yet to be written.
         let trimmed_before = latest_expired.saturating_add(1);
         self.record_trimming(trimmed_before, &signer).await?;
         // Entries go first, so that none is ever without its block.
-        while self.driver.drop_log_before(trimmed_before, CHUNK).await? == CHUNK {
+        while self.driver.side_data().audit_entries().drop_before(trimmed_before, CHUNK).await?
+            == CHUNK
+        {
             tokio::time::sleep(PAUSE).await;
         }
         self.drop_blocks(trimmed_before, &signer).await
@@ -64,10 +69,11 @@ impl AuditLog {
     /// Deletes the blocks that name only deleted entries. The latest of them stays: a block of 0.3.0 does not
     /// sign its number, so it cannot show by itself that the blocks before it have expired.
     async fn drop_blocks(&self, trimmed_before: u64, signer: &Signer) -> Result<(), StoreError> {
-        let mut after = Driver::log_name(trimmed_before);
+        let mut after = Log::name(trimmed_before);
         let mut has_kept_one = false;
         loop {
-            let rows = self.driver.log_rows(Collection::Chain, Some(after), BLOCKS_CHUNK).await?;
+            let rows =
+                self.driver.side_data().audit_blocks().rows(Some(after), BLOCKS_CHUNK).await?;
             let mut expired = Vec::new();
             for row in &rows {
                 after = row.name;
@@ -81,7 +87,7 @@ impl AuditLog {
                 }
                 has_kept_one = true;
             }
-            self.driver.drop_links(&expired).await?;
+            self.driver.side_data().audit_blocks().drop_rows(&expired).await?;
             if rows.len() < BLOCKS_CHUNK {
                 return Ok(());
             }

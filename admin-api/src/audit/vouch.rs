@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use latchkey_api::audit::AuditEntry;
-use latchkey_state::{Collection, StoreError};
+use latchkey_state::StoreError;
 
 use super::block::{ChainBlock, Digest, StoredBlock};
 use super::chain::{AuditLog, BLOCKS_CHUNK};
@@ -38,7 +38,7 @@ impl AuditLog {
         let mut after = None;
         let mut signed_entries = 0;
         loop {
-            let rows = self.driver.log_rows(Collection::Chain, after, BLOCKS_CHUNK).await?;
+            let rows = self.driver.side_data().audit_blocks().rows(after, BLOCKS_CHUNK).await?;
             for row in &rows {
                 let stored = StoredBlock::read(row, &all_secrets);
                 let is_latest = after.replace(row.name).is_none();

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::Text;
+use latchkey_state::collections::SESSION_IDLE_US;
+use latchkey_state::tables::{Encoding, Json, RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
@@ -19,18 +20,12 @@ use crate::secrets::random::random_hex;
 /// How long a session lasts: a shift.
 pub(crate) const LIFE: Duration = Duration::from_secs(12 * 3600);
 
-/// How long a session lasts while its user does nothing.
-const IDLE: Duration = Duration::from_secs(30 * 60);
-
 /// How often the store learns that a session is in use. An idle session ends up to this
 /// much early.
 const WRITE_INTERVAL: Duration = Duration::from_secs(120);
 
 /// How many sessions are remembered for when the store is away.
 const REMEMBERED_MAX: usize = 1024;
-
-/// How many are read from the store at once.
-const PAGE: usize = 500;
 
 /// The sessions that this server has seen. It needs them only while the store is away, when operators
 /// have to see what is wrong.
@@ -81,8 +76,6 @@ impl Sessions {
         (proof, life): (Proof, Duration),
         address: &str,
     ) -> Result<String, StoreError> {
-        // Only a sign-in adds an entry, so this is where the old ones go.
-        self.list(driver).await?;
         let id = random_hex::<32>();
         let now = driver.moment().now;
         let session = Session {
@@ -93,8 +86,7 @@ impl Sessions {
             name: hex::encode(&name(&id).0),
             is_signed: true,
         };
-        let text = session.text(signer);
-        driver.side_data().add(Collection::Sessions, name(&id), text, Kept::Listed).await?;
+        table(driver, signer).add(name(&id), &session, Kept::Listed).await?;
         self.remember(name(&id), Some(session));
         Ok(id)
     }
@@ -113,8 +105,8 @@ impl Sessions {
         use_of: Use,
     ) -> Result<Option<(Proof, bool)>, StoreError> {
         let name = name(id);
-        let read = driver.side_data().update(Collection::Sessions, name, |text, moment| {
-            let session = text.and_then(|text| Session::read(text, &name, signer));
+        let table = table(driver, signer);
+        let read = table.update(name, |session, moment| {
             let Some(session) = session.filter(|it| it.is_open(moment.now)) else {
                 return (None, None);
             };
@@ -123,7 +115,7 @@ impl Sessions {
                 return (None, Some(session));
             }
             let session = Session { used_at_us: moment.now.0, ..session };
-            (Some(Text::Put(session.text(signer), Kept::Listed)), Some(session))
+            (Some(RowChange::Put(session.clone(), Kept::Listed)), Some(session))
         });
         let session = match read.await {
             Ok(session) => {
@@ -148,27 +140,14 @@ impl Sessions {
         remembered.extend(session.map(|session| (name, session)));
     }
 
-    /// The open sessions. Deletes the others.
+    /// The open sessions.
     pub(crate) async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
-        let (mut open, mut after) = (Vec::new(), None);
-        loop {
-            let page = driver.side_data().listed_texts(Collection::Sessions, after, PAGE).await?;
-            after = page.get(PAGE - 1).map(|entry| entry.name);
-            for entry in page {
-                // A newer server may have written an unreadable session, and ends it.
-                let (name, Ok(text)) = (entry.name, entry.text) else { continue };
-                match Session::read(&text, &name, &Signer::default()) {
-                    Some(it) if it.is_open(driver.moment().now) => {
-                        let Session { proof, used_at_us, address, .. } = it;
-                        open.push(Listed { name, proof, used_at_us, address });
-                    }
-                    Some(_) | None => self.delete(driver, name).await?,
-                }
-            }
-            if after.is_none() {
-                return Ok(open);
-            }
+        let mut open = Vec::new();
+        for (name, session) in table(driver, &Signer::default()).rows(usize::MAX).await? {
+            let Session { proof, used_at_us, address, .. } = session;
+            open.push(Listed { name, proof, used_at_us, address });
         }
+        Ok(open)
     }
 
     pub(crate) async fn end(&self, driver: &Driver, id: &str) -> Result<(), StoreError> {
@@ -177,7 +156,7 @@ impl Sessions {
 
     pub(crate) async fn delete(&self, driver: &Driver, name: Name) -> Result<(), StoreError> {
         self.remember(name, None);
-        let ended = driver.side_data().delete(Collection::Sessions, name).await;
+        let ended = table(driver, &Signer::default()).delete(name).await;
         ended.map(drop).inspect_err(|error| warn!(%error, "a session could not be ended"))
     }
 }
@@ -186,25 +165,33 @@ impl Sessions {
 
 impl Session {
     fn end(&self) -> StoreTime {
-        StoreTime(self.ends_at_us).min(StoreTime(self.used_at_us).plus(us(IDLE)))
+        StoreTime(self.ends_at_us).min(StoreTime(self.used_at_us).plus(SESSION_IDLE_US))
     }
 
     fn is_open(&self, now: StoreTime) -> bool {
         now < self.end()
     }
+}
 
-    fn text(&self, signer: &Signer) -> String {
-        // Texts and numbers serialise.
-        let text = serde_json::to_string(self).unwrap_or_default();
-        if self.is_signed { signer.sign(text) } else { text }
+/// JSON, and a signature after it if the session is signed.
+struct SignedJson<'a>(&'a Signer);
+
+impl Encoding<Session> for SignedJson<'_> {
+    fn encode(&self, name: Name, session: &Session) -> String {
+        let text = Json.encode(name, session);
+        if session.is_signed { self.0.sign(text) } else { text }
     }
 
-    fn read(text: &str, name: &Name, signer: &Signer) -> Option<Self> {
-        let (text, is_signed) = signer.verify(text);
-        let session = serde_json::from_str::<Self>(text).ok()?;
+    fn decode(&self, name: Name, text: &str) -> Option<Session> {
+        let (text, is_signed) = self.0.verify(text);
+        let session: Session = Json.decode(name, text)?;
         let is_own = session.name == hex::encode(&name.0);
-        Some(Self { is_signed: is_signed && is_own, ..session })
+        Some(Session { is_signed: is_signed && is_own, ..session })
     }
+}
+
+fn table<'a>(driver: &Driver, signer: &'a Signer) -> Table<Session, SignedJson<'a>> {
+    Table::with_encoding(driver.side_data(), Collection::Sessions, SignedJson(signer))
 }
 
 fn us(time: Duration) -> u64 {

@@ -3,8 +3,8 @@
 //! A token can live for longer than a secret. So while a server has both secrets, it signs the tokens of
 //! the older one with its first one.
 
-use latchkey_state::driver::Text;
-use latchkey_state::{Collection, Driver, Kept, StoreError};
+use latchkey_state::tables::RowChange;
+use latchkey_state::{Driver, Kept, StoreError};
 
 use super::tokens;
 use crate::Signer;
@@ -14,13 +14,13 @@ use crate::secrets::Signature;
 pub(crate) async fn sign_again(driver: &Driver, signer: &Signer) -> Result<(), StoreError> {
     for (id, stored) in tokens::texts(driver).await? {
         let (text, Signature::OlderSecret) = Signature::split(&stored, signer) else { continue };
-        let replace = |present: Option<&str>, _| {
+        let replace = |present: Option<String>, _| {
             // A token that was revoked in the meantime must not come back.
-            let is_unchanged = present == Some(stored.as_str());
-            let signed = Text::Put(signer.sign(text.to_owned()), Kept::Listed);
+            let is_unchanged = present.as_ref() == Some(&stored);
+            let signed = RowChange::Put(signer.sign(text.to_owned()), Kept::Listed);
             (is_unchanged.then_some(signed), is_unchanged)
         };
-        if driver.side_data().update(Collection::Tokens, tokens::name_of(&id), replace).await? {
+        if tokens::table(driver).update(tokens::name_of(&id), replace).await? {
             tracing::info!(id, "a token is now signed with the first secret");
         }
     }

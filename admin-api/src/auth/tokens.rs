@@ -5,6 +5,7 @@ use std::time::Duration;
 use latchkey_api::access::{Role, TokenInfo, TokenWarning};
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
+use latchkey_state::tables::{ListedRow, PlainText, RevokedTokens, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -128,7 +129,7 @@ pub async fn create(
     let start = if token.info.namespaces.is_empty() { "" } else { LIMITED };
     // Texts and numbers always serialise.
     let text = signer.sign(start.to_owned() + &serde_json::to_string(&token).unwrap_or_default());
-    driver.side_data().add(Collection::Tokens, name_of(&token.info.id), text, Kept::Listed).await?;
+    table(driver).add(name_of(&token.info.id), &text, Kept::Listed).await?;
     Ok((token.info, secret))
 }
 
@@ -149,7 +150,7 @@ async fn make_room(driver: &Driver) -> Result<(), TokenError> {
     }
     expired.sort_unstable();
     for (_, id) in expired.iter().take(expired.len().saturating_sub(EXPIRED_MAX)) {
-        driver.side_data().delete(Collection::Tokens, name_of(id)).await?;
+        table(driver).delete(name_of(id)).await?;
     }
     Ok(())
 }
@@ -184,10 +185,22 @@ pub fn parse(id: &str, text: &str, signer: &Signer) -> serde_json::Result<Token>
 
 /// All tokens by their ids, as they are stored. A revoked one stays out, also if a backup has put it back.
 pub async fn texts(driver: &Driver) -> Result<Vec<(String, String)>, StoreError> {
-    let texts = driver.side_data().texts(Collection::Tokens, None, 2 * TOKENS_MAX);
-    let (texts, revoked) = tokio::try_join!(texts, driver.revoked_tokens())?;
-    let by_id = |(Name(name), text): (Name, String)| (hex::encode(&name[..ID_BYTES]), text);
-    Ok(texts.into_iter().map(by_id).filter(|(id, _)| !revoked.contains(id)).collect())
+    let (table, revoked) = (table(driver), RevokedTokens::new(driver.side_data()));
+    let (listed, revoked_ids) = tokio::try_join!(table.list(2 * TOKENS_MAX), revoked.ids())?;
+    let mut texts = Vec::new();
+    for ListedRow { name, row } in listed {
+        let id = hex::encode(&name.0[..ID_BYTES]);
+        if !revoked_ids.contains(&id) {
+            // An unreadable token has an empty text, so that operators can see and revoke it.
+            texts.push((id, row.unwrap_or_default()));
+        }
+    }
+    Ok(texts)
+}
+
+/// The rows are texts, because a signature covers the exact text, with fields that this version may not know.
+pub(super) fn table(driver: &Driver) -> Table<String, PlainText> {
+    Table::with_encoding(driver.side_data(), Collection::Tokens, PlainText)
 }
 
 /// Revokes the token of this id. Returns whether there was one.
@@ -196,8 +209,8 @@ pub async fn remove(driver: &Driver, id: &str) -> Result<bool, StoreError> {
         return Ok(false);
     }
     // A full store still deletes.
-    let noted = driver.revoke_tokens(&[id.to_owned()]).await;
-    driver.side_data().delete(Collection::Tokens, name_of(id)).await?;
+    let noted = RevokedTokens::new(driver.side_data()).add(&[id.to_owned()]).await;
+    table(driver).delete(name_of(id)).await?;
     if let Err(error) = noted {
         tracing::warn!(id, %error, "a backup can bring a revoked token back");
     }

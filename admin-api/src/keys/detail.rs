@@ -57,7 +57,7 @@ pub(super) async fn detail(
 ) -> ApiResult<KeyDetail> {
     let record = visible_record(admin, actor, identity).await?;
     let acts = acts(admin, &identity, record.created_at.0).await?;
-    let blocked = admin.endpoint.statistics().rejections().of_key(&admin.driver, identity).await?;
+    let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
     // A deleted key may have had this identity.
     let blocked = Some(blocked).filter(|it| it.last_at_us >= record.created_at.0);
     let mut proposal = proposal::read(admin, identity, &record).await?;

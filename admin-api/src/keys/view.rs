@@ -6,7 +6,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
-use latchkey_state::statistics::Blocked;
+use latchkey_state::reports::conflicts::Blocked;
 
 use crate::Admin;
 

@@ -83,15 +83,15 @@ async fn read(admin: &Admin, scope: &Scope, query: &ReportQuery) -> ApiResult<Cl
         namespaces.iter().any(|listed| listed == namespace)
             && query.namespace.as_ref().is_none_or(|asked| asked == namespace)
     };
-    let rejections = admin.endpoint.statistics().rejections();
-    let history = rejections.of_client(&admin.driver, &query.client, is_wanted).await?;
+    let reports = admin.endpoint.client_reports();
+    let history = reports.of_client(&admin.driver, &query.client, is_wanted).await?;
     Ok(report::report(query, &history, namespaces))
 }
 
 /// The namespaces of `scope` that have a client with this name.
 async fn namespaces_of(admin: &Admin, scope: &Scope, client: &str) -> ApiResult<Vec<String>> {
-    let rejections = admin.endpoint.statistics().rejections();
-    let mut namespaces = rejections.namespaces_of_client(&admin.driver, client).await?;
+    let reports = admin.endpoint.client_reports();
+    let mut namespaces = reports.namespaces_of_client(&admin.driver, client).await?;
     namespaces.retain(|namespace| scope.has(namespace));
     Ok(namespaces)
 }

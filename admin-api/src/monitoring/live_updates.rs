@@ -174,7 +174,14 @@ async fn present(admin: &Arc<Admin>, last: Option<&Event>) -> Event {
     let workers = admin.endpoint.gateways().live(Instant::now()).workers;
     let loss_until_us = admin.driver.last_loss().map(|loss| loss.until_us);
     let seen = async {
-        let audit = admin.driver.log(None, 1).await?.first().map_or(0, |(number, _)| *number);
+        let audit = admin
+            .driver
+            .side_data()
+            .audit_entries()
+            .latest(None, 1)
+            .await?
+            .first()
+            .map_or(0, |(number, _)| *number);
         ApiResult::Ok((
             count_open_keys(admin, &Scope::ALL).await?,
             audit,

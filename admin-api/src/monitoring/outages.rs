@@ -131,9 +131,8 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
         .chunks(keys.len().div_ceil(SAMPLE))
         .filter_map(|it| Identity::from_hex(&it[0].identity));
     for identity in sample.collect::<Vec<_>>() {
-        let perioded =
-            admin.endpoint.statistics().rejections().of_key(&admin.driver, identity).await?;
-        if is_recent(perioded.last_at_us) {
+        let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
+        if is_recent(blocked.last_at_us) {
             return Ok(true);
         }
     }

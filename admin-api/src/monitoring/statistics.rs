@@ -9,7 +9,7 @@ use latchkey_api::statistics::{
     By, ConflictList, ConflictQuery, Ever, KeyConflicts, Savings, Span, Statistics, StatisticsQuery,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_state::statistics::Clash;
+use latchkey_state::reports::conflicts::Clash;
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -113,7 +113,7 @@ pub(crate) async fn conflicts(
             last_at_us,
         }
     };
-    let mut clashes = admin.endpoint.statistics().rejections().clashes(&admin.driver).await?;
+    let mut clashes = admin.endpoint.conflicts().clashes(&admin.driver).await?;
     let scope = actor.sees();
     clashes.retain(|(_, it)| scope.has(&it.namespace));
     let keys = clashes.into_iter().map(key).filter(|it| it.last_at_us / 1_000_000 >= window.start);

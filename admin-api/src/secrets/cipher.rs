@@ -33,8 +33,9 @@ impl Cipher {
     }
 
     /// The same secrets for another entry, without reading their file again.
-    pub(crate) fn for_entry(self, name: Name) -> Self {
-        Self { identity: Identity(name.0), ..self }
+    pub(crate) fn for_entry(&self, name: Name) -> Self {
+        let (secrets, fingerprint) = (self.secrets.clone(), self.fingerprint.clone());
+        Self { secrets, identity: Identity(name.0), fingerprint }
     }
 
     pub(crate) const fn has_secret(&self) -> bool {

@@ -17,6 +17,7 @@ use super::world::{Response, SECOND_US, World, defaults};
 use crate::auth::tokens::create;
 use crate::{AdminPlane, AdminSettings, Peer, Signer, remove_token, token_texts};
 use latchkey_state::faulty::{Fault, Faulty};
+use latchkey_state::tables::Sweep;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 fn plain(method: &str, path: &str) -> axum::http::request::Builder {
@@ -70,6 +71,7 @@ async fn an_operator_lists_sessions_and_ends_one_on_all_servers() {
     world.clock.advance(3_600 * SECOND_US);
     world.driver.ping().await.unwrap();
     sign_in(&world, &world.viewer).await;
+    Sweep::new(world.driver.side_data()).run().await.unwrap();
     let stored = world
         .driver
         .side_data()
@@ -87,6 +89,7 @@ async fn a_session_of_a_newer_server_is_not_deleted() {
     world.store.swap(Collection::Sessions, vec![newer]).await;
     assert_eq!(sign_in(&world, &world.viewer).await.status, 200);
     assert_eq!(world.get("/sessions").await["sessions"].as_array().unwrap().len(), 1);
+    Sweep::new(world.driver.side_data()).run().await.unwrap();
     assert_eq!(world.store.list(Collection::Sessions, None, 9).await.unwrap().len(), 2);
 }
 
@@ -449,7 +452,7 @@ async fn the_session_of_a_token_outlasts_the_upgrade_from_a_server_that_did_not_
     let text = defaults().secrets.signer().await.sign(session.to_string());
     let kept = Kept::Until(now.plus(1800 * SECOND_US));
     world.driver.side_data().add(Collection::Sessions, name, text, kept).await.unwrap();
-    // Each sign-in deletes the sessions that it cannot read.
-    sign_in(&world, &world.viewer).await;
+    // The sweep deletes the sessions that are damaged.
+    Sweep::new(world.driver.side_data()).run().await.unwrap();
     assert_eq!(me(&world, &format!("latchkey_session_7072={id}")).await.status, 200);
 }

@@ -220,7 +220,9 @@ impl World {
     pub(super) async fn audit(&self) -> Vec<AuditEntry> {
         let mut entries: Vec<AuditEntry> = self
             .driver
-            .log(None, 1_000)
+            .side_data()
+            .audit_entries()
+            .latest(None, 1_000)
             .await
             .unwrap()
             .into_iter()

@@ -12,8 +12,8 @@ use latchkey_api::audit::{Action, AuditEntry};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::LogRow;
 use latchkey_state::stores::memory::MemoryStore;
+use latchkey_state::tables::{Log, LogRow};
 use latchkey_state::transfer::put;
 use latchkey_state::{Collection, Driver, Entry, Kept, Store, StoreClock};
 use serde_json::{Value, json};
@@ -93,7 +93,8 @@ impl History {
     /// As a server before 0.3.0 does it, or one that crashes before it adds the block.
     pub(crate) async fn append_without_block(&self) -> (u64, String) {
         let text = serde_json::to_string(&self.entry(Action::Release)).unwrap();
-        let numbers = self.driver.append(vec![text.clone()]).await.unwrap();
+        let numbers =
+            self.driver.side_data().audit_entries().append(vec![text.clone()]).await.unwrap();
         self.wait(1_000).await;
         (numbers[0], text)
     }
@@ -112,7 +113,7 @@ impl History {
         let secret = self.secrets.split(' ').next().unwrap();
         let signature = Secret::new(String::new(), secret.as_bytes()).sign(&block.to_string());
         let signed = format!("{block}\n{}", hex::encode(&signature));
-        assert!(self.driver.add_link(number, signed).await.unwrap());
+        assert!(self.driver.side_data().audit_blocks().add_at(number, signed).await.unwrap());
     }
 
     pub(crate) fn expired_before_us(&self) -> u64 {
@@ -126,10 +127,15 @@ impl History {
     /// It records nothing, and keeps the latest block with an expired number.
     pub(crate) async fn trim_as_0_3_0(&self) {
         let before = self.expired_before_us();
-        self.driver.drop_log_before(before, 100_000).await.unwrap();
+        self.driver.side_data().audit_entries().drop_before(before, 100_000).await.unwrap();
         let blocks = self.rows(Collection::Chain).await;
         let expired = blocks.iter().filter(|row| row.number < before).skip(1);
-        self.driver.drop_links(&expired.map(|row| row.name).collect::<Vec<_>>()).await.unwrap();
+        self.driver
+            .side_data()
+            .audit_blocks()
+            .drop_rows(&expired.map(|row| row.name).collect::<Vec<_>>())
+            .await
+            .unwrap();
     }
 
     /// The manual's steps: add the new secret, swap, and remove the old one.
@@ -146,7 +152,7 @@ impl History {
 
     /// The latest first.
     pub(crate) async fn rows(&self, collection: Collection) -> Vec<LogRow> {
-        self.driver.log_rows(collection, None, 100_000).await.unwrap()
+        Log::new(self.driver.side_data(), collection).rows(None, 100_000).await.unwrap()
     }
 
     /// Deletes a row. The latest has the place 0.
@@ -175,7 +181,7 @@ impl History {
         put(&*self.store, backup.to_vec(), keep_present).await.unwrap();
         for block in displaced_blocks {
             assert_eq!(block.collection, Collection::Chain);
-            self.driver.add_displaced_link(&block).await.unwrap();
+            self.driver.side_data().audit_blocks().add_displaced(&block).await.unwrap();
         }
     }
 

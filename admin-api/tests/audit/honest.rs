@@ -274,7 +274,13 @@ async fn a_verification_waits_for_the_block_of_a_young_entry() {
         let latest = history.rows(Collection::Chain).await.remove(0);
         let entries = [(number, digest(&text))];
         let block = serde_json::json!({ "previous": digest(&latest.text), "entries": entries });
-        history.driver.add_link(next_number(&latest), block.to_string()).await.unwrap();
+        history
+            .driver
+            .side_data()
+            .audit_blocks()
+            .add_at(next_number(&latest), block.to_string())
+            .await
+            .unwrap();
     };
     let (verified, ()) = tokio::join!(log.verify(options, drop), add_block_late);
     assert_eq!(verified.unwrap().result, Intact);

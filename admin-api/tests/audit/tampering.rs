@@ -9,10 +9,11 @@ use latchkey_admin_api::FlawKind::{
 use latchkey_admin_api::Integrity::{Intact, NotCovered, NotIntact};
 use latchkey_api::audit::Action;
 use latchkey_state::Collection::{Audit, Chain};
-use latchkey_state::driver::{LogRow, Text};
+use latchkey_state::driver::Text;
 use latchkey_state::open::drive;
 use latchkey_state::stores::sqlite::SqliteStore;
-use latchkey_state::{Collection, Driver, Kept, Name, StoreUrl};
+use latchkey_state::tables::{Log, LogRow};
+use latchkey_state::{Collection, Kept, Name, StoreUrl};
 use rusqlite::{Connection, params};
 use serde_json::json;
 
@@ -77,7 +78,7 @@ async fn a_block_that_is_moved_back_in_time_does_not_excuse_the_blocks_before_it
             history.delete(Chain, 1).await;
         }
         history.delete(Chain, 0).await;
-        write(&history, Chain, Driver::log_name(1), &blocks[0].text).await;
+        write(&history, Chain, Log::name(1), &blocks[0].text).await;
         let verified = history.verify(Some(&digest(&blocks[0].text))).await;
         assert_eq!((verified.result, verified.flaws[0].kind), expected);
     }
@@ -94,7 +95,7 @@ async fn an_unsigned_record_of_a_trimming_excuses_nothing() {
     let latest = history.rows(Chain).await.remove(0);
     let previous = digest(&latest.text);
     let record = json!({ "previous": previous, "entries": [], "trimmed_before": trimmed_before });
-    write(&history, Chain, Driver::log_name(next_number(&latest)), &record.to_string()).await;
+    write(&history, Chain, Log::name(next_number(&latest)), &record.to_string()).await;
     history.append(1).await;
     assert_eq!(history.findings().await, (NotCovered, vec![Trimmed]));
 }
@@ -117,7 +118,7 @@ async fn an_added_entry_is_found_whatever_time_it_claims() {
         let known = history.verify(None).await.latest_block;
         let genuine = history.rows(Audit).await.remove(0);
         let number = history.clock.now().0 + 2_000_000 - age_us;
-        write(&history, Audit, Driver::log_name(number), &genuine.text).await;
+        write(&history, Audit, Log::name(number), &genuine.text).await;
         assert_eq!(history.verify(known.as_deref()).await.result, NotCovered);
     }
 }
@@ -175,11 +176,12 @@ async fn entries_that_expired_because_the_stores_clock_was_set_ahead_are_reporte
 async fn fields_and_actions_that_this_version_does_not_know_are_covered_too() {
     let mut history = History::of_days(1).await;
     let text = json!({ "action": "of_a_later_version", "despite": ["a doubt"] }).to_string();
-    let number = history.driver.append(vec![text.clone()]).await.unwrap()[0];
+    let number =
+        history.driver.side_data().audit_entries().append(vec![text.clone()]).await.unwrap()[0];
     history.add_block_as_0_3_0(number, &text).await;
     history.rotate("the-second-secret").await;
     assert_eq!(history.findings().await, (Intact, vec![]));
-    write(&history, Audit, Driver::log_name(number), &text.replace("a doubt", "")).await;
+    write(&history, Audit, Log::name(number), &text.replace("a doubt", "")).await;
     assert_eq!(history.findings().await, (NotIntact, vec![Changed]));
 }
 
@@ -222,7 +224,7 @@ impl SqliteFile {
             "number": number,
             "trimmed_before": entry_number,
         });
-        self.write(Chain, Driver::log_name(number), block.to_string().as_bytes());
+        self.write(Chain, Log::name(number), block.to_string().as_bytes());
     }
 }
 
@@ -254,16 +256,16 @@ async fn change_at_random(history: &History, file: &SqliteFile, random: &mut fas
         }
         4 => {
             file.delete(collection, &rows[place..=place]);
-            file.write(collection, Driver::log_name(any_number), row.text.as_bytes());
+            file.write(collection, Log::name(any_number), row.text.as_bytes());
         }
         5 => {
             let mut name = entry.name;
             name.0[random.usize(8..32)] = 1;
             file.write(Audit, name, forged.as_bytes());
         }
-        6 => file.write(Audit, Driver::log_name(any_number), forged.as_bytes()),
+        6 => file.write(Audit, Log::name(any_number), forged.as_bytes()),
         7 => {
-            file.write(Audit, Driver::log_name(any_number), forged.as_bytes());
+            file.write(Audit, Log::name(any_number), forged.as_bytes());
             file.forge_block(blocks.first(), any_number, &forged);
         }
         // The beginning, the end, and a new chain for a changed entry.

@@ -1,4 +1,7 @@
 //! The budgets that claims have used. Only gateways know their limits, so servers list them for operators.
+//!
+//! The list is best effort like a buffer, and counts what it drops. But a server replaces an entry instead of
+//! adding to it, and the entries must be listed. So they are rows of a table.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,19 +10,14 @@ use latchkey_core::budget::{AccountId, Limits};
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::driver::{ListedText, Text};
-use crate::statistics::Width;
+use crate::clocks::Moment;
+use crate::collections::{BUDGET_REWRITTEN_US, STATISTICS_KEPT_US};
 use crate::tables::dropped::DropCounter;
+use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// The most budgets of clients that a server lists in a day.
 pub const KNOWN_MAX: usize = 20_000;
-
-/// A budget is listed as long as the statistics that count its retries.
-const LISTED_US: u64 = Width::Minute.kept_s() * 1_000_000;
-
-/// How often the store learns that a budget is still in use.
-const REWRITTEN_US: u64 = 30 * 60 * 1_000_000;
 
 /// The most entries in a request to the store.
 const CHUNK: usize = 200;
@@ -34,7 +32,7 @@ pub(super) struct Known {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Stored {
+struct StoredBudget {
     namespace: String,
     rule: String,
     client: Option<String>,
@@ -54,7 +52,7 @@ impl Known {
         let mut unwritten = lock(&self.unwritten);
         for (id, limits) in accounts {
             let is_current = |(known, at): &(Limits, StoreTime)| {
-                *known == limits && now.since(*at) < REWRITTEN_US
+                *known == limits && now.since(*at) < BUDGET_REWRITTEN_US
             };
             // Each user of an app can be a client, but rules are few.
             let has_room = written.len() < KNOWN_MAX * if id.client.is_some() { 1 } else { 2 };
@@ -69,32 +67,15 @@ impl Known {
 
     pub(super) async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let now = driver.moment().now;
-        lock(&self.written).retain(|_, (_, at)| now.since(*at) < LISTED_US);
+        lock(&self.written).retain(|_, (_, at)| now.since(*at) < STATISTICS_KEPT_US);
         let due: Vec<_> = lock(&self.unwritten).extract_if(.., |_, _| true).take(CHUNK).collect();
         let names: Vec<_> = due.iter().map(|(id, _)| Name(id.digest())).collect();
-        let written =
-            driver.side_data().update_all(Collection::Budgets, &names, |at, _, moment| {
-                let (AccountId { namespace, rule, client, window_s }, limits) = due[at].clone();
-                let (Limits { ratio_permille, min_per_s, .. }, used_at_us) = (limits, moment.now.0);
-                let stored = Stored {
-                    namespace,
-                    rule,
-                    client,
-                    window_s,
-                    ratio_permille,
-                    min_per_s,
-                    used_at_us,
-                };
-                // Texts and numbers serialise.
-                (
-                    Some(Text::Put(
-                        serde_json::to_string(&stored).unwrap_or_default(),
-                        Kept::Listed,
-                    )),
-                    (),
-                )
-            });
-        let result = written.await.into_iter().collect::<Result<(), _>>();
+        let put = |place: usize, _, moment: Moment| {
+            let (id, limits) = due[place].clone();
+            (Some(RowChange::Put(StoredBudget::new(id, limits, moment.now), Kept::Listed)), ())
+        };
+        let answers = table(driver).update_all(&names, put).await;
+        let result = answers.into_iter().collect::<Result<(), _>>();
         if result.as_ref().is_err_and(StoreError::is_temporary) {
             lock(&self.unwritten).extend(due);
         }
@@ -106,43 +87,29 @@ impl Known {
         driver: &Driver,
     ) -> Result<BTreeMap<AccountId, Limits>, StoreError> {
         let unwritten = lock(&self.unwritten).clone();
-        let (mut all, mut after, now) = (BTreeMap::new(), None, driver.moment().now);
-        for _ in 0..2 * KNOWN_MAX / (5 * CHUNK) {
-            let texts = driver.side_data().texts(Collection::Budgets, after, 5 * CHUNK).await?;
-            all.extend(texts.iter().filter_map(|(_, text)| read(text, now)));
-            after = texts.get(5 * CHUNK - 1).map(|(name, _)| *name);
-            if after.is_none() {
-                break;
-            }
+        let mut all = BTreeMap::new();
+        for (_, stored) in table(driver).rows(2 * KNOWN_MAX).await? {
+            let StoredBudget {
+                namespace, rule, client, window_s, ratio_permille, min_per_s, ..
+            } = stored;
+            let id = AccountId { namespace, rule, client, window_s };
+            all.insert(id, Limits { ratio_permille, min_per_s, window_s });
         }
         all.extend(unwritten);
         Ok(all)
     }
 }
 
-/// Looks at some budgets, and drops those that are no longer used.
-///
-/// # Errors
-/// If the store cannot be reached.
-pub async fn sweep(driver: &Driver) -> Result<(), StoreError> {
-    let after = Name(std::array::from_fn(|_| fastrand::u8(..)));
-    let after = Some(after).filter(|_| fastrand::u8(..) > 15);
-    for ListedText { name, text } in
-        driver.side_data().listed_texts(Collection::Budgets, after, CHUNK).await?
-    {
-        if text.is_ok_and(|text| read(&text, driver.moment().now).is_none()) {
-            driver.side_data().delete(Collection::Budgets, name).await?;
-        }
+impl StoredBudget {
+    fn new(id: AccountId, limits: Limits, used_at: StoreTime) -> Self {
+        let AccountId { namespace, rule, client, window_s } = id;
+        let Limits { ratio_permille, min_per_s, .. } = limits;
+        Self { namespace, rule, client, window_s, ratio_permille, min_per_s, used_at_us: used_at.0 }
     }
-    Ok(())
 }
 
-fn read(text: &str, now: StoreTime) -> Option<(AccountId, Limits)> {
-    let Stored { namespace, rule, client, window_s, ratio_permille, min_per_s, used_at_us } =
-        serde_json::from_str(text).ok()?;
-    let limits = Limits { ratio_permille, min_per_s, window_s };
-    let is_listed = now.since(StoreTime(used_at_us)) < LISTED_US + REWRITTEN_US;
-    is_listed.then_some((AccountId { namespace, rule, client, window_s }, limits))
+fn table(driver: &Driver) -> Table<StoredBudget> {
+    Table::new(driver.side_data(), Collection::Budgets)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

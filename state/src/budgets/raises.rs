@@ -7,8 +7,9 @@ use latchkey_core::budget::{AccountId, Limits};
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::driver::Text;
+use crate::clocks::Moment;
 use crate::statistics::RULES_MAX;
+use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// One entry has all raises.
@@ -56,10 +57,10 @@ impl Raises {
     pub fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
         limits.raised(self.of(id, now).map_or(0, |it| it.per_s))
     }
+}
 
-    fn parse(text: Option<&str>) -> Self {
-        text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
-    }
+fn table(driver: &Driver) -> Table<Raises> {
+    Table::new(driver.side_data(), Collection::Budgets)
 }
 
 /// No name has a control character.
@@ -84,8 +85,7 @@ impl LastRaises {
     }
 
     pub(super) async fn read(&self, driver: &Driver) -> Result<Raises, StoreError> {
-        let raises =
-            Raises::parse(driver.side_data().text(Collection::Budgets, NAME).await?.as_deref());
+        let raises = table(driver).get(NAME).await?.unwrap_or_default();
         let read_at_us = driver.moment().now.0;
         *self.lock() = Last { raises: raises.clone(), read_at_us, is_needed: false };
         Ok(raises)
@@ -97,24 +97,17 @@ impl LastRaises {
         (namespace, rule): (&str, &str),
         raise: Raise,
     ) -> Result<(), StoreError> {
-        let set = driver.side_data().update(Collection::Budgets, NAME, |text, moment| {
-            let Raises(mut all) = Raises::parse(text);
+        let set = |stored: Option<Raises>, moment: Moment| {
+            let Raises(mut all) = stored.unwrap_or_default();
             all.retain(|_, it| it.until_us > moment.now.0);
             if all.len() >= RULES_MAX && !all.contains_key(&key(namespace, rule)) {
                 all.pop_first();
             }
             all.insert(key(namespace, rule), raise);
             let until = StoreTime(all.values().map(|it| it.until_us).max().unwrap_or(0));
-            // Texts and numbers serialise.
-            (
-                Some(Text::Put(
-                    serde_json::to_string(&all).unwrap_or_default(),
-                    Kept::Until(until),
-                )),
-                (),
-            )
-        });
-        set.await?;
+            (Some(RowChange::Put(Raises(all), Kept::Until(until))), ())
+        };
+        table(driver).update(NAME, set).await?;
         self.read(driver).await.map(drop)
     }
 

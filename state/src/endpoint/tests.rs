@@ -506,7 +506,7 @@ async fn request_outcomes_are_counted_by_rule_and_client() {
     assert_eq!(others.map(|it| n(&[it])), [1, 1, 1]);
     let times = [Statistic::ClaimTime, Statistic::CompleteTime];
     assert_eq!(times.map(|time| (0..BUCKETS).map(|at| n(&[time(at)])).sum::<u64>()), [4, 1]);
-    let clashes = bench.endpoint.statistics().rejections().clashes(&bench.driver).await.unwrap();
+    let clashes = bench.endpoint.conflicts().clashes(&bench.driver).await.unwrap();
     let known: Vec<_> = clashes.iter().map(|(_, it)| (&*it.client, it.conflicts)).collect();
     assert_eq!(known, [("acme", 1)], "which key it was that two requests came with");
 }

@@ -6,6 +6,7 @@
 mod list;
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::{Comparison, PastRun, by_content, compare, kept_us, mark};
@@ -18,17 +19,20 @@ use sha2::{Digest as _, Sha256};
 
 pub use list::{LISTED_MAX, Listed, What};
 
+use list::RequestIds;
+
 use crate::allowances::{Allowances, Share};
-use crate::driver::Text;
+
 use crate::statistics::{Statistic, Statistics, seconds};
-use crate::tables::buffered::Pending;
+use crate::tables::Table;
+use crate::tables::buffered::Buffered;
 use crate::tables::dropped::Dropped;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// What rules would have done.
 #[derive(Debug, Default)]
 pub struct Observations {
-    findings: Pending<list::List>,
+    findings: Buffered<list::List>,
     strangers_runs: Allowances,
 }
 
@@ -48,7 +52,7 @@ impl Observations {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn list(&self, driver: &Driver) -> Result<Vec<Listed>, StoreError> {
-        Ok(self.findings.read(driver, &[]).await?.list())
+        Ok(self.findings.read(driver.side_data(), &[]).await?.list())
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
@@ -56,7 +60,7 @@ impl Observations {
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
-        self.findings.flush(driver, is_last).await
+        self.findings.flush(driver.side_data(), is_last).await
     }
 
     /// Whether the store may keep `run`. Unconfirmed runs of strangers have a limit.
@@ -66,6 +70,7 @@ impl Observations {
             .is_none_or(|most| self.strangers_runs.admit(share, &run.name, most, now))
     }
 
+    /// Counts a gateway's observations, and compares each run with the earlier runs of its name.
     pub(crate) async fn note(
         &self,
         driver: &Driver,
@@ -74,111 +79,176 @@ impl Observations {
     ) -> Result<(), StoreError> {
         let Reported { namespace, observations, .. } = reported;
         let now = driver.moment().now;
-        let found = |it: &Observation, what: What, ids: [&str; 2]| {
-            statistics.add(seconds(now), [&namespace, &it.rule, &it.client], what.statistic(), 1);
-            self.findings.add(&[], now, |list| list.add(now, what, (&namespace, it), ids));
-        };
-        let mut requests = BTreeMap::<Name, Vec<Observation>>::new();
-        for it in observations {
-            statistics.add(
-                seconds(now),
-                [&namespace, &it.rule, &it.client],
-                Statistic::Observed,
-                1,
-            );
-            if !it.rejected.is_empty() {
-                found(&it, What::Rejected, ["", &it.request_id]);
-            }
-            if it.ran && !it.name.is_empty() && self.may_store(&namespace, &it, now) {
-                for it in by_content(&it).into_iter().chain([it]) {
-                    requests.entry(name(&namespace, &it.name)).or_default().push(it);
-                }
+        let tally = Tally { findings: &self.findings, statistics, namespace: &namespace, now };
+        for observation in &observations {
+            tally.count(observation, Statistic::Observed);
+            if !observation.rejected.is_empty() {
+                let ids = RequestIds { earlier: "", later: &observation.request_id };
+                tally.add_finding(observation, What::Rejected, ids);
             }
         }
-        let firsts = requests.iter().filter_map(|(name, runs)| {
-            runs.first().map(|it| (*name, text(&PastRun::new(it, now)), kept(it, now)))
-        });
-        let taken = driver.side_data().add_all(Collection::Observed, firsts.collect()).await;
-        let (mut guarded, mut result) = mark_all(driver, &namespace, &requests).await;
-        for ((name, runs), taken) in requests.into_iter().zip(taken) {
-            let known = match taken {
-                Ok(text) => text.and_then(|text| serde_json::from_str(&text).ok()),
-                // The others are noted all the same.
+        let runs_by_name = self.group_runs(&namespace, observations, now);
+
+        // The first run of each name goes to the store, unless another server has stored a run before.
+        let past_runs = Table::<PastRun>::new(driver.side_data(), Collection::Observed);
+        let mut first_runs = Vec::new();
+        for (name, runs) in &runs_by_name {
+            first_runs.push((*name, PastRun::new(&runs.first, now), kept(&runs.first, now)));
+        }
+        let stored_runs = past_runs.add_all(first_runs).await;
+        let Marking { mut records, mut result } =
+            mark_keys(driver, &namespace, &runs_by_name).await;
+
+        for ((name, runs), stored_run) in runs_by_name.into_iter().zip(stored_runs) {
+            let earlier_run = match stored_run {
+                Ok(Some(stored_run)) => Some(stored_run),
+                // The key may have run before, while its rule still enforced.
+                Ok(None) => records
+                    .remove(&name)
+                    .and_then(|record| PastRun::guarded(record, &PastRun::new(&runs.first, now))),
+                // The other names are compared all the same.
                 Err(error) => {
                     result = Err(error);
                     continue;
                 }
             };
-            let guarded = guarded.remove(&name).zip(runs.first());
-            let guarded =
-                guarded.and_then(|(record, it)| PastRun::guarded(record, &PastRun::new(it, now)));
-            if let Some((run, kept)) = compare_all(known.or(guarded), &runs, now, found) {
-                let put = |_: Option<&str>, _| (Some(Text::Put(text(&run), kept)), ());
-                driver.side_data().update(Collection::Observed, name, put).await?;
+            if let Some(replacement) = compare_runs(earlier_run, &runs, &tally) {
+                let run = PastRun::new(replacement, now);
+                past_runs.put(name, &run, kept(replacement, now)).await?;
             }
         }
         result
     }
+
+    /// The observations that ran and may be stored, by their names in the store. A run with a key can also
+    /// count under the name of its content, so that a retry with a new key is found.
+    fn group_runs(
+        &self,
+        namespace: &str,
+        observations: Vec<Observation>,
+        now: StoreTime,
+    ) -> BTreeMap<Name, Runs> {
+        let mut runs_by_name = BTreeMap::<Name, Runs>::new();
+        for observation in observations {
+            let has_run_with_name = observation.ran && !observation.name.is_empty();
+            if !has_run_with_name || !self.may_store(namespace, &observation, now) {
+                continue;
+            }
+            for run in by_content(&observation).into_iter().chain([observation]) {
+                match runs_by_name.entry(name(namespace, &run.name)) {
+                    Entry::Occupied(runs) => runs.into_mut().later.push(run),
+                    Entry::Vacant(free) => {
+                        free.insert(Runs { first: run, later: Vec::new() });
+                    }
+                }
+            }
+        }
+        runs_by_name
+    }
 }
 
-/// Reports the runs with keys to enforcing rules. Returns the records that such rules have of them.
-async fn mark_all(
+/// The runs of one name, in the order of a gateway's report.
+struct Runs {
+    first: Observation,
+    later: Vec<Observation>,
+}
+
+impl Runs {
+    fn iter(&self) -> impl Iterator<Item = &Observation> {
+        std::iter::once(&self.first).chain(&self.later)
+    }
+}
+
+/// Where the results of one gateway's report go.
+struct Tally<'a> {
+    findings: &'a Buffered<list::List>,
+    statistics: &'a Statistics,
+    namespace: &'a str,
+    now: StoreTime,
+}
+
+impl Tally<'_> {
+    fn count(&self, observation: &Observation, statistic: Statistic) {
+        let names = [self.namespace, &observation.rule, &observation.client];
+        self.statistics.add(seconds(self.now), names, statistic, 1);
+    }
+
+    fn add_finding(&self, observation: &Observation, what: What, ids: RequestIds<'_>) {
+        self.count(observation, what.statistic());
+        let Self { namespace, now, .. } = *self;
+        self.findings.add(&[], now, |list| list.add(now, what, namespace, observation, ids));
+    }
+}
+
+/// What [`mark_keys`] has found.
+struct Marking {
+    /// The records that enforcing rules have of the keys, by the names of the keys' runs.
+    records: BTreeMap<Name, Record>,
+    /// The last error, if a key could not be marked.
+    result: Result<(), StoreError>,
+}
+
+/// Leaves a mark for each key that ran, so that the key does not run again once its rule enforces.
+async fn mark_keys(
     driver: &Driver,
     namespace: &str,
-    requests: &BTreeMap<Name, Vec<Observation>>,
-) -> (BTreeMap<Name, Record>, Result<(), StoreError>) {
-    let mut keys = BTreeMap::new();
-    for runs in requests.values() {
-        let keyed = runs.iter().filter(|it| !it.fingerprint.is_empty());
-        let success = keyed.min_by_key(|it| (it.failed, it.status == 0));
-        keys.extend(success.and_then(|it| Some((Identity(it.name[..].try_into().ok()?), it))));
+    runs_by_name: &BTreeMap<Name, Runs>,
+) -> Marking {
+    let mut run_by_key = BTreeMap::new();
+    for runs in runs_by_name.values() {
+        let runs_with_key = runs.iter().filter(|run| !run.fingerprint.is_empty());
+        // A success counts before a failure, and a known status before an unknown one.
+        let best_run = runs_with_key.min_by_key(|run| (run.failed, run.status == 0));
+        if let Some(run) = best_run
+            && let Ok(identity) = run.name[..].try_into()
+        {
+            run_by_key.insert(Identity(identity), run);
+        }
     }
-    let (mut records, mut result) = (BTreeMap::new(), Ok(()));
-    for (key, marked) in
-        driver.mark(&keys, |run, found, now| mark(found, namespace, run, now)).await
-    {
-        match marked.map(|it| it.before.and_then(Stored::record)) {
-            Ok(Some(it)) if it.subject.namespace == namespace => {
-                drop(records.insert(name(namespace, &key.0), it))
+    let answers =
+        driver.mark(&run_by_key, |run, found, now| mark(found, namespace, run, now)).await;
+    let mut marking = Marking { records: BTreeMap::new(), result: Ok(()) };
+    for (key, answer) in answers {
+        match answer.map(|marked| marked.before.and_then(Stored::record)) {
+            Ok(Some(record)) if record.subject.namespace == namespace => {
+                marking.records.insert(name(namespace, &key.0), record);
             }
             Ok(_) => {}
-            Err(error) => result = Err(error),
+            Err(error) => marking.result = Err(error),
         }
     }
-    (records, result)
+    marking
 }
 
-/// Compares runs of one name, first with the one that is `known`. Returns the one to keep instead.
-fn compare_all(
-    known: Option<PastRun>,
-    runs: &[Observation],
-    now: StoreTime,
-    found: impl Fn(&Observation, What, [&str; 2]),
-) -> Option<(PastRun, Kept)> {
-    let (mut last, mut replaced) = (known, None);
-    for it in runs {
-        let run = PastRun::new(it, now);
-        let Some(before) = &last else {
-            last = Some(run);
-            continue;
-        };
-        let Comparison { finding, is_later, replaces } = compare(before, &run, kept_us(it));
+/// Compares each of `runs` with the run that stands for their name, which at first is `earlier_run`. Returns the
+/// run that the store should have instead, if there is one.
+fn compare_runs<'a>(
+    earlier_run: Option<PastRun>,
+    runs: &'a Runs,
+    tally: &Tally<'_>,
+) -> Option<&'a Observation> {
+    let (mut standing_run, to_skip) = match earlier_run {
+        Some(earlier_run) => (earlier_run, 0),
+        None => (PastRun::new(&runs.first, tally.now), 1),
+    };
+    let mut replacement = None;
+    for observation in runs.iter().skip(to_skip) {
+        let run = PastRun::new(observation, tally.now);
+        let Comparison { finding, is_later, replaces } =
+            compare(&standing_run, &run, kept_us(observation));
         if let Some(finding) = finding {
-            let ids = [before, &run].map(|it| it.request_id.as_str());
-            let [first, later] = if is_later { ids } else { [ids[1], ids[0]] };
-            found(it, finding.into(), [first, later]);
+            // Gateways report after the response, so a slow first run can arrive after its retry.
+            let (earlier, later) =
+                if is_later { (&standing_run, &run) } else { (&run, &standing_run) };
+            let ids = RequestIds { earlier: &earlier.request_id, later: &later.request_id };
+            tally.add_finding(observation, finding.into(), ids);
         }
         if replaces {
-            replaced = Some((run.clone(), kept(it, now)));
-            last = Some(run);
+            replacement = Some(observation);
+            standing_run = run;
         }
     }
-    replaced
-}
-
-// Texts and numbers serialise.
-fn text(run: &PastRun) -> String {
-    serde_json::to_string(run).unwrap_or_default()
+    replacement
 }
 
 fn kept(observation: &Observation, now: StoreTime) -> Kept {

@@ -8,7 +8,8 @@ use latchkey_core::wire::state_v1::Observation;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use crate::driver::Text;
+use crate::clocks::Moment;
+use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// The most events in a namespace's list, and the most pairs of rule and reason that are counted.
@@ -51,6 +52,10 @@ pub struct Refused {
     pub last_at_us: u64,
 }
 
+fn table(driver: &Driver) -> Table<Refusals> {
+    Table::new(driver.side_data(), Collection::Refusals)
+}
+
 fn name(namespace: &str) -> Name {
     Name(Sha256::digest(namespace).into())
 }
@@ -65,11 +70,12 @@ impl Refusals {
         only: Option<&BTreeSet<String>>,
     ) -> Result<Self, StoreError> {
         let mut all = Self::default();
-        let mut lists =
-            driver.side_data().texts(Collection::Refusals, None, NAMESPACES_MAX).await?;
-        lists.retain(|(listed, _)| only.is_none_or(|it| it.iter().any(|it| name(it) == *listed)));
-        for (_, text) in lists {
-            let Self { counts, events } = Self::parse(&text);
+        let wanted_names: Option<BTreeSet<Name>> =
+            only.map(|namespaces| namespaces.iter().map(|namespace| name(namespace)).collect());
+        for (name, Self { counts, events }) in table(driver).rows(NAMESPACES_MAX).await? {
+            if wanted_names.as_ref().is_some_and(|wanted| !wanted.contains(&name)) {
+                continue;
+            }
             for (rule, reasons) in counts {
                 for (reason, count) in reasons {
                     all.count(&rule, &reason, count);
@@ -90,23 +96,15 @@ impl Refusals {
         if reports.is_empty() {
             return Ok(());
         }
-        let noted =
-            driver.side_data().update(Collection::Refusals, name(namespace), |text, moment| {
-                let mut list = text.map(Self::parse).unwrap_or_default();
-                reports.iter().for_each(|it| list.add(it, moment.now));
-                list.tidy(moment.now);
-                // Texts and numbers serialise.
-                (
-                    Some(Text::Put(serde_json::to_string(&list).unwrap_or_default(), Kept::Listed)),
-                    (),
-                )
-            });
-        noted.await
-    }
-
-    /// A damaged list starts again.
-    fn parse(text: &str) -> Self {
-        serde_json::from_str(text).unwrap_or_default()
+        let add = |stored: Option<Self>, moment: Moment| {
+            let mut list = stored.unwrap_or_default();
+            for report in reports {
+                list.add(report, moment.now);
+            }
+            list.tidy(moment.now);
+            (Some(RowChange::Put(list, Kept::Listed)), ())
+        };
+        table(driver).update(name(namespace), add).await
     }
 
     fn add(&mut self, report: &Observation, now: StoreTime) {

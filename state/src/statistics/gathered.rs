@@ -13,7 +13,7 @@ use latchkey_statistics::latency::bucket;
 
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
-use super::{NO_RULE, Names, Note, OTHERS, Rejections, Statistic, Width, kept, seconds};
+use super::{NO_RULE, Names, Note, OTHERS, Statistic, Width, kept, seconds};
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
@@ -45,7 +45,6 @@ type ByName<T> = HashMap<Arc<str>, T>;
 #[derive(Debug)]
 pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
-    rejections: Rejections,
     incidents: Incidents,
     dropped_minutes: DropCounter,
     /// Separates this server's entries from those of others, and from its own before a restart.
@@ -69,7 +68,6 @@ impl Default for Statistics {
     fn default() -> Self {
         Self {
             spans: Mutex::default(),
-            rejections: Rejections::default(),
             incidents: Incidents::default(),
             dropped_minutes: DropCounter::default(),
             server: fastrand::u64(..),
@@ -109,7 +107,6 @@ impl Statistics {
             return;
         }
         self.count_for_metrics(notes, &[]);
-        self.rejections.note(now, notes);
         let at_s = seconds(now);
         let mut spans = self.lock();
         let span = self.open(&mut spans, at_s);
@@ -137,7 +134,7 @@ impl Statistics {
     }
 
     /// Notes what went wrong with requests in a batch that was answered at `now`.
-    pub fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
+    pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         for incident in incidents {
             let what = match incident.kind {
                 IncidentKind::UnknownResult => Statistic::UnknownResults,
@@ -149,9 +146,6 @@ impl Statistics {
                 what,
                 1,
             );
-            if what == Statistic::Duplicates {
-                self.rejections.note_duplicate(now, incident);
-            }
         }
         self.count_for_metrics(&[], incidents);
     }
@@ -196,12 +190,6 @@ impl Statistics {
         let counted = |n: u64| n.min(UNGUARDED_MAX);
         self.add(at_s, names, Statistic::Unkeyed, counted(unkeyed));
         self.add(at_s, names, Statistic::StateFailures, counted(state_failures));
-    }
-
-    /// Which keys and clients were rejected.
-    #[must_use]
-    pub const fn rejections(&self) -> &Rejections {
-        &self.rejections
     }
 
     /// The minute that `at_s` is in. The oldest one makes room.

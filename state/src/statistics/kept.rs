@@ -6,27 +6,71 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::{Row, Statistic, Width};
-use crate::driver::Text;
+use crate::tables::side_data::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// How many entries are read at once.
 const CHUNK: usize = 20;
 
-/// A rule and a client, and their counts: the part of the minute, the
-/// [position](Statistic::position), and the number.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Pair(String, String, Vec<(u8, u8, u64)>);
+/// A rule and a client, and their counts. It is stored as an array.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "(String, String, Vec<Count>)", into = "(String, String, Vec<Count>)")]
+pub(super) struct Pair {
+    rule: String,
+    client: String,
+    counts: Vec<Count>,
+}
+
+/// How often something happened in ten seconds. It is stored as an array.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(from = "(u8, u8, u64)", into = "(u8, u8, u64)")]
+struct Count {
+    /// Which ten seconds of the minute, from 0.
+    part: u8,
+    /// The [position](Statistic::position) of what happened.
+    position: u8,
+    number: u64,
+}
+
+impl From<(String, String, Vec<Count>)> for Pair {
+    fn from((rule, client, counts): (String, String, Vec<Count>)) -> Self {
+        Self { rule, client, counts }
+    }
+}
+
+impl From<Pair> for (String, String, Vec<Count>) {
+    fn from(pair: Pair) -> Self {
+        (pair.rule, pair.client, pair.counts)
+    }
+}
+
+impl From<(u8, u8, u64)> for Count {
+    fn from((part, position, number): (u8, u8, u64)) -> Self {
+        Self { part, position, number }
+    }
+}
+
+impl From<Count> for (u8, u8, u64) {
+    fn from(count: Count) -> Self {
+        (count.part, count.position, count.number)
+    }
+}
 
 pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) -> Pair {
-    let counts = (0..).zip(parts).flat_map(|(part, counts)| {
-        (0..).zip(counts).filter(|(_, n)| **n > 0).map(move |(what, n)| (part, what, *n))
-    });
-    Pair(rule.to_owned(), client.to_owned(), counts.collect())
+    let mut counts = Vec::new();
+    for (part, numbers) in (0..).zip(parts) {
+        for (position, &number) in (0..).zip(numbers) {
+            if number > 0 {
+                counts.push(Count { part, position, number });
+            }
+        }
+    }
+    Pair { rule: rule.to_owned(), client: client.to_owned(), counts }
 }
 
 /// Names the namespace of the pairs after it. It has no counts, so older servers skip it.
 pub(super) fn heading(namespace: &str) -> Pair {
-    Pair(namespace.to_owned(), String::new(), Vec::new())
+    Pair { rule: namespace.to_owned(), client: String::new(), counts: Vec::new() }
 }
 
 pub(super) fn text(pairs: &[Pair]) -> String {
@@ -49,14 +93,15 @@ pub(super) async fn write(
 pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for Row { rule, client, what, n, .. } in rows {
-        pairs.entry((rule, client)).or_default().push((0, what.position() as u8, n));
+        let count = Count { part: 0, position: what.position() as u8, number: n };
+        pairs.entry((rule, client)).or_default().push(count);
     }
     let pairs: Vec<_> =
-        pairs.into_iter().map(|((rule, client), it)| Pair(rule, client, it)).collect();
+        pairs.into_iter().map(|((rule, client), counts)| Pair { rule, client, counts }).collect();
     (name(start_s, 0), text(&pairs))
 }
 
-/// Entries are in the order of their minutes.
+/// Entries are in the order of their minutes. The sweep reads the minute from the name.
 fn name(start_s: u64, server: u64) -> Name {
     let mut name = [0; 32];
     name[..8].copy_from_slice(&start_s.to_be_bytes());
@@ -79,13 +124,15 @@ pub struct Counted<'a> {
     pub rule: &'a str,
     /// The client.
     pub client: &'a str,
-    counts: &'a [(u8, u8, u64)],
+    counts: &'a [Count],
 }
 
 impl Counted<'_> {
     /// What happened, and how often. A newer version may count more.
     pub fn numbers(&self) -> impl Iterator<Item = (Statistic, u64)> {
-        self.counts.iter().filter_map(|(_, what, n)| Some((Statistic::at((*what).into())?, *n)))
+        self.counts
+            .iter()
+            .filter_map(|count| Some((Statistic::at(count.position.into())?, count.number)))
     }
 }
 
@@ -108,12 +155,12 @@ pub async fn each(
         for (name, text) in listed.iter().filter(|(name, _)| start_of(name) < range.end) {
             let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
             let mut namespace = "";
-            for Pair(rule, client, counts) in &pairs {
+            for Pair { rule, client, counts } in &pairs {
                 if counts.is_empty() {
                     namespace = rule;
                 }
-                for counts in counts.chunk_by(|a, b| a.0 == b.0) {
-                    let part = counts.first().map_or(0, |(part, ..)| u64::from(*part));
+                for counts in counts.chunk_by(|a, b| a.part == b.part) {
+                    let part = counts.first().map_or(0, |count| u64::from(count.part));
                     let at_s = start_of(name) + part * Width::TenSeconds.seconds();
                     if range.contains(&at_s) {
                         visit(Counted { at_s, namespace, rule, client, counts });
@@ -148,17 +195,16 @@ pub async fn read(
     Ok(sums.into_iter().map(row).collect())
 }
 
-/// Drops up to `limit` entries past their retention.
-///
-/// # Errors
-/// If the store cannot be reached.
-pub async fn sweep(driver: &Driver, limit: usize) -> Result<(), StoreError> {
-    let oldest = Width::Minute.oldest(driver.moment().now);
-    for (name, _) in driver.side_data().texts(Collection::Statistics, None, limit).await? {
-        if start_of(&name) >= oldest {
-            break;
-        }
-        driver.side_data().delete(Collection::Statistics, name).await?;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pairs_and_counts_are_stored_as_arrays() {
+        let stored = r#"[["prod","",[]],["payments","acme",[[1,2,7]]]]"#;
+        let mut parts = [[0; Statistic::COUNT]; 2];
+        parts[1][2] = 7;
+        assert_eq!(text(&[heading("prod"), pair("payments", "acme", &parts)]), stored);
+        assert_eq!(text(&serde_json::from_str::<Vec<Pair>>(stored).unwrap()), stored);
     }
-    Ok(())
 }

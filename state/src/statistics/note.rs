@@ -7,7 +7,6 @@ use latchkey_core::operation::{
 use latchkey_core::record::Subject;
 use latchkey_core::strangers::Strangers;
 
-use super::history::key_start;
 use super::{Names, Statistic};
 
 /// What a granted claim counts as.
@@ -29,17 +28,17 @@ pub(crate) enum CountedOperation {
 /// The key, rule and client of an operation. Only claims have the rest.
 #[derive(Debug)]
 pub(crate) struct Who {
-    pub(super) identity: Identity,
-    pub(super) namespace: String,
-    pub(super) rule: String,
-    pub(super) client: String,
-    pub(super) key_start: String,
-    pub(super) label: String,
-    pub(super) request: String,
-    pub(super) request_id: String,
-    pub(super) ttl_us: u64,
-    pub(super) held_ttl_us: u64,
-    pub(super) strangers: Option<Strangers>,
+    pub(crate) identity: Identity,
+    pub(crate) namespace: String,
+    pub(crate) rule: String,
+    pub(crate) client: String,
+    pub(crate) key_start: String,
+    pub(crate) label: String,
+    pub(crate) request: String,
+    pub(crate) request_id: String,
+    pub(crate) ttl_us: u64,
+    pub(crate) held_ttl_us: u64,
+    pub(crate) strangers: Option<Strangers>,
 }
 
 /// An operation and its result.
@@ -131,7 +130,7 @@ impl Who {
         }
     }
 
-    pub(super) fn names(&self) -> Names<'_> {
+    pub(crate) fn names(&self) -> Names<'_> {
         [&self.namespace, &self.rule, &self.client]
     }
 }
@@ -143,6 +142,18 @@ impl Note {
     pub(crate) fn new(counted: CountedOperation, reply: &Reply) -> Self {
         let what = counted.counts_as(reply);
         Self { counted, what }
+    }
+
+    /// Who has asked and what they got, if the operation was a claim or ended with a failure of the upstream.
+    pub(crate) fn seen_by_client(&self) -> Option<(&Who, Statistic)> {
+        let what = self.what?;
+        match &self.counted {
+            CountedOperation::Claim(who) => Some((who, what)),
+            CountedOperation::Complete(who, failure) | CountedOperation::Fail(who, failure) => {
+                Some((who, (*failure)?))
+            }
+            CountedOperation::Other => None,
+        }
     }
 
     /// The note for a reply that is not sent, so the filter asks again. Only a granted claim counts
@@ -185,4 +196,24 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
         // A late copy of a claim that was answered before.
         Verdict::Spent => return None,
     })
+}
+
+/// Up to 16 letters and the separator after them, unless they may be a part of a random key.
+fn key_start(key: &str) -> &str {
+    let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
+    let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };
+    let is_word = letters <= 16 && start.bytes().take(letters).any(|it| !it.is_ascii_hexdigit());
+    if is_word && start.ends_with(['-', '_', ':', '.']) && !rest.is_empty() { start } else { "" }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_word_before_a_key_is_stored() {
+        let keys =
+            ["customer-7", "pay_9f3", "abcdefab-0000-4000", "secret", "order-", "Zx9-a", "-1"];
+        assert_eq!(keys.map(key_start), ["customer-", "pay_", "", "", "", "", ""]);
+    }
 }

@@ -13,6 +13,7 @@ use latchkey_core::seal::Sealed;
 
 use super::*;
 use crate::faulty::{Fault, Faulty};
+use crate::tables::Sweep;
 use crate::{Collection, Driver, Store, StoreClock};
 
 /// The start of a minute, in s.
@@ -253,11 +254,11 @@ async fn spans_are_read_until_they_expire_and_then_swept() {
     let number = async |width| world.sums(width).await.len();
     world.clock.advance((60 * 60 + 10) * 1_000_000);
     assert_eq!((number(Width::TenSeconds).await, number(Width::Minute).await), (1, 2));
-    sweep(&world.driver, 10).await.unwrap();
+    Sweep::new(world.driver.side_data()).run().await.unwrap();
     world.clock.advance(23 * 60 * 60 * 1_000_000);
     assert_eq!(number(Width::Minute).await, 2);
     world.clock.advance(60 * 1_000_000);
-    sweep(&world.driver, 10).await.unwrap();
+    Sweep::new(world.driver.side_data()).run().await.unwrap();
     let left = world.store.list(Collection::Statistics, None, 10).await.unwrap();
     assert_eq!((number(Width::Minute).await, left.len()), (1, 1));
 }

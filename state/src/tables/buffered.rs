@@ -1,8 +1,9 @@
-//! Evidence that servers gather in memory, and add to shared entries in the background.
+//! Reports that servers gather in memory, and add to shared entries in the background.
 //!
-//! No request waits for the store, and a restart deletes nothing. A crash loses what has not waited long
-//! enough to be written. A write whose answer is lost is repeated, and then counts twice. So the numbers
-//! are approximate.
+//! **Promise:** best effort. No request waits for the store, and a restart deletes nothing. A full buffer
+//! drops further subjects, and counts them. A crash loses what has not waited long enough to be written. A
+//! write whose answer is lost is repeated, and then counts twice. So the numbers are approximate, and no
+//! decision about money may rest on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -13,18 +14,19 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::dropped::{DropCounter, Dropped};
-use crate::driver::Text;
-use crate::{Collection, Driver, Kept, Name, StoreError};
+use super::{RowChange, SideData, Table};
+use crate::clocks::Moment;
+use crate::{Collection, Kept, Name, StoreError};
 
-/// The most entries of one kind that wait for the store. Further ones are dropped.
+/// The most subjects of one buffer that wait for the store. Further ones are dropped.
 const UNWRITTEN_MAX: usize = 20_000;
 
-/// The most that one flush writes. The others go on adding up.
+/// The most subjects that one flush writes. The others go on adding up.
 const WRITTEN_AT_ONCE: usize = 200;
 
-/// What an entry holds.
-pub(crate) trait Evidence: Clone + Default + Serialize + DeserializeOwned {
-    /// Keeps the names of different kinds apart.
+/// What an entry holds. The additions of several servers merge into one value.
+pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
+    /// All buffers share one collection. This text is a part of each name, and keeps their entries apart.
     const KIND: &str;
 
     /// Adds what happened later, and drops what is too old or too much.
@@ -39,22 +41,31 @@ pub(crate) trait Evidence: Clone + Default + Serialize + DeserializeOwned {
     }
 }
 
-/// What is not in the store yet, by subject, and since when.
+/// Values of the type `T` by subject, such as a key or a client. They reach the store late, or not at all.
 #[derive(Debug, Default)]
-pub(crate) struct Pending<T> {
-    unwritten: Mutex<BTreeMap<Vec<u8>, (StoreTime, T)>>,
-    /// Readers must not look while evidence is on its way.
+pub(crate) struct Buffered<T> {
+    unwritten: Mutex<BTreeMap<Vec<u8>, Unwritten<T>>>,
+    /// Readers must not look while values are on their way from the memory to the store.
     turn: tokio::sync::Mutex<()>,
     dropped: DropCounter,
 }
 
-impl<T: Evidence> Pending<T> {
+/// What a subject has gathered since its last write.
+#[derive(Debug)]
+struct Unwritten<T> {
+    since: StoreTime,
+    value: T,
+}
+
+impl<T: Mergeable> Buffered<T> {
     pub(crate) fn add(&self, subject: &[u8], now: StoreTime, change: impl FnOnce(&mut T)) {
         let mut unwritten = self.lock();
-        if let Some((_, known)) = unwritten.get_mut(subject) {
-            change(known);
+        if let Some(known) = unwritten.get_mut(subject) {
+            change(&mut known.value);
         } else if unwritten.len() < UNWRITTEN_MAX {
-            change(&mut unwritten.entry(subject.to_vec()).or_insert((now, T::default())).1);
+            let mut value = T::default();
+            change(&mut value);
+            unwritten.insert(subject.to_vec(), Unwritten { since: now, value });
         } else {
             self.dropped.count_one();
         }
@@ -67,75 +78,93 @@ impl<T: Evidence> Pending<T> {
 
     /// Writes what has waited longest, and with `is_last` also what is not due. After an error, the next
     /// flush tries again.
-    pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+    pub(crate) async fn flush(
+        &self,
+        side_data: &SideData,
+        is_last: bool,
+    ) -> Result<(), StoreError> {
         let _turn = self.turn.lock().await;
         loop {
-            let due = self.take_due(driver.moment().now, is_last);
-            let names: Vec<_> = due.iter().map(|(subject, _)| name::<T>(subject)).collect();
-            let written = driver.side_data().update_all(
-                Collection::Rejections,
-                &names,
-                |at, text, moment| {
-                    let (_, (_, later)) = &due[at];
-                    let all: T = merged(text, later, moment.now);
-                    // Texts and numbers serialise.
-                    let text = serde_json::to_string(&all).unwrap_or_default();
-                    (Some(Text::Put(text, Kept::Until(all.until(moment.now)))), ())
-                },
-            );
-            let mut result = Ok(());
-            for (written, (subject, (since, earlier))) in written.await.into_iter().zip(&due) {
-                if let Err(error) = written.clone()
-                    && error.is_temporary()
-                {
-                    self.add(subject, *since, |later| {
-                        let later_ones = std::mem::replace(later, earlier.clone());
-                        later.merge(&later_ones, *since);
-                    });
-                    result = Err(error);
-                } else if written.is_err() {
-                    self.dropped.count_one();
-                }
-            }
-            if !is_last || result.is_err() || due.len() < WRITTEN_AT_ONCE {
-                return result;
+            let due = self.take_due(side_data.moment().now, is_last);
+            self.write(side_data, &due).await?;
+            if !is_last || due.len() < WRITTEN_AT_ONCE {
+                return Ok(());
             }
         }
     }
 
     /// What the store has, with what this server has not written yet.
-    pub(crate) async fn read(&self, driver: &Driver, subject: &[u8]) -> Result<T, StoreError> {
+    pub(crate) async fn read(&self, side_data: &SideData, subject: &[u8]) -> Result<T, StoreError> {
         let _turn = self.turn.lock().await;
-        let text = driver.side_data().text(Collection::Rejections, name::<T>(subject)).await?;
-        let later = self.lock().get(subject).map(|(_, it)| it.clone()).unwrap_or_default();
-        Ok(merged(text.as_deref(), &later, driver.moment().now))
+        let mut all = table::<T>(side_data).get(name::<T>(subject)).await?.unwrap_or_default();
+        let later = self.lock().get(subject).map(|unwritten| unwritten.value.clone());
+        all.merge(&later.unwrap_or_default(), side_data.moment().now);
+        Ok(all)
     }
 
-    fn take_due(&self, now: StoreTime, is_last: bool) -> Vec<(Vec<u8>, (StoreTime, T))> {
+    async fn write(
+        &self,
+        side_data: &SideData,
+        due: &[(Vec<u8>, Unwritten<T>)],
+    ) -> Result<(), StoreError> {
+        let names: Vec<_> = due.iter().map(|(subject, _)| name::<T>(subject)).collect();
+        let merge = |place: usize, stored: Option<T>, moment: Moment| {
+            let (_, later) = &due[place];
+            let mut all = stored.unwrap_or_default();
+            all.merge(&later.value, moment.now);
+            let kept = Kept::Until(all.until(moment.now));
+            (Some(RowChange::Put(all, kept)), ())
+        };
+        let answers = table::<T>(side_data).update_all(&names, merge).await;
+        let mut result = Ok(());
+        for ((subject, unwritten), answer) in due.iter().zip(answers) {
+            match answer {
+                Ok(()) => {}
+                Err(error) if error.is_temporary() => {
+                    self.put_back(subject, unwritten);
+                    result = Err(error);
+                }
+                Err(_) => self.dropped.count_one(),
+            }
+        }
+        result
+    }
+
+    /// Returns `earlier` to the buffer, in front of what its subject has gathered during the failed write.
+    fn put_back(&self, subject: &[u8], earlier: &Unwritten<T>) {
+        self.add(subject, earlier.since, |value| {
+            let later = std::mem::replace(value, earlier.value.clone());
+            value.merge(&later, earlier.since);
+        });
+    }
+
+    /// Takes the subjects that are due out of the buffer. If there are too many, those that have waited longest.
+    fn take_due(&self, now: StoreTime, is_last: bool) -> Vec<(Vec<u8>, Unwritten<T>)> {
         let mut unwritten = self.lock();
-        let is_due = |since: StoreTime, it: &T| now.since(since) >= it.delay_s() * 1_000_000;
-        let due = unwritten.iter().filter(|(_, (since, it))| is_last || is_due(*since, it));
-        let mut due: Vec<_> = due.map(|(subject, (since, _))| (*since, subject)).collect();
+        let mut due = Vec::new();
+        for (subject, Unwritten { since, value }) in unwritten.iter() {
+            if is_last || now.since(*since) >= value.delay_s() * 1_000_000 {
+                due.push((*since, subject));
+            }
+        }
         if due.len() > WRITTEN_AT_ONCE {
             due.select_nth_unstable_by_key(WRITTEN_AT_ONCE, |(since, _)| *since);
+            due.truncate(WRITTEN_AT_ONCE);
         }
-        let due: Vec<_> = due.iter().take(WRITTEN_AT_ONCE).map(|it| it.1.clone()).collect();
-        due.iter().filter_map(|subject| unwritten.remove_entry(subject)).collect()
+        let subjects: Vec<_> = due.into_iter().map(|(_, subject)| subject.clone()).collect();
+        subjects.iter().filter_map(|subject| unwritten.remove_entry(subject)).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, (StoreTime, T)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Vec<u8>, Unwritten<T>>> {
         // Entries are independent, so a poisoned lock is safe to use.
         self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn name<T: Evidence>(subject: &[u8]) -> Name {
-    Name(framed_digest([T::KIND.as_bytes(), subject]))
+fn table<T>(side_data: &SideData) -> Table<T> {
+    Table::new(side_data, Collection::Rejections)
 }
 
-/// A damaged entry starts again.
-fn merged<T: Evidence>(text: Option<&str>, later: &T, now: StoreTime) -> T {
-    let mut all: T = text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
-    all.merge(later, now);
-    all
+fn name<T: Mergeable>(subject: &[u8]) -> Name {
+    Name(framed_digest([T::KIND.as_bytes(), subject]))
 }

@@ -1,7 +1,8 @@
-//! Single entries of any collection.
+//! Untyped texts in any collection. Tables, buffers and logs are built on them, and so are the layouts of their own.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::record::counter::Counts;
@@ -22,6 +23,16 @@ pub(crate) const ROUNDS_MAX: usize = 8;
 pub struct SideData {
     pub(crate) store: Arc<dyn Store>,
     pub(crate) clocks: Arc<Clocks>,
+    remembered: Arc<Remembered>,
+}
+
+/// What one server keeps in its memory about side data.
+#[derive(Debug, Default)]
+pub(super) struct Remembered {
+    /// The number of the last row that it has appended to a log, so that its own rows do not compete for numbers.
+    pub(super) last_log_number: AtomicU64,
+    /// The ids of the revoked tokens that it has seen, the oldest first.
+    pub(super) revoked_token_ids: Mutex<Vec<String>>,
 }
 
 pub(crate) fn busy() -> StoreError {
@@ -29,6 +40,14 @@ pub(crate) fn busy() -> StoreError {
 }
 
 impl SideData {
+    pub(crate) fn new(store: Arc<dyn Store>, clocks: Arc<Clocks>) -> Self {
+        Self { store, clocks, remembered: Arc::default() }
+    }
+
+    pub(super) fn remembered(&self) -> &Remembered {
+        &self.remembered
+    }
+
     /// The store's time, as far as this server knows.
     #[must_use]
     pub fn moment(&self) -> Moment {

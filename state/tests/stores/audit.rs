@@ -8,8 +8,13 @@ pub(crate) async fn only_entries_before_a_number_are_dropped(fixture: impl Fixtu
     let driver = Driver::new(fixture.store(), StoreClock::system());
     driver.ping().await.unwrap();
     let texts = ["one", "two", "three", "four"].map(str::to_owned).to_vec();
-    let numbers = driver.append(texts).await.unwrap();
-    let drop = async |limit| driver.drop_log_before(numbers[3], limit).await.unwrap();
+    let numbers = driver.side_data().audit_entries().append(texts).await.unwrap();
+    let drop = async |limit| {
+        driver.side_data().audit_entries().drop_before(numbers[3], limit).await.unwrap()
+    };
     assert_eq!((drop(2).await, drop(2).await, drop(2).await), (2, 1, 0));
-    assert_eq!(driver.log(None, 10).await, Ok(vec![(numbers[3], "four".to_owned())]));
+    assert_eq!(
+        driver.side_data().audit_entries().latest(None, 10).await,
+        Ok(vec![(numbers[3], "four".to_owned())])
+    );
 }

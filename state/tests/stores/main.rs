@@ -5,6 +5,7 @@ mod histories;
 mod races;
 mod support;
 mod swaps;
+mod tables;
 mod whole;
 
 /// Turns the suite into tests of one store.
@@ -43,6 +44,10 @@ macro_rules! suite_of_all {
                 batches_in_opposite_order_do_not_block_each_other,
             }
             audit { only_entries_before_a_number_are_dropped }
+            tables {
+                a_declared_expiry_needs_no_sweep_of_its_own,
+                an_entry_of_a_newer_version_survives_the_sweep,
+            }
             histories { random_histories_end_as_in_memory }
         }
     };

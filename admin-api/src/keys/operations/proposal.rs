@@ -10,7 +10,7 @@ use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::Text;
+use latchkey_state::tables::{Encoding, Json, PlainText, RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -28,12 +28,19 @@ const WAITS_US: u64 = 3 * 86_400_000_000;
 /// How long an approval can take from reading the proposal to changing the key, with a wide margin.
 const APPROVAL_US: u64 = 60_000_000;
 
-/// When a proposal expires, and the ids of the tokens with its author's name. It ends with any of them.
-/// Servers of 0.3.0 read the same three values.
-type Stored = (u64, Vec<String>, StoredProposal);
-
-#[derive(Serialize, Deserialize)]
+/// A proposal as the store has it: an array of these three values, which servers of 0.3.0 read too.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(from = "(u64, Vec<String>, Details)", into = "(u64, Vec<String>, Details)")]
 struct StoredProposal {
+    /// When it expires, in µs since the Unix epoch.
+    until_us: u64,
+    /// The tokens with its author's name. The proposal ends with any of them.
+    token_ids: Vec<String>,
+    details: Details,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Details {
     #[serde(flatten)]
     proposal: Proposal,
     /// How its author signed in.
@@ -42,6 +49,46 @@ struct StoredProposal {
     /// Until when an approval may be on its way to the key, in µs since the Unix epoch.
     #[serde(default)]
     approving_until_us: u64,
+}
+
+impl StoredProposal {
+    fn put(self) -> RowChange<Self> {
+        let kept = Kept::Until(StoreTime(self.until_us));
+        RowChange::Put(self, kept)
+    }
+}
+
+impl From<(u64, Vec<String>, Details)> for StoredProposal {
+    fn from((until_us, token_ids, details): (u64, Vec<String>, Details)) -> Self {
+        Self { until_us, token_ids, details }
+    }
+}
+
+impl From<StoredProposal> for (u64, Vec<String>, Details) {
+    fn from(stored: StoredProposal) -> Self {
+        (stored.until_us, stored.token_ids, stored.details)
+    }
+}
+
+/// JSON, which is encrypted for its name if the server has a secret.
+struct EncryptedJson(Cipher);
+
+impl Encoding<StoredProposal> for EncryptedJson {
+    fn encode(&self, name: Name, stored: &StoredProposal) -> String {
+        let text = Json.encode(name, stored);
+        self.0.for_entry(name).seal(&text, false).unwrap_or(text)
+    }
+
+    fn decode(&self, name: Name, text: &str) -> Option<StoredProposal> {
+        let cipher = self.0.for_entry(name);
+        // With a secret, the store's administrators cannot propose in another's name.
+        let json = if cipher.has_secret() { cipher.open(text)?.0 } else { text.into() };
+        serde_json::from_slice(&json).ok()
+    }
+}
+
+fn table(admin: &Admin, cipher: Cipher) -> Table<StoredProposal, EncryptedJson> {
+    Table::with_encoding(admin.driver.side_data(), Collection::Proposals, EncryptedJson(cipher))
 }
 
 /// The result of an attempt to [`remove`] a proposal.
@@ -72,11 +119,19 @@ pub(crate) async fn read(
         return Ok(None);
     }
     let name = Name(identity.0);
-    let Some(text) = admin.driver.side_data().text(Collection::Proposals, name).await? else {
-        return Ok(None);
+    let cipher = match Cipher::new(&admin.settings.secrets, name).await {
+        Ok(cipher) => cipher,
+        // A key without a proposal must work while the secret's file is missing.
+        Err(error) => {
+            let texts =
+                Table::with_encoding(admin.driver.side_data(), Collection::Proposals, PlainText);
+            return if texts.get(name).await?.is_some() { Err(error) } else { Ok(None) };
+        }
     };
-    let cipher = Cipher::new(&admin.settings.secrets, name).await?;
-    waiting(admin, &cipher, &text, record).await
+    match table(admin, cipher).get(name).await? {
+        Some(stored) => waiting(admin, stored, record).await,
+        None => Ok(None),
+    }
 }
 
 /// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
@@ -90,33 +145,27 @@ pub(crate) async fn authors(
     let names: Vec<Name> = keys.iter().map(|(identity, _)| Name(identity.0)).collect();
     let Some(first_name) = names.first() else { return Ok(authors) };
     // Lists must work while the secret's file is missing. Nobody can approve during that time.
-    let Ok(mut cipher) = Cipher::new(&admin.settings.secrets, *first_name).await else {
+    let Ok(cipher) = Cipher::new(&admin.settings.secrets, *first_name).await else {
         return Ok(authors);
     };
-    let only_read = |_, text: Option<&str>, _| (None, text.map(str::to_owned));
-    let texts = admin.driver.side_data().update_all(Collection::Proposals, &names, only_read).await;
-    for ((identity, record), text) in keys.into_iter().zip(texts) {
+    let rows = table(admin, cipher).get_all(&names).await;
+    for ((identity, record), row) in keys.into_iter().zip(rows) {
         // One unreadable proposal must not hide all stuck keys. Its key's page shows the error.
-        let Ok(Some(text)) = text else { continue };
-        cipher = cipher.for_entry(Name(identity.0));
-        if let Some(proposal) = waiting(admin, &cipher, &text, record).await? {
+        let Ok(Some(stored)) = row else { continue };
+        if let Some(proposal) = waiting(admin, stored, record).await? {
             authors.insert(*identity, proposal.actor);
         }
     }
     Ok(authors)
 }
 
-/// The proposal in the stored `text`, unless it has ended.
+/// The `stored` proposal, unless it has ended.
 async fn waiting(
     admin: &Admin,
-    cipher: &Cipher,
-    text: &str,
+    stored: StoredProposal,
     record: &Record,
 ) -> ApiResult<Option<Proposal>> {
-    let Some((until_us, tokens, StoredProposal { proposal, proof, .. })) = decode(cipher, text)
-    else {
-        return Ok(None);
-    };
+    let StoredProposal { until_us, token_ids, details: Details { proposal, proof, .. } } = stored;
     let is_current = until_us > admin.driver.moment().now.0
         && (proposal.seen.fence, proposal.seen.revision) == (record.fence.0, record.revision);
     if !is_current {
@@ -127,7 +176,7 @@ async fn waiting(
     let author = admin.access.author(&admin.driver, author).await?;
     let valid = admin.access.token_ids(&admin.driver, &proposal.actor).await?;
     let has_right = author.is_some_and(|author| author.changes().has(&record.subject.namespace))
-        && tokens.iter().all(|token| valid.contains(token));
+        && token_ids.iter().all(|token| valid.contains(token));
     Ok(has_right.then(|| Proposal { id: id(&proposal), ..proposal }))
 }
 
@@ -143,18 +192,18 @@ pub(super) async fn write(
     let cipher = Cipher::new(&admin.settings.secrets, name).await.map_err(unprepared)?;
     let tokens =
         admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
-    let put = |earlier: Option<&str>, moment: Moment| {
+    let put = |earlier: Option<StoredProposal>, moment: Moment| {
         // To repeat a proposal does not call back an approval that is on its way.
-        let earlier = earlier.and_then(|text| decode(&cipher, text));
-        let repeated = earlier.filter(|(_, _, stored)| id(&stored.proposal) == id(proposal));
-        let stored = StoredProposal {
+        let repeated = earlier.filter(|earlier| id(&earlier.details.proposal) == id(proposal));
+        let details = Details {
             proposal: proposal.clone(),
             proof: proof.cloned(),
-            approving_until_us: repeated.map_or(0, |(_, _, stored)| stored.approving_until_us),
+            approving_until_us: repeated.map_or(0, |earlier| earlier.details.approving_until_us),
         };
-        (Some(encode(&cipher, &(moment.now.plus(WAITS_US).0, tokens.clone(), stored))), ())
+        let until_us = moment.now.plus(WAITS_US).0;
+        (Some(StoredProposal { until_us, token_ids: tokens.clone(), details }.put()), ())
     };
-    Ok(admin.driver.side_data().update(Collection::Proposals, name, put).await?)
+    Ok(table(admin, cipher).update(name, put).await?)
 }
 
 /// Notes that an operator approves `proposal`, and returns whether it still waits.
@@ -168,14 +217,14 @@ pub(super) async fn begin_approval(
 ) -> ApiResult<bool> {
     let name = Name(identity.0);
     let cipher = Cipher::new(&admin.settings.secrets, name).await?;
-    let note = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it)) {
-        Some((until_us, tokens, mut stored)) if id(&stored.proposal) == proposal.id => {
-            stored.approving_until_us = moment.now.plus(APPROVAL_US).0;
-            (Some(encode(&cipher, &(until_us, tokens, stored))), true)
+    let note = |stored: Option<StoredProposal>, moment: Moment| match stored {
+        Some(mut stored) if id(&stored.details.proposal) == proposal.id => {
+            stored.details.approving_until_us = moment.now.plus(APPROVAL_US).0;
+            (Some(stored.put()), true)
         }
         Some(_) | None => (None, false),
     };
-    Ok(admin.driver.side_data().update(Collection::Proposals, name, note).await?)
+    Ok(table(admin, cipher).update(name, note).await?)
 }
 
 /// Deletes `proposal`, if it is still the one that waits.
@@ -186,31 +235,17 @@ pub(super) async fn remove(
 ) -> ApiResult<Removal> {
     let name = Name(identity.0);
     let cipher = Cipher::new(&admin.settings.secrets, name).await?;
-    let delete = |text: Option<&str>, moment: Moment| match text.and_then(|it| decode(&cipher, it))
-    {
-        Some((_, _, stored)) if id(&stored.proposal) == proposal.id => {
-            if stored.approving_until_us > moment.now.0 {
+    let delete = |stored: Option<StoredProposal>, moment: Moment| match stored {
+        Some(stored) if id(&stored.details.proposal) == proposal.id => {
+            if stored.details.approving_until_us > moment.now.0 {
                 (None, Removal::BeingApproved)
             } else {
-                (Some(Text::Delete), Removal::Removed)
+                (Some(RowChange::Delete), Removal::Removed)
             }
         }
         Some(_) | None => (None, Removal::Gone),
     };
-    Ok(admin.driver.side_data().update(Collection::Proposals, name, delete).await?)
-}
-
-fn encode(cipher: &Cipher, stored: &Stored) -> Text {
-    // Texts and numbers serialise.
-    let text = serde_json::to_string(stored).unwrap_or_default();
-    let (until_us, _, _) = stored;
-    Text::Put(cipher.seal(&text, false).unwrap_or(text), Kept::Until(StoreTime(*until_us)))
-}
-
-fn decode(cipher: &Cipher, text: &str) -> Option<Stored> {
-    // With a secret, the store's administrators cannot propose in another's name.
-    let json = if cipher.has_secret() { cipher.open(text)?.0 } else { text.into() };
-    serde_json::from_slice(&json).ok()
+    Ok(table(admin, cipher).update(name, delete).await?)
 }
 
 /// Whether both ask for the same change.

@@ -16,7 +16,7 @@ use latchkey_api::client_reports::{
 use latchkey_api::problem::Code;
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::Text;
+use latchkey_state::tables::{Encoding, Table};
 use latchkey_state::{Collection, Kept, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -41,11 +41,23 @@ const NAME_BYTES_MAX: usize = 512;
 const NAMESPACE_LINKS_MAX: usize = 2_000;
 const LINKS_MAX: usize = 10_000;
 
-/// How many are read from the store at once.
-const PAGE: usize = 500;
+/// What takes the place of a revoked link, so that `store restore` does not add the link again. It is not JSON,
+/// so the table of links treats it as missing.
+struct RevokedMarker;
 
-/// What takes the place of a revoked link, so that `store restore` does not add the link again.
-const REVOKED: &str = "revoked";
+impl RevokedMarker {
+    const TEXT: &str = "revoked";
+}
+
+impl Encoding<Self> for RevokedMarker {
+    fn encode(&self, _: Name, _: &Self) -> String {
+        Self::TEXT.to_owned()
+    }
+
+    fn decode(&self, _: Name, text: &str) -> Option<Self> {
+        (text == Self::TEXT).then_some(Self)
+    }
+}
 
 /// A link as the store has it.
 #[derive(Serialize, Deserialize)]
@@ -107,30 +119,17 @@ fn name(secret: &str) -> Name {
 
 /// The link that has this secret, unless it has ended.
 pub(super) async fn open(admin: &Admin, secret: &str) -> ApiResult<Option<StoredReportLink>> {
-    let Some(link) = read(admin, name(secret)).await? else { return Ok(None) };
+    let Some(link) = table(admin).get(name(secret)).await? else { return Ok(None) };
     Ok(link.works(admin).await?.then_some(link))
 }
 
-async fn read(admin: &Admin, name: Name) -> ApiResult<Option<StoredReportLink>> {
-    let text = admin.driver.side_data().text(Collection::Links, name).await?;
-    Ok(text.and_then(|text| serde_json::from_str(&text).ok()))
+fn table(admin: &Admin) -> Table<StoredReportLink> {
+    Table::new(admin.driver.side_data(), Collection::Links)
 }
 
-/// The listed links, also those that have ended.
+/// The listed links that have not expired, also those whose authors have lost their rights.
 async fn all(admin: &Admin) -> ApiResult<Vec<(Name, StoredReportLink)>> {
-    let (mut links, mut after) = (Vec::new(), None);
-    loop {
-        let page = admin.driver.side_data().texts(Collection::Links, after, PAGE).await?;
-        after = page.get(PAGE - 1).map(|(name, _)| *name);
-        for (name, text) in page {
-            if let Ok(link) = serde_json::from_str(&text) {
-                links.push((name, link));
-            }
-        }
-        if after.is_none() {
-            return Ok(links);
-        }
-    }
+    Ok(table(admin).rows(usize::MAX).await?)
 }
 
 /// Create a link to a client's report
@@ -154,7 +153,7 @@ pub(crate) async fn share(
     }
     let reason = audit::reason(&reason)?.to_owned();
     let scope = choose_namespace(&admin, &actor, &client, namespace.as_deref()).await?;
-    make_room(&admin, &scope).await?;
+    check_room(&admin, &scope).await?;
 
     let created_at_us = admin.driver.moment().now.0;
     let expires_at_us = (created_at_us + LIFE_US).min(actor.expires_at_us.unwrap_or(u64::MAX));
@@ -167,9 +166,8 @@ pub(crate) async fn share(
     let query = ReportQuery { client, namespace: None, language };
     let link = StoredReportLink { query, scope, expires_at_us, origin: Some(origin) };
     let secret = random_hex::<16>();
-    // Texts and numbers serialise.
-    let text = serde_json::to_string(&link).unwrap_or_default();
-    let adding = admin.driver.side_data().add(Collection::Links, name(&secret), text, Kept::Listed);
+    let table = table(&admin);
+    let adding = table.add(name(&secret), &link, Kept::Listed);
     audited_as(&admin, entry(&admin, &actor, Action::ShareReport, &link, reason), adding).await?;
     Ok(Json(ReportLink { id: id(&secret), path: format!("{PATH}?link={secret}"), expires_at_us }))
 }
@@ -211,19 +209,11 @@ async fn choose_namespace(
     }
 }
 
-/// Checks that one more link fits into `scope`. Only a new link adds an entry, so this is where the
-/// expired ones go.
-async fn make_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
-    let (mut in_scope, mut in_all) = (0, 0);
-    for (name, link) in all(admin).await? {
-        if link.expires_at_us <= admin.driver.moment().now.0 {
-            admin.driver.side_data().delete(Collection::Links, name).await?;
-        } else {
-            in_scope += usize::from(link.scope == *scope);
-            in_all += 1;
-        }
-    }
-    if in_scope >= NAMESPACE_LINKS_MAX || in_all >= LINKS_MAX {
+/// Checks that one more link fits into `scope`.
+async fn check_room(admin: &Admin, scope: &Scope) -> ApiResult<()> {
+    let links = all(admin).await?;
+    let in_scope = links.iter().filter(|(_, link)| link.scope == *scope).count();
+    if in_scope >= NAMESPACE_LINKS_MAX || links.len() >= LINKS_MAX {
         let why = format!(
             "Too many links: a namespace can have {NAMESPACE_LINKS_MAX}, and all together {LINKS_MAX}. \
              Revoke some, or wait until they expire."
@@ -276,12 +266,10 @@ pub(crate) async fn revoke(
     let reason = audit::reason(&reason)?.to_owned();
     let digest = hex::decode(&id).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let name = Name(digest.ok_or_else(not_found)?);
-    let link = read(&admin, name).await?.filter(|link| actor.changes().covers(&link.scope));
+    let link = table(&admin).get(name).await?.filter(|link| actor.changes().covers(&link.scope));
     let link = link.ok_or_else(not_found)?;
-    let replace = |_: Option<&str>, _| {
-        (Some(Text::Put(REVOKED.to_owned(), Kept::Until(StoreTime(link.expires_at_us)))), ())
-    };
-    let revoking = admin.driver.side_data().update(Collection::Links, name, replace);
+    let markers = Table::with_encoding(admin.driver.side_data(), Collection::Links, RevokedMarker);
+    let revoking = markers.put(name, &RevokedMarker, Kept::Until(StoreTime(link.expires_at_us)));
     audited_as(&admin, entry(&admin, &actor, Action::RevokeReportLink, &link, reason), revoking)
         .await?;
     Ok(Json(link.into_info(name)))

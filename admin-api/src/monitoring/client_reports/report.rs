@@ -7,7 +7,8 @@ use latchkey_api::Named as _;
 use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
-use latchkey_state::statistics::{Example, HISTORY_DAYS, History, IDLE_DAYS, Statistic};
+use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
+use latchkey_state::statistics::Statistic;
 
 use super::causes::{CAUSES, Cause};
 use super::document::Document;

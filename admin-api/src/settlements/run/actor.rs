@@ -3,7 +3,7 @@
 use latchkey_api::problem::Code;
 
 use super::parts::Part;
-use super::progress::Progress;
+use super::progress::{Progress, StoredActor};
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::author::Author;
@@ -13,7 +13,7 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) async fn for_part(admin: &Admin, progress: &Progress, part: &Part) -> ApiResult<Actor> {
     // In the two seconds for which servers cache tokens, a settlement changes thousands of keys.
     admin.access.read_tokens(&admin.driver).await?;
-    let (name, address, request) = progress.actor.clone();
+    let StoredActor { name, address, request } = progress.actor.clone();
     let author =
         Author { name: &name, proof: progress.proof.as_ref(), since_us: progress.started_at_us };
     let actor = admin.access.author(&admin.driver, author).await?;

@@ -8,7 +8,7 @@ use latchkey_api::problem::Code;
 use latchkey_api::settlements::csv_line;
 use latchkey_core::doubt::Evidence;
 use latchkey_core::key::identity::Identity;
-use latchkey_state::driver::Text;
+use latchkey_state::tables::{Encoding, RowChange, Table};
 use latchkey_state::{Collection, Kept, Name};
 use serde::{Deserialize, Serialize};
 
@@ -31,8 +31,34 @@ const KEYS_WITHOUT_LINE_PER_PART: usize = 500;
 /// The result of a stuck key without a line.
 pub(crate) const NOT_IN_FILE: &str = "not_in_file";
 
-/// How a part begins that has keys to change.
-const OPEN: &str = "open ";
+/// A part as the store has it. A server sees without the secret whether the part is open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct StoredPart {
+    /// Whether it still has keys to change.
+    is_open: bool,
+    /// The [`Part`] as JSON, which is encrypted if the server has a secret.
+    content: String,
+}
+
+/// A part's content, with a prefix if the part is open.
+struct PartText;
+
+impl PartText {
+    const OPEN_PREFIX: &str = "open ";
+}
+
+impl Encoding<StoredPart> for PartText {
+    fn encode(&self, _: Name, part: &StoredPart) -> String {
+        let prefix = if part.is_open { Self::OPEN_PREFIX } else { "" };
+        format!("{prefix}{}", part.content)
+    }
+
+    fn decode(&self, _: Name, text: &str) -> Option<StoredPart> {
+        let open_content = text.strip_prefix(Self::OPEN_PREFIX);
+        let content = open_content.unwrap_or(text).to_owned();
+        Some(StoredPart { is_open: open_content.is_some(), content })
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Part {
@@ -174,9 +200,9 @@ pub(crate) async fn add(
     is_signed: bool,
 ) -> ApiResult<()> {
     let name = name(&progress.id, Some(number));
-    let text = stored_text(admin, name, part, is_signed).await?;
+    let stored = to_stored(admin, name, part, is_signed).await?;
     let kept = Kept::Until(progress.expires_at());
-    admin.driver.side_data().add(Collection::Settlements, name, text, kept).await?;
+    table(admin).add(name, &stored, kept).await?;
     Ok(())
 }
 
@@ -190,20 +216,28 @@ pub(crate) async fn write(
     is_signed: bool,
 ) -> ApiResult<()> {
     let name = name(&progress.id, Some(number));
-    let text = stored_text(admin, name, part, is_signed).await?;
-    let write = |before: Option<&str>, _| {
-        let put = || Text::Put(text.clone(), Kept::Until(progress.expires_at()));
-        (before.is_some_and(|it| it.starts_with(OPEN)).then(put), ())
+    let stored = to_stored(admin, name, part, is_signed).await?;
+    let write = |before: Option<StoredPart>, _| {
+        let put = || RowChange::Put(stored.clone(), Kept::Until(progress.expires_at()));
+        (before.is_some_and(|before| before.is_open).then(put), ())
     };
-    Ok(admin.driver.side_data().update(Collection::Settlements, name, write).await?)
+    Ok(table(admin).update(name, write).await?)
 }
 
-async fn stored_text(admin: &Admin, name: Name, part: &Part, is_signed: bool) -> ApiResult<String> {
-    let text = serde_json::to_string(part).unwrap_or_default();
-    let text =
-        Cipher::new(&admin.settings.secrets, name).await?.seal(&text, is_signed).unwrap_or(text);
-    let mark = if part.steps().next().is_some() { OPEN } else { "" };
-    Ok(format!("{mark}{text}"))
+fn table(admin: &Admin) -> Table<StoredPart, PartText> {
+    Table::with_encoding(admin.driver.side_data(), Collection::Settlements, PartText)
+}
+
+async fn to_stored(
+    admin: &Admin,
+    name: Name,
+    part: &Part,
+    is_signed: bool,
+) -> ApiResult<StoredPart> {
+    let json = serde_json::to_string(part).unwrap_or_default();
+    let content =
+        Cipher::new(&admin.settings.secrets, name).await?.seal(&json, is_signed).unwrap_or(json);
+    Ok(StoredPart { is_open: part.steps().next().is_some(), content })
 }
 
 /// A part, and whether it may record responses.
@@ -213,14 +247,14 @@ pub(crate) async fn read(
     number: usize,
 ) -> ApiResult<(Part, bool)> {
     let name = name(&progress.id, Some(number));
-    let Some(text) = admin.driver.side_data().text(Collection::Settlements, name).await? else {
+    let Some(StoredPart { content, .. }) = table(admin).get(name).await? else {
         return Err(ApiError::new(Code::NotFound, "The store has lost the file. Settle it again."));
     };
-    let text = text.strip_prefix(OPEN).unwrap_or(&text);
+
     let (json, is_signed) = Cipher::new(&admin.settings.secrets, name)
         .await?
-        .open(text)
-        .unwrap_or((text.into(), false));
+        .open(&content)
+        .unwrap_or((content.into(), false));
     let part = serde_json::from_slice(&json).map_err(|_| {
         let why = "The file was stored with another secret than this server has. Correct \
                    LATCHKEY_SECRET or secret_file, or settle the file again.";
@@ -232,11 +266,21 @@ pub(crate) async fn read(
 /// Deletes the parts before they expire.
 pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     for number in 0..progress.parts {
-        admin
-            .driver
-            .side_data()
-            .delete(Collection::Settlements, name(&progress.id, Some(number)))
-            .await?;
+        table(admin).delete(name(&progress.id, Some(number))).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_part_is_stored_with_a_prefix() {
+        for (stored, is_open) in [("open c2VjcmV0", true), ("c2VjcmV0", false)] {
+            let part = StoredPart { is_open, content: "c2VjcmV0".to_owned() };
+            assert_eq!(PartText.encode(Name([0; 32]), &part), stored);
+            assert_eq!(PartText.decode(Name([0; 32]), stored), Some(part));
+        }
+    }
 }

@@ -3,7 +3,8 @@
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::Text;
+use latchkey_state::collections::SETTLEMENT_KEPT_US;
+use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -16,14 +17,45 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::random::random_hex;
 use crate::settlements::plan::verdict::{Tally, Verdict};
 
-const RETENTION_US: u64 = 7 * 86_400_000_000;
+/// The operator in whose name a settlement changes keys. It is stored as an array.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "(String, String, String)", into = "(String, String, String)")]
+pub(crate) struct StoredActor {
+    pub(super) name: String,
+    /// From where the operator has started or continued the settlement.
+    pub(super) address: String,
+    /// With which request.
+    pub(super) request: String,
+}
+
+impl StoredActor {
+    fn of(actor: &Actor) -> Self {
+        Self {
+            name: actor.name.clone(),
+            address: actor.address.clone(),
+            request: actor.request.clone(),
+        }
+    }
+}
+
+impl From<(String, String, String)> for StoredActor {
+    fn from((name, address, request): (String, String, String)) -> Self {
+        Self { name, address, request }
+    }
+}
+
+impl From<StoredActor> for (String, String, String) {
+    fn from(actor: StoredActor) -> Self {
+        (actor.name, actor.address, actor.request)
+    }
+}
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) id: String,
     pub(crate) name: String,
-    /// Who started it or continued it last, from where, and with which request.
-    pub(crate) actor: (String, String, String),
+    /// Who started it or continued it last.
+    pub(crate) actor: StoredActor,
     /// How they signed in.
     #[serde(default)]
     pub(crate) proof: Option<Proof>,
@@ -62,7 +94,7 @@ impl Progress {
         Self {
             id: random_hex::<8>(),
             name,
-            actor: (actor.name.clone(), actor.address.clone(), actor.request.clone()),
+            actor: StoredActor::of(actor),
             proof: actor.proof.clone(),
             scope: actor.changes(),
             namespace: None,
@@ -83,12 +115,12 @@ impl Progress {
 
     /// From now on, it changes keys in the name of `actor`, and with their rights.
     pub(crate) fn hand_over(&mut self, actor: &Actor) {
-        self.actor = (actor.name.clone(), actor.address.clone(), actor.request.clone());
+        self.actor = StoredActor::of(actor);
         self.proof.clone_from(&actor.proof);
     }
 
     pub(crate) fn expires_at(&self) -> StoreTime {
-        StoreTime(self.started_at_us).plus(RETENTION_US)
+        StoreTime(self.started_at_us).plus(SETTLEMENT_KEPT_US)
     }
 
     pub(crate) fn shown(&self) -> Settlement {
@@ -96,7 +128,7 @@ impl Progress {
         Settlement {
             id: self.id.clone(),
             name: self.name.clone(),
-            actor: self.actor.0.clone(),
+            actor: self.actor.name.clone(),
             reason: self.reason.clone(),
             started_at_us: self.started_at_us,
             state: self.state,
@@ -107,11 +139,10 @@ impl Progress {
             summary: self.tally.text() + &problem,
         }
     }
+}
 
-    fn text(&self) -> String {
-        // Texts and numbers, which serialise.
-        serde_json::to_string(self).unwrap_or_default()
-    }
+fn table(admin: &Admin) -> Table<Progress> {
+    Table::new(admin.driver.side_data(), Collection::Settlements)
 }
 
 /// The name of a settlement's progress, or of one of its parts.
@@ -125,13 +156,12 @@ fn not_found() -> ApiError {
     ApiError::new(Code::NotFound, why)
 }
 
-/// All settlements, oldest first.
+/// The settlements that have not expired, oldest first.
 pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
     // Servers that add one at the same moment can exceed the limit.
     let limit = 2 * room::TOTAL_MAX.settlements;
-    let texts = admin.driver.side_data().texts(Collection::Settlements, None, limit).await?;
-    let mut all: Vec<Progress> =
-        texts.iter().filter_map(|(_, it)| serde_json::from_str(it).ok()).collect();
+    let rows = table(admin).rows(limit).await?;
+    let mut all: Vec<Progress> = rows.into_iter().map(|(_, progress)| progress).collect();
     all.sort_by_key(|it| it.started_at_us);
     Ok(all)
 }
@@ -144,11 +174,7 @@ pub(crate) async fn get(admin: &Admin, actor: &Actor, id: &str) -> ApiResult<Pro
 
 pub(crate) async fn add(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     let name = name(&progress.id, None);
-    let added = admin
-        .driver
-        .side_data()
-        .add(Collection::Settlements, name, progress.text(), Kept::Listed)
-        .await;
+    let added = table(admin).add(name, progress, Kept::Listed).await;
     added.map(drop).map_err(|error| {
         let why =
             format!("The settlement may have started: {error}. Check the list of settlements.");
@@ -162,27 +188,35 @@ pub(crate) async fn update(
     id: &str,
     change: impl Fn(&mut Progress, StoreTime) -> Option<()>,
 ) -> ApiResult<(Progress, bool)> {
-    let decide = |text: Option<&str>, moment: Moment| {
-        let Some(Ok(mut progress)) = text.map(serde_json::from_str::<Progress>) else {
-            return (None, None);
-        };
-        let put =
-            change(&mut progress, moment.now).map(|()| Text::Put(progress.text(), Kept::Listed));
-        let is_changed = put.is_some();
+    let decide = |stored: Option<Progress>, moment: Moment| {
+        let Some(mut progress) = stored else { return (None, None) };
+        let is_changed = change(&mut progress, moment.now).is_some();
+        let put = is_changed.then(|| RowChange::Put(progress.clone(), Kept::Listed));
         (put, Some((progress, is_changed)))
     };
-    admin
-        .driver
-        .side_data()
-        .update(Collection::Settlements, name(id, None), decide)
-        .await?
-        .ok_or_else(not_found)
+    table(admin).update(name(id, None), decide).await?.ok_or_else(not_found)
 }
 
 pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
     // The parts go first. If the store fails in between, the settlement is still listed, and you can
     // delete it again.
     parts::delete(admin, progress).await?;
-    admin.driver.side_data().delete(Collection::Settlements, name(&progress.id, None)).await?;
+    table(admin).delete(name(&progress.id, None)).await?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_actor_is_stored_as_an_array() {
+        let stored = r#"["anna","127.0.0.1","request-1"]"#;
+        let actor: StoredActor = serde_json::from_str(stored).unwrap();
+        assert_eq!(
+            [&actor.name, &actor.address, &actor.request],
+            ["anna", "127.0.0.1", "request-1"]
+        );
+        assert_eq!(serde_json::to_string(&actor).unwrap(), stored);
+    }
 }

@@ -87,9 +87,7 @@ impl SettlementWorker {
 /// Runs a part of the oldest settlement that is free. Returns whether there was one.
 async fn next_part(admin: &Arc<Admin>, me: &str) -> ApiResult<bool> {
     for listed in progress::all(admin).await? {
-        if listed.expires_at() <= admin.driver.moment().now {
-            progress::delete(admin, &listed).await?;
-        } else if listed.state == SettlementState::Running {
+        if listed.state == SettlementState::Running {
             let taking = progress::update(admin, &listed.id, |it, now| {
                 let is_free = it.runner == me || it.lease_until_us <= now.0;
                 (it.state == SettlementState::Running && is_free).then(|| {

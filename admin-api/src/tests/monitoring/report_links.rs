@@ -4,6 +4,7 @@ use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_core::operation::FilterEvent;
 use latchkey_core::record::OnAmbiguous;
+use latchkey_state::tables::Sweep;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -157,6 +158,10 @@ async fn links_are_limited_for_each_namespace_and_expired_ones_make_room() {
     anna.clock.advance(WEEK_US);
     anna.driver.ping().await.unwrap();
     assert_eq!(share(&anna, Some("cards")).await.status, 200);
+    // One round looks at 2,000 of the 2,002 links.
+    let sweep = Sweep::new(anna.driver.side_data());
+    sweep.run().await.unwrap();
+    sweep.run().await.unwrap();
     assert_eq!(anna.driver.side_data().texts(Collection::Links, None, 9).await.unwrap().len(), 1);
 }
 

@@ -73,7 +73,10 @@ async fn only_one_of_two_servers_runs_a_settlement_and_a_read_only_one_never() {
     assert_eq!(world.get("/settlements").await["settlements"][0]["done"], 0);
     tokio::spawn(server(defaults()).run_settlements());
     assert_eq!(finish(&world).await["summary"], "225 resolved. 225 released.");
-    assert_eq!(world.driver.log(None, 2_000).await.unwrap().len(), 2 + 2 * 450);
+    assert_eq!(
+        world.driver.side_data().audit_entries().latest(None, 2_000).await.unwrap().len(),
+        2 + 2 * 450
+    );
 }
 
 #[tokio::test(start_paused = true)]

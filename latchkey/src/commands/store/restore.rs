@@ -125,7 +125,7 @@ async fn record_loss(driver: &Driver, backup: &Stamp) -> Result<(), StoreError> 
 async fn removed_since(driver: &Driver, since_us: u64) -> Result<Vec<AuditEntry>, StoreError> {
     let (mut removed, mut before) = (Vec::new(), None);
     loop {
-        let mut page = driver.log(before, 500).await?;
+        let mut page = driver.side_data().audit_entries().latest(before, 500).await?;
         page.retain(|(number, _)| *number >= since_us);
         let Some((last, _)) = page.last() else { return Ok(removed) };
         before = Some(*last);
@@ -170,7 +170,7 @@ async fn add(
         }
         // Without them, the backup's part of the audit log would look as if someone had deleted links.
         for link in &displaced_links {
-            to.ask(driver.add_displaced_link(link)).await?;
+            to.ask(driver.side_data().audit_blocks().add_displaced(link)).await?;
         }
         Ok(())
     };

@@ -52,7 +52,7 @@ impl Task for WatchDataLoss {
         };
         self.report(open_loss);
         let now = self.driver.moment().now;
-        self.endpoint.statistics().note_incidents(now, &self.driver.find_repeated().await);
+        self.endpoint.note_incidents(now, &self.driver.find_repeated().await);
         Ok(stamped?)
     }
 }

@@ -1,23 +1,19 @@
 //! Remembers which tokens are revoked, and writes them again if the store has lost that.
 
-use std::sync::Arc;
-
-use latchkey_state::Driver;
+use latchkey_state::tables::RevokedTokens;
 
 use super::context::Context;
 use super::runner::{Task, TaskError};
 
-pub(super) struct RememberRevokedTokens {
-    driver: Arc<Driver>,
-}
+pub(super) struct RememberRevokedTokens(RevokedTokens);
 
 impl Task for RememberRevokedTokens {
     fn new(context: &Context) -> Option<Self> {
-        Some(Self { driver: context.driver.clone() })
+        Some(Self(RevokedTokens::new(context.driver.side_data())))
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
-        self.driver.revoked_tokens().await?;
+        self.0.ids().await?;
         Ok(())
     }
 }

@@ -163,13 +163,13 @@ async fn a_sweep_deletes_old_entries_of_the_audit_log() {
     let clock = StoreClock::manual(StoreTime(1_800_000_000_000_000));
     let driver = Arc::new(Driver::new(Arc::new(MemoryStore::new(clock.clone())), clock.clone()));
     driver.ping().await.unwrap();
-    driver.append(vec!["old".to_owned(); 1_200]).await.unwrap();
+    driver.side_data().audit_entries().append(vec!["old".to_owned(); 1_200]).await.unwrap();
     clock.advance(3_000_000_000);
-    driver.append(vec!["new".to_owned()]).await.unwrap();
+    driver.side_data().audit_entries().append(vec!["new".to_owned()]).await.unwrap();
     clock.advance(1_000_000_000);
     let _running = start_tasks(&context(&driver), "sweep_");
     tokio::time::sleep(SWEEP_INTERVAL / 2).await;
-    let left = driver.log(None, 10).await.unwrap();
+    let left = driver.side_data().audit_entries().latest(None, 10).await.unwrap();
     assert_eq!(left.into_iter().map(|(_, text)| text).collect::<Vec<_>>(), ["new"]);
 }
 
@@ -189,7 +189,7 @@ async fn after_a_large_jump_the_audit_log_stays_until_the_clock_is_steady() {
     let store = Arc::new(MemoryStore::new(store_clock.clone()));
     let driver = Arc::new(Driver::new(store, own_clock.clone()));
     driver.ping().await.unwrap();
-    driver.append(vec!["an entry".to_owned()]).await.unwrap();
+    driver.side_data().audit_entries().append(vec!["an entry".to_owned()]).await.unwrap();
     store_clock.advance(1_000 * LARGE_JUMP_US);
     driver.ping().await.unwrap();
     let _running = start_tasks(&context(&driver), "sweep_");
@@ -197,6 +197,9 @@ async fn after_a_large_jump_the_audit_log_stays_until_the_clock_is_steady() {
         store_clock.advance(passed_us);
         own_clock.advance(passed_us);
         tokio::time::sleep(SWEEP_INTERVAL * 2).await;
-        assert_eq!(driver.log(None, 10).await.unwrap().len(), entries_left);
+        assert_eq!(
+            driver.side_data().audit_entries().latest(None, 10).await.unwrap().len(),
+            entries_left
+        );
     }
 }

@@ -53,7 +53,7 @@ async fn clients_that_find_no_room_for_their_report_are_counted() {
 #[tokio::test]
 async fn the_sweep_keeps_a_budget_that_a_newer_server_has_listed() {
     let Bench { store, driver, .. } = Bench::new().await;
-    // Each sweep starts at a random name, so these are the last two.
+
     let (newer, mut damaged) = (Name([0xff; 32]), Name([0xff; 32]));
     damaged.0[31] = 0xfe;
     let put = |name, bytes: &[u8]| {
@@ -61,7 +61,7 @@ async fn the_sweep_keeps_a_budget_that_a_newer_server_has_listed() {
         Write { change, ..Write::check(name, None) }
     };
     store.swap(Collection::Budgets, vec![put(damaged, b"\x01{"), put(newer, b"\x02{}")]).await;
-    crate::budgets::sweep(&driver).await.unwrap();
+    crate::tables::Sweep::new(driver.side_data()).run().await.unwrap();
     let left = store.list(Collection::Budgets, None, 9).await.unwrap();
     assert_eq!(left.into_iter().map(|(name, _)| name).collect::<Vec<_>>(), [newer]);
 }

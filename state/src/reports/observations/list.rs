@@ -11,7 +11,7 @@ use latchkey_core::wire::state_v1::Observation;
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::{Statistic, Width};
-use crate::tables::buffered::Evidence;
+use crate::tables::buffered::Mergeable;
 
 /// A finding stays as long as the statistics that count it.
 const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
@@ -62,6 +62,14 @@ pub struct Listed {
     pub last_at_us: u64,
 }
 
+/// The ids of the requests that a finding is about.
+#[derive(Clone, Copy)]
+pub(super) struct RequestIds<'a> {
+    /// Empty if the finding is about one request.
+    pub(super) earlier: &'a str,
+    pub(super) later: &'a str,
+}
+
 /// An entry for each request, or for all rejected requests of a client with the same path and reason.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct List(BTreeMap<String, Listed>);
@@ -100,8 +108,9 @@ impl List {
         &mut self,
         now: StoreTime,
         what: What,
-        (namespace, observation): (&str, &Observation),
-        [other_request_id, request_id]: [&str; 2],
+        namespace: &str,
+        observation: &Observation,
+        ids: RequestIds<'_>,
     ) {
         let Observation { rule, client, request, rejected, name, .. } = observation;
         let rejected = if what == What::Rejected { rejected.as_str() } else { "" };
@@ -116,8 +125,8 @@ impl List {
             rule: rule.clone(),
             client: client.clone(),
             request: request.clone(),
-            request_id: request_id.to_owned(),
-            other_request_id: other_request_id.to_owned(),
+            request_id: ids.later.to_owned(),
+            other_request_id: ids.earlier.to_owned(),
             rejected: rejected.to_owned(),
             count: 1,
             last_at_us: now.0,
@@ -143,7 +152,7 @@ impl List {
     }
 }
 
-impl Evidence for List {
+impl Mergeable for List {
     const KIND: &str = "observations";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {

@@ -1,37 +1,38 @@
-//! Deletes what has expired in the collections next to the keys, such as statistics, budgets and the search index.
+//! Runs the one sweep of side data, and gives it the hooks of the audit log and the search index.
 
-use std::sync::Arc;
-
-use latchkey_state::{Driver, budgets, statistics};
+use latchkey_state::Collection;
+use latchkey_state::tables::Sweep;
 
 use crate::serve::background::context::Context;
 use crate::serve::background::runner::{Task, TaskError};
 
-/// How many of the index's 256 pages a sweep looks at.
-const SWEPT_PAGES: u8 = 8;
+/// How many of the index's 256 pages a round looks at.
+const SWEPT_PAGES: u64 = 8;
 
-pub(crate) struct SweepSideData {
-    driver: Arc<Driver>,
-}
+pub(crate) struct SweepSideData(Sweep);
 
 impl Task for SweepSideData {
     fn new(context: &Context) -> Option<Self> {
-        Some(Self { driver: context.driver.clone() })
+        let (driver, audit_log) = (context.driver.clone(), context.audit_log.clone());
+        let audit_retention_us = context.audit_retention.as_secs() * 1_000_000;
+        let sweep = Sweep::new(context.driver.side_data())
+            .with_hook(Collection::Audit, move |round| {
+                let audit_log = audit_log.clone();
+                // Entries have their time as their number.
+                let oldest = round.now.0.saturating_sub(audit_retention_us);
+                async move { audit_log.trim(oldest).await }
+            })
+            .with_hook(Collection::Index, move |round| {
+                let driver = driver.clone();
+                let first_page = round.number * SWEPT_PAGES;
+                // After page 255 comes page 0.
+                let pages = (first_page..first_page + SWEPT_PAGES).map(|page| page as u8);
+                async move { driver.bookkeeping().search.sweep(pages).await }
+            });
+        Some(Self(sweep))
     }
 
     async fn run(&mut self) -> Result<(), TaskError> {
-        let driver = &*self.driver;
-        // More than one server adds between two sweeps.
-        statistics::sweep(driver, 8).await?;
-        budgets::sweep(driver).await?;
-        // Operators find resolved keys through the index.
-        if !driver.moment().is_clock_in_doubt {
-            driver
-                .bookkeeping()
-                .search
-                .sweep((0..SWEPT_PAGES).map(|_| getrandom::u32().unwrap_or(0) as u8))
-                .await?;
-        }
-        Ok(())
+        Ok(self.0.run().await?)
     }
 }

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use super::note::Who;
-use super::{Statistic, seconds};
-use crate::tables::buffered::Evidence;
+use crate::statistics::{Statistic, Who, seconds};
+use crate::tables::buffered::Mergeable;
 
 /// How many days are kept, with today.
 pub const HISTORY_DAYS: u64 = 90;
@@ -88,7 +87,7 @@ impl Histories {
     }
 }
 
-impl Evidence for Histories {
+impl Mergeable for Histories {
     const KIND: &str = "history";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {
@@ -154,14 +153,6 @@ impl History {
     }
 }
 
-/// Up to 16 letters and the separator after them, unless they may be a part of a random key.
-pub(super) fn key_start(key: &str) -> &str {
-    let letters = key.bytes().take_while(u8::is_ascii_lowercase).count();
-    let Some((start, rest)) = key.split_at_checked(letters + 1) else { return "" };
-    let is_word = letters <= 16 && start.bytes().take(letters).any(|it| !it.is_ascii_hexdigit());
-    if is_word && start.ends_with(['-', '_', ':', '.']) && !rest.is_empty() { start } else { "" }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -173,12 +164,5 @@ mod tests {
         assert_eq!(days(&history), 3);
         history.of("prod").unwrap().show(Statistic::Held.position(), Example::default());
         assert_eq!(days(&history), 90);
-    }
-
-    #[test]
-    fn only_the_word_before_a_key_is_stored() {
-        let keys =
-            ["customer-7", "pay_9f3", "abcdefab-0000-4000", "secret", "order-", "Zx9-a", "-1"];
-        assert_eq!(keys.map(key_start), ["customer-", "pay_", "", "", "", "", ""]);
     }
 }

@@ -3,7 +3,7 @@
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::tables::buffered::Evidence;
+use crate::tables::buffered::Mergeable;
 
 /// The rejected requests of a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct Blocked {
     pub(super) until_us: u64,
 }
 
-impl Evidence for Blocked {
+impl Mergeable for Blocked {
     const KIND: &str = "blocked";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {

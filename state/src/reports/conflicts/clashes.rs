@@ -10,8 +10,8 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use super::Width;
-use crate::tables::buffered::Evidence;
+use crate::statistics::Width;
+use crate::tables::buffered::Mergeable;
 
 /// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
 const CLASHES_MAX: usize = 512;
@@ -75,7 +75,7 @@ impl Clashes {
     }
 }
 
-impl Evidence for Clashes {
+impl Mergeable for Clashes {
     const KIND: &str = "clashes";
 
     fn merge(&mut self, later: &Self, now: StoreTime) {

@@ -1,0 +1,240 @@
+//! The list of all collections: for each its name in stores, its kind, and how its entries expire.
+//!
+//! A new collection is one more row at the end of the list. The row is all that the
+//! [sweep](crate::tables::Sweep) needs to delete the collection's expired entries.
+
+use CollectionKind::{Buffered, Log, OwnLayout, Table};
+use ExpiryRule::{ByOwner, Never, StoreDrops, SweptByField, SweptByHook, SweptByName};
+
+const MINUTE_US: u64 = 60_000_000;
+const DAY_US: u64 = 24 * 60 * MINUTE_US;
+
+/// How long statistics are shown after the end of their minute.
+pub const STATISTICS_KEPT_US: u64 = DAY_US;
+
+/// How often the store learns that a budget is still in use.
+pub const BUDGET_REWRITTEN_US: u64 = 30 * MINUTE_US;
+
+/// How long a session lasts while its user does nothing.
+pub const SESSION_IDLE_US: u64 = 30 * MINUTE_US;
+
+/// How long a settlement and its file are kept.
+pub const SETTLEMENT_KEPT_US: u64 = 7 * DAY_US;
+
+/// Makes [`Collection`] from rows of the form `Variant: "name in stores", kind, expiry;`.
+macro_rules! collections {
+    ($($(#[$doc:meta])+ $variant:ident: $name:literal, $kind:expr, $expiry:expr;)+) => {
+        /// What kind of entry it is. Each kind has names of its own, and is listed on its own.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Collection {
+            $($(#[$doc])+ $variant,)+
+        }
+
+        impl Collection {
+            /// All of them, in the order of their numbers.
+            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
+
+            /// The name in stores.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)+
+                }
+            }
+
+            /// What its writers promise.
+            #[must_use]
+            pub const fn kind(self) -> CollectionKind {
+                match self {
+                    $(Self::$variant => $kind,)+
+                }
+            }
+
+            /// How its entries expire.
+            #[must_use]
+            pub const fn expiry(self) -> ExpiryRule {
+                match self {
+                    $(Self::$variant => const { $expiry },)+
+                }
+            }
+        }
+    };
+}
+
+// SQLite and Postgres store a row's position, and Redis stores its name. So never move, rename or remove a row.
+collections! {
+    /// One for each key. The driver sweeps the open ones, and the store drops the others.
+    Records: "records", OwnLayout, ByOwner;
+
+    /// Retry budgets.
+    Accounts: "accounts", OwnLayout, StoreDrops;
+
+    /// One for each server and minute.
+    Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
+
+    /// What operators did.
+    Audit: "audit", Log, SweptByHook { in_doubt: InDoubt::Wait };
+
+    /// Operators' tokens. Expired ones stay, so that their users learn why they are rejected. A new token
+    /// deletes the oldest of them if there are many.
+    Tokens: "tokens", Table, ByOwner;
+
+    /// Browsers that are signed in.
+    Sessions: "sessions", Table, SweptByField {
+        ends: &[End::at("ends_at_us"), End::after("used_at_us", SESSION_IDLE_US)],
+        in_doubt: InDoubt::Delete,
+        if_damaged: IfDamaged::Delete,
+    };
+
+    /// The namespaces of gateways.
+    Namespaces: "namespaces", Table, Never;
+
+    /// The first runs of requests that are only observed.
+    Observed: "observed", Table, StoreDrops;
+
+    /// Which store this is, and when it was last written: one for each part.
+    Stamps: "stamps", OwnLayout, Never;
+
+    /// The identities of completed keys with a scope. Only older versions write them.
+    Aliases: "aliases", OwnLayout, StoreDrops;
+
+    /// The events that gateways have refused: one list for each namespace. Old events leave the list.
+    Refusals: "refusals", Table, Never;
+
+    /// Files that settle stuck keys, and their results. The progress is listed, and the store drops the parts.
+    Settlements: "settlements", Table, SweptByField {
+        ends: &[End::after("started_at_us", SETTLEMENT_KEPT_US)],
+        in_doubt: InDoubt::Delete,
+        if_damaged: IfDamaged::Keep,
+    };
+
+    /// The search index, which leads from the names of completed keys to their identities. Operators find
+    /// resolved keys through it, so it waits for the clock as these keys do.
+    Index: "index", OwnLayout, SweptByHook { in_doubt: InDoubt::Wait };
+
+    /// Conflicts, clients' reports, and the findings of rules that only observe.
+    Rejections: "rejections", Buffered, StoreDrops;
+
+    /// The limits of retry budgets, which are listed as long as the statistics that count their retries.
+    /// One unlisted entry has the operators' raises.
+    Budgets: "budgets", Table, SweptByField {
+        ends: &[End::after("used_at_us", BUDGET_REWRITTEN_US + STATISTICS_KEPT_US)],
+        in_doubt: InDoubt::Delete,
+        if_damaged: IfDamaged::Delete,
+    };
+
+    /// Links to a client's report.
+    Links: "links", Table, SweptByField {
+        ends: &[End::at("expires_at_us")],
+        in_doubt: InDoubt::Wait,
+        if_damaged: IfDamaged::Keep,
+    };
+
+    /// The ids of revoked tokens, in one entry.
+    Revoked: "revoked", Table, Never;
+
+    /// The blocks that chain the audit log. The hook of the audit log deletes them after their entries.
+    Chain: "chain", Log, ByOwner;
+
+    /// Changes of keys that wait for a second operator.
+    Proposals: "proposals", Table, StoreDrops;
+
+    /// The keys that have had each label.
+    Labels: "labels", OwnLayout, StoreDrops;
+
+    /// The order in which the keys of strangers are dropped.
+    Strangers: "strangers", OwnLayout, ByOwner;
+
+    /// Pointers to unlisted keys that wait for a retry, and did nothing.
+    Waiting: "waiting", OwnLayout, ByOwner;
+
+    /// Pointers to unlisted keys that wait for a retry, and may have had an effect.
+    Unconfirmed: "unconfirmed", OwnLayout, ByOwner;
+
+    /// Keys that have expired undecided, on their way into the audit log.
+    Expired: "expired", OwnLayout, ByOwner;
+}
+
+/// What the writers of a collection promise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectionKind {
+    /// Durable, with compare and swap. See [`crate::tables::Table`].
+    Table,
+    /// Best effort: gathered in memory, and written in the background. What is dropped is counted.
+    Buffered,
+    /// Append only. See [`crate::tables::Log`].
+    Log,
+    /// The module that writes the collection says what it promises.
+    OwnLayout,
+}
+
+/// How the entries of a collection expire.
+///
+/// A store can either list an entry or drop it at a time, but not both. So listed entries need the sweep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExpiryRule {
+    /// The entries are listed, and stay.
+    Never,
+    /// Each entry is written with its end, and the store drops it. The entries are not listed.
+    StoreDrops,
+    /// The entries are listed, and each begins with a JSON object. The sweep deletes an entry at the earliest
+    /// of its `ends`. The collection may also have unlisted entries, which the store drops.
+    SweptByField {
+        /// The fields that limit an entry's life.
+        ends: &'static [End],
+        /// What the sweep does while the store's clock is in doubt.
+        in_doubt: InDoubt,
+        /// What the sweep does with an entry that lacks one of the fields.
+        if_damaged: IfDamaged,
+    },
+    /// The entries are listed, and each name begins with a time in s. The sweep only reads the oldest entries,
+    /// also while the store's clock is in doubt.
+    SweptByName {
+        /// How long after the time in its name an entry expires, in µs.
+        after_us: u64,
+    },
+    /// The collection has a layout of its own, so the sweep calls the hook of its owner.
+    SweptByHook {
+        /// Whether the sweep calls the hook while the store's clock is in doubt.
+        in_doubt: InDoubt,
+    },
+    /// Time alone does not decide. The module that writes the collection deletes entries as a part of its work.
+    ByOwner,
+}
+
+/// A time at which an entry expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct End {
+    /// A field of the entry's JSON object. It has a time in µs since the Unix epoch.
+    pub field: &'static str,
+    /// How long after that time the entry expires, in µs.
+    pub after_us: u64,
+}
+
+impl End {
+    const fn at(field: &'static str) -> Self {
+        Self { field, after_us: 0 }
+    }
+
+    const fn after(field: &'static str, after_us: u64) -> Self {
+        Self { field, after_us }
+    }
+}
+
+/// What the sweep does with expired entries after a large jump of the store's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InDoubt {
+    /// It waits until the clock is steady. If the clock is corrected, the entries are back.
+    Wait,
+    /// It deletes them as always.
+    Delete,
+}
+
+/// What the sweep does with an entry that has this version's format, but no end that it can read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfDamaged {
+    /// The entry stays.
+    Keep,
+    /// The sweep deletes the entry, because servers or users simply make a new one.
+    Delete,
+}

@@ -1,0 +1,83 @@
+//! What each client got in the last months, for the report that operators share with that client.
+
+mod history;
+
+use latchkey_core::strangers::KEYS_MAX_DEFAULT;
+use latchkey_core::time::StoreTime;
+
+pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
+
+use crate::allowances::{Allowances, Share};
+use crate::statistics::{Note, Who};
+use crate::tables::buffered::Buffered;
+use crate::tables::dropped::Dropped;
+use crate::{Driver, StoreError};
+use history::Histories;
+
+const HISTORY_US: u64 = HISTORY_DAYS * 24 * 60 * 60 * 1_000_000;
+
+/// The clients' histories from all servers, with what this server has not written yet.
+#[derive(Debug, Default)]
+pub struct ClientReports {
+    clients: Buffered<Histories>,
+    strangers_clients: Allowances,
+}
+
+impl ClientReports {
+    pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
+        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
+            if self.may_have_history(now, who) {
+                self.clients
+                    .add(who.client.as_bytes(), now, |histories| histories.add(now, what, who));
+            }
+        }
+    }
+
+    /// If a rule takes the client from a header, a stranger can make up any number of clients.
+    fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
+        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
+        let client = who.client.as_bytes();
+        match who.strangers {
+            Some(_) => self.strangers_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
+            // Only claims have terms, but an outcome follows its claim.
+            None => !self.strangers_clients.excludes(share, client, KEYS_MAX_DEFAULT),
+        }
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.clients.dropped("client_reports")
+    }
+
+    pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+        self.clients.flush(driver.side_data(), is_last).await
+    }
+
+    /// The namespaces that have a client with this name, sorted.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn namespaces_of_client(
+        &self,
+        driver: &Driver,
+        client: &str,
+    ) -> Result<Vec<String>, StoreError> {
+        Ok(self.clients.read(driver.side_data(), client.as_bytes()).await?.namespaces())
+    }
+
+    /// What a client got in the namespaces that are `wanted`.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn of_client(
+        &self,
+        driver: &Driver,
+        client: &str,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<History, StoreError> {
+        Ok(self
+            .clients
+            .read(driver.side_data(), client.as_bytes())
+            .await?
+            .joined(wanted, driver.moment().now))
+    }
+}

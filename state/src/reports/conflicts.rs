@@ -1,0 +1,123 @@
+//! Which keys had their requests rejected: a list of the latest clashes, and the blocked requests of each key.
+
+mod blocked;
+mod clashes;
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
+
+pub use blocked::Blocked;
+pub use clashes::Clash;
+
+use crate::allowances::{Allowances, Share};
+use crate::statistics::{Note, Statistic, Who};
+use crate::tables::buffered::{Buffered, Mergeable as _};
+use crate::tables::dropped::Dropped;
+use crate::{Driver, Incident, IncidentKind, StoreError};
+use clashes::Clashes;
+
+/// The rejected requests that all servers have seen, with those that this server has not written yet.
+#[derive(Debug, Default)]
+pub struct Conflicts {
+    clashes: Buffered<Clashes>,
+    keys: Buffered<Blocked>,
+    strangers_keys: Allowances,
+}
+
+impl Conflicts {
+    pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
+        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
+            if Statistic::REJECTIONS.contains(&what) {
+                self.note_key(now, what, who);
+            }
+        }
+    }
+
+    pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
+        for incident in incidents {
+            if incident.kind == IncidentKind::SuspectedDuplicate {
+                self.note_duplicate(now, incident);
+            }
+        }
+    }
+
+    /// Whether the rejections of a key may have an entry for `lifetime_us`.
+    fn may_count_for_key(
+        &self,
+        now: StoreTime,
+        what: Statistic,
+        who: &Who,
+        lifetime_us: u64,
+    ) -> bool {
+        let Some(strangers) = who.strangers else { return true };
+        // Such a key is never dropped, and its operator needs to know whether a client waits.
+        let stays = !strangers.is_certain && matches!(what, Statistic::Held | Statistic::Exhausted);
+        let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };
+        stays || self.strangers_keys.admit(share, &who.identity.0, strangers.keys_max, now)
+    }
+
+    fn note_key(&self, now: StoreTime, what: Statistic, who: &Who) {
+        let [conflicts, mismatches] =
+            [Statistic::Conflicts, Statistic::Mismatches].map(|it| u64::from(it == what));
+        let lifetime_us = if what == Statistic::Held { who.held_ttl_us } else { who.ttl_us };
+        let until_us = now.plus(lifetime_us).0;
+        let blocked = Blocked { mismatches, retries: 1 - mismatches, last_at_us: now.0, until_us };
+        if self.may_count_for_key(now, what, who, lifetime_us) {
+            self.keys.add(&who.identity.0, now, |it| it.merge(&blocked, now));
+        }
+        if conflicts + mismatches > 0 {
+            // The label of a different request would name the key after an order that never ran.
+            let label = if mismatches > 0 { String::new() } else { who.label.clone() };
+            let [namespace, rule, client] = who.names().map(str::to_owned);
+            let last_at_us = now.0;
+            let clash = Clash {
+                namespace,
+                rule,
+                client,
+                label,
+                conflicts,
+                mismatches,
+                duplicates: 0,
+                last_at_us,
+            };
+            self.clashes.add(&[], now, |it| it.add(who.identity, clash));
+        }
+    }
+
+    fn note_duplicate(&self, now: StoreTime, incident: &Incident) {
+        let Incident { identity, namespace, rule, client, label, .. } = incident.clone();
+        let last_at_us = now.0;
+        let clash =
+            Clash { namespace, rule, client, label, duplicates: 1, last_at_us, ..Clash::default() };
+        self.clashes.add(&[], now, |it| it.add(identity, clash));
+    }
+
+    pub(crate) fn dropped_clashes(&self) -> Dropped {
+        self.clashes.dropped("conflicts")
+    }
+
+    pub(crate) fn dropped_retries(&self) -> Dropped {
+        self.keys.dropped("rejected_retries")
+    }
+
+    pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+        self.clashes.flush(driver.side_data(), is_last).await?;
+        self.keys.flush(driver.side_data(), is_last).await
+    }
+
+    /// The keys with conflicts, mismatches or suspected duplicates in the last day, by identity.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn clashes(&self, driver: &Driver) -> Result<Vec<(String, Clash)>, StoreError> {
+        Ok(self.clashes.read(driver.side_data(), &[]).await?.list())
+    }
+
+    /// The rejected retries of a key.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn of_key(&self, driver: &Driver, key: Identity) -> Result<Blocked, StoreError> {
+        self.keys.read(driver.side_data(), &key.0).await
+    }
+}

@@ -1,0 +1,45 @@
+//! How the rows of a table become texts in the store.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::Name;
+
+/// Turns a row into its stored text, and back. An encoding gets the row's name, so that it can bind a
+/// signature or a cipher to that name.
+pub trait Encoding<T> {
+    /// The text that the store gets.
+    fn encode(&self, name: Name, row: &T) -> String;
+
+    /// The row, or `None` if the text is damaged.
+    fn decode(&self, name: Name, text: &str) -> Option<T>;
+}
+
+/// The encoding of a table, unless released bytes or secrets need another.
+#[derive(Clone, Copy, Debug)]
+pub struct Json;
+
+impl<T: Serialize + DeserializeOwned> Encoding<T> for Json {
+    fn encode(&self, _: Name, row: &T) -> String {
+        // Rows are texts and numbers, which serialise.
+        serde_json::to_string(row).unwrap_or_default()
+    }
+
+    fn decode(&self, _: Name, text: &str) -> Option<T> {
+        serde_json::from_str(text).ok()
+    }
+}
+
+/// The row is the text itself.
+#[derive(Clone, Copy, Debug)]
+pub struct PlainText;
+
+impl Encoding<String> for PlainText {
+    fn encode(&self, _: Name, row: &String) -> String {
+        row.clone()
+    }
+
+    fn decode(&self, _: Name, text: &str) -> Option<String> {
+        Some(text.to_owned())
+    }
+}

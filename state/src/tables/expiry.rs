@@ -1,0 +1,80 @@
+//! Reads from a listed entry when it expires, as its collection declares. Tables and the sweep both ask here,
+//! so the sweep deletes only what tables already treat as missing.
+
+use latchkey_core::time::StoreTime;
+use serde_json::{Map, Value};
+
+use crate::collections::{End, ExpiryRule};
+use crate::{Collection, Name};
+
+/// When an entry expires, by the rule of its collection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum EntryEnd {
+    At(StoreTime),
+    /// The entry lacks a field that the rule names.
+    Unknown,
+    /// The rule does not look at entries.
+    NotDeclared,
+}
+
+impl EntryEnd {
+    pub(super) fn of(collection: Collection, name: Name, text: &str) -> Self {
+        match collection.expiry() {
+            ExpiryRule::SweptByField { ends, .. } => {
+                earliest_end(ends, text).map_or(Self::Unknown, Self::At)
+            }
+            ExpiryRule::SweptByName { after_us } => Self::At(time_in_name(name).plus(after_us)),
+            ExpiryRule::Never
+            | ExpiryRule::StoreDrops
+            | ExpiryRule::SweptByHook { .. }
+            | ExpiryRule::ByOwner => Self::NotDeclared,
+        }
+    }
+
+    pub(super) fn has_passed(self, now: StoreTime) -> bool {
+        matches!(self, Self::At(end) if end <= now)
+    }
+}
+
+fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
+    // A signature may follow the object.
+    let mut objects = serde_json::Deserializer::from_str(text).into_iter::<Map<String, Value>>();
+    let fields = objects.next()?.ok()?;
+    let mut earliest = StoreTime(u64::MAX);
+    for end in ends {
+        let time = StoreTime(fields.get(end.field)?.as_u64()?);
+        earliest = earliest.min(time.plus(end.after_us));
+    }
+    Some(earliest)
+}
+
+pub(super) fn time_in_name(Name(name): Name) -> StoreTime {
+    let seconds = name.first_chunk().map_or(0, |seconds| u64::from_be_bytes(*seconds));
+    StoreTime(seconds.saturating_mul(1_000_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::collections::SESSION_IDLE_US;
+
+    fn end_of_session(text: &str) -> EntryEnd {
+        EntryEnd::of(Collection::Sessions, Name([0; 32]), text)
+    }
+
+    #[test]
+    fn the_earliest_end_counts_also_if_a_signature_follows() {
+        let idle = end_of_session("{\"ends_at_us\":9000000000,\"used_at_us\":5}\n0a1b");
+        assert_eq!(idle, EntryEnd::At(StoreTime(5 + SESSION_IDLE_US)));
+        let over = end_of_session(r#"{"ends_at_us":7,"used_at_us":5}"#);
+        assert_eq!(over, EntryEnd::At(StoreTime(7)));
+    }
+
+    #[test]
+    fn an_entry_without_one_of_its_fields_has_no_known_end() {
+        for text in ["", "{", "[7]", r#"{"ends_at_us":7}"#, r#"{"ends_at_us":"7","used_at_us":5}"#]
+        {
+            assert_eq!(end_of_session(text), EntryEnd::Unknown, "{text}");
+        }
+    }
+}

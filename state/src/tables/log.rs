@@ -1,0 +1,219 @@
+//! A log: numbered texts, listed from the latest to the earliest.
+//!
+//! **Promise:** append only. The store has a row before the call returns, a row never changes, and only the
+//! trimming of old rows deletes any.
+//!
+//! There are two logs: the entries of the audit log, and the blocks of the chain that signs them. The admin API
+//! knows what their texts mean.
+
+use std::sync::atomic::Ordering;
+
+use sha2::{Digest as _, Sha256};
+
+use super::side_data::{SideData, Text, read};
+use crate::collections::CollectionKind;
+use crate::{Collection, Entry, Kept, Name, StoreError, Swapped, Write};
+
+/// Rows that are only appended, and never change.
+#[derive(Debug)]
+pub struct Log {
+    side_data: SideData,
+    collection: Collection,
+}
+
+/// A row of a log, as the store lists it.
+#[derive(Debug)]
+pub struct LogRow {
+    /// Its name, which begins with its number. Several rows can have one number.
+    pub name: Name,
+    /// Its number.
+    pub number: u64,
+    /// Its text. Empty if it is unreadable.
+    pub text: String,
+}
+
+impl LogRow {
+    /// Whether it has the name that a server gives to its number.
+    #[must_use]
+    pub fn has_plain_name(&self) -> bool {
+        self.name == Log::name(self.number)
+    }
+
+    /// Whether it has the name that [`Log::add_displaced`] gives it.
+    #[must_use]
+    pub fn has_displaced_name(&self) -> bool {
+        self.name == displaced_name(self.number, &self.text)
+    }
+}
+
+impl SideData {
+    /// The entries of the audit log.
+    #[must_use]
+    pub fn audit_entries(&self) -> Log {
+        Log::new(self, Collection::Audit)
+    }
+
+    /// The blocks of the audit log's chain.
+    #[must_use]
+    pub fn audit_blocks(&self) -> Log {
+        Log::new(self, Collection::Chain)
+    }
+}
+
+impl Log {
+    /// The log in `collection`.
+    #[must_use]
+    pub fn new(side_data: &SideData, collection: Collection) -> Self {
+        debug_assert_eq!(collection.kind(), CollectionKind::Log);
+        Self { side_data: side_data.clone(), collection }
+    }
+
+    /// The name of the row with this number. Stores list entries by name, so the latest row has the first name.
+    #[must_use]
+    pub fn name(number: u64) -> Name {
+        let mut name = [0; 32];
+        name[..8].copy_from_slice(&(!number).to_be_bytes());
+        Name(name)
+    }
+
+    /// The number of the row with this name.
+    pub(crate) fn number(Name(name): &Name) -> u64 {
+        name.first_chunk().map_or(0, |number| !u64::from_be_bytes(*number))
+    }
+
+    /// Appends `texts`. Returns the rows' numbers: the time in µs, or a little more if rows come at once.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. Some of the rows may have been written.
+    pub async fn append(&self, texts: Vec<String>) -> Result<Vec<u64>, StoreError> {
+        let mut numbers = vec![0; texts.len()];
+        let mut unwritten_places: Vec<usize> = (0..texts.len()).collect();
+        while !unwritten_places.is_empty() {
+            let first_number = self.reserve_numbers(unwritten_places.len() as u64);
+            let mut writes = Vec::new();
+            for (&place, number) in unwritten_places.iter().zip(first_number..) {
+                numbers[place] = number;
+                let put = Text::Put(texts[place].clone(), Kept::Listed);
+                writes.push(self.write(Self::name(number), put));
+            }
+            let answers = self.side_data.store.swap(self.collection, writes).await;
+            for (place, answer) in std::mem::take(&mut unwritten_places).into_iter().zip(answers) {
+                let answer = answer?;
+                self.side_data.clocks.heard(&Self::name(numbers[place]), answer.now);
+                match answer.result {
+                    Swapped::Done => {}
+                    // Another server has a row of this number.
+                    Swapped::Changed(_) => unwritten_places.push(place),
+                    Swapped::Void => {
+                        return Err(StoreError::void_write());
+                    }
+                }
+            }
+        }
+        Ok(numbers)
+    }
+
+    /// Adds a row unless its number is taken. Returns whether it did.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn add_at(&self, number: u64, text: String) -> Result<bool, StoreError> {
+        self.side_data.add(self.collection, Self::name(number), text, Kept::Listed).await
+    }
+
+    /// Adds a row of a backup whose number another row has taken. That happens if a store has lost the latest
+    /// blocks of the chain, and servers have continued the chain from an earlier block.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn add_displaced(&self, row: &Entry) -> Result<(), StoreError> {
+        // A damaged block must not stop the restore of keys. A verification reports its entries.
+        let Ok(text) = read(&row.value) else { return Ok(()) };
+        let name = displaced_name(Self::number(&row.name), text);
+        self.side_data.add(self.collection, name, text.to_owned(), Kept::Listed).await.map(drop)
+    }
+
+    /// Up to `limit` rows after the name `after`, the latest first.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn rows(&self, after: Option<Name>, limit: usize) -> Result<Vec<LogRow>, StoreError> {
+        let texts = self.side_data.texts(self.collection, after, limit).await?;
+        let row = |(name, text)| LogRow { name, number: Self::number(&name), text };
+        Ok(texts.into_iter().map(row).collect())
+    }
+
+    /// The numbers and texts of up to `limit` rows, the latest first. With `before`, only those with a lower
+    /// number.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn latest(
+        &self,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Result<Vec<(u64, String)>, StoreError> {
+        let rows = self.rows(before.map(Self::name), limit).await?;
+        Ok(rows.into_iter().map(|row| (row.number, row.text)).collect())
+    }
+
+    /// Drops these rows, also unreadable ones.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn drop_rows(&self, names: &[Name]) -> Result<(), StoreError> {
+        let delete = |_, text: Option<&str>, _| (text.map(|_| Text::Delete), ());
+        let results = self.side_data.update_all(self.collection, names, delete).await;
+        for (name, result) in names.iter().zip(results) {
+            match result {
+                Err(StoreError::Unreadable(_)) => {
+                    self.side_data.delete(self.collection, *name).await?;
+                }
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops up to `limit` rows below the number `before`, also unreadable ones. Returns how many.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn drop_before(&self, before: u64, limit: usize) -> Result<usize, StoreError> {
+        let store = &self.side_data.store;
+        let mut deletions = Vec::new();
+        for (name, value) in store.list(self.collection, Some(Self::name(before)), limit).await? {
+            deletions
+                .push(Write { expected: Some(value.version), ..self.write(name, Text::Delete) });
+        }
+        let mut dropped = 0;
+        if !deletions.is_empty() {
+            for answer in store.swap(self.collection, deletions).await {
+                dropped += usize::from(answer?.result == Swapped::Done);
+            }
+        }
+        Ok(dropped)
+    }
+
+    fn write(&self, name: Name, change: Text) -> Write {
+        change.write(name, self.side_data.clocks.estimate(&name).now)
+    }
+
+    /// The first of `count` numbers that this server has not used.
+    fn reserve_numbers(&self, count: u64) -> u64 {
+        let now = self.side_data.moment().now.0;
+        let first_after = |last: u64| now.max(last + 1);
+        let reserve = |last: u64| Some(first_after(last) + count - 1);
+        let last_number = &self.side_data.remembered().last_log_number;
+        last_number
+            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, reserve)
+            .map_or(now, first_after)
+    }
+}
+
+/// It is listed right after the plain name of its number.
+fn displaced_name(number: u64, text: &str) -> Name {
+    let mut name = Log::name(number);
+    name.0[8..].copy_from_slice(&Sha256::digest(text)[8..]);
+    name
+}

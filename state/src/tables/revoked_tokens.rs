@@ -1,0 +1,90 @@
+//! The operators' tokens that were revoked.
+//!
+//! The store has a list of their ids, and each server remembers it. If the store goes back to an earlier
+//! state, servers complete the list again.
+
+use std::sync::PoisonError;
+
+use super::{Encoding, RowChange, SideData, Table};
+use crate::{Collection, Kept, Name, StoreError};
+
+/// One entry has all ids.
+const NAME: Name = Name([0; 32]);
+
+/// How many are kept: each of 256 tokens, replaced every three months for four years.
+const REVOKED_MAX: usize = 4_096;
+
+/// The revoked tokens in the store, and in the memory of this server.
+#[derive(Debug)]
+pub struct RevokedTokens(SideData);
+
+/// The ids with spaces between them, the oldest first.
+struct SpacedIds;
+
+impl RevokedTokens {
+    /// Those of the server that has `side_data`.
+    #[must_use]
+    pub fn new(side_data: &SideData) -> Self {
+        Self(side_data.clone())
+    }
+
+    /// The ids of the revoked tokens. Writes those that the store has lost.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
+        let stored_ids = self.table().rows(1).await?.pop().map(|(_, ids)| ids).unwrap_or_default();
+        let stored_count = stored_ids.len();
+        let all_ids = self.remember(stored_ids);
+        if all_ids.len() > stored_count {
+            // A full store must not lock operators out. The next call tries again.
+            let _is_written = self.add(&all_ids[stored_count..]).await;
+        }
+        Ok(all_ids)
+    }
+
+    /// Adds `ids` to the revoked tokens.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn add(&self, ids: &[String]) -> Result<(), StoreError> {
+        let add = |stored_ids: Option<Vec<String>>, _| {
+            let mut all_ids = stored_ids.unwrap_or_default();
+            all_ids.retain(|id| !ids.contains(id));
+            all_ids.extend_from_slice(ids);
+            let latest_ids = all_ids.split_off(all_ids.len().saturating_sub(REVOKED_MAX));
+            (Some(RowChange::Put(latest_ids, Kept::Listed)), ())
+        };
+        self.table().update(NAME, add).await
+    }
+
+    fn table(&self) -> Table<Vec<String>, SpacedIds> {
+        Table::with_encoding(&self.0, Collection::Revoked, SpacedIds)
+    }
+
+    /// Remembers `stored_ids`. Returns them, followed by the remembered ids that the store lacks.
+    fn remember(&self, stored_ids: Vec<String>) -> Vec<String> {
+        // The list is valid after each step, so a poisoned lock is safe to use.
+        let mut remembered =
+            self.0.remembered().revoked_token_ids.lock().unwrap_or_else(PoisonError::into_inner);
+        if *remembered != stored_ids {
+            // The store's order counts, so that all servers drop the same ids from a full list.
+            let mut missing_ids = std::mem::replace(&mut *remembered, stored_ids);
+            if remembered.len() < REVOKED_MAX {
+                missing_ids.retain(|id| !remembered.contains(id));
+                remembered.extend(missing_ids);
+            }
+        }
+        remembered.clone()
+    }
+}
+
+impl Encoding<Vec<String>> for SpacedIds {
+    fn encode(&self, _: Name, ids: &Vec<String>) -> String {
+        ids.join(" ")
+    }
+
+    fn decode(&self, _: Name, text: &str) -> Option<Vec<String>> {
+        Some(text.split_whitespace().take(REVOKED_MAX).map(str::to_owned).collect())
+    }
+}

@@ -1,0 +1,202 @@
+//! The one sweep of side data. It deletes the listed entries that have expired, as each
+//! [collection declares](crate::collections).
+//!
+//! A round reads a bounded part of each collection, and the next round continues from there. Readers do not
+//! depend on the sweep, because an expired row already counts as missing. The sweep never deletes an entry
+//! that a newer version wrote.
+
+use std::collections::BTreeMap;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use latchkey_core::time::StoreTime;
+
+use super::SideData;
+use super::expiry::{EntryEnd, time_in_name};
+use super::side_data::{ListedText, Text};
+use crate::clocks::Moment;
+use crate::collections::{ExpiryRule, IfDamaged, InDoubt};
+use crate::{Collection, Name, StoreError};
+
+/// The most entries in one request to the store. Claims wait while the store deletes them.
+const PAGE: usize = 200;
+
+/// The most pages of one collection in a round. A round reads on only while most of a page has expired.
+const PAGES_MAX: usize = 10;
+
+/// How many of the oldest entries a round reads, if names begin with a time. Such entries are large, and
+/// each server adds only one a minute.
+const OLDEST_PAGE: usize = 8;
+
+/// What a hook knows of the round that calls it.
+#[derive(Clone, Copy, Debug)]
+pub struct SweepRound {
+    /// Counts from 0, so that a hook can take the parts of its layout in turn.
+    pub number: u64,
+    /// The store's time. If the collection waits while the clock is in doubt, this time is not in doubt.
+    pub now: StoreTime,
+}
+
+type Hook = Box<dyn Fn(SweepRound) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
+
+/// The sweep of one server.
+pub struct Sweep {
+    side_data: SideData,
+    hooks: BTreeMap<Collection, Hook>,
+    position: tokio::sync::Mutex<Position>,
+}
+
+#[derive(Default)]
+struct Position {
+    round: u64,
+    /// For each collection, the name after which the next round continues. Without one, it starts again.
+    cursors: BTreeMap<Collection, Option<Name>>,
+}
+
+impl Sweep {
+    /// A sweep that starts at the beginning of each collection.
+    #[must_use]
+    pub fn new(side_data: &SideData) -> Self {
+        let (hooks, position) = Default::default();
+        Self { side_data: side_data.clone(), hooks, position }
+    }
+
+    /// Adds the hook of a collection that declares [`ExpiryRule::SweptByHook`].
+    #[must_use]
+    pub fn with_hook<F>(
+        mut self,
+        collection: Collection,
+        hook: impl Fn(SweepRound) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), StoreError>> + Send + 'static,
+    {
+        debug_assert!(matches!(collection.expiry(), ExpiryRule::SweptByHook { .. }));
+        self.hooks.insert(collection, Box::new(move |round| hook(round).boxed()));
+        self
+    }
+
+    /// Runs one round over all collections.
+    ///
+    /// # Errors
+    /// The first error of any collection. The other collections are swept all the same.
+    pub async fn run(&self) -> Result<(), StoreError> {
+        let mut position = self.position.lock().await;
+        let round = position.round;
+        position.round += 1;
+        let mut result = Ok(());
+        for collection in Collection::ALL {
+            let cursor = position.cursors.entry(collection).or_default();
+            result = result.and(self.sweep_collection(collection, cursor, round).await);
+        }
+        result
+    }
+
+    async fn sweep_collection(
+        &self,
+        collection: Collection,
+        cursor: &mut Option<Name>,
+        round: u64,
+    ) -> Result<(), StoreError> {
+        let moment = self.side_data.moment();
+        if must_wait(collection, moment) {
+            return Ok(());
+        }
+        match collection.expiry() {
+            ExpiryRule::SweptByField { .. } => self.sweep_pages(collection, cursor).await,
+            ExpiryRule::SweptByName { after_us } => {
+                self.sweep_oldest(collection, cursor, after_us).await
+            }
+            ExpiryRule::SweptByHook { .. } => match self.hooks.get(&collection) {
+                Some(hook) => hook(SweepRound { number: round, now: moment.now }).await,
+                None => Ok(()),
+            },
+            ExpiryRule::Never | ExpiryRule::StoreDrops | ExpiryRule::ByOwner => Ok(()),
+        }
+    }
+
+    async fn sweep_pages(
+        &self,
+        collection: Collection,
+        cursor: &mut Option<Name>,
+    ) -> Result<(), StoreError> {
+        for _ in 0..PAGES_MAX {
+            let page = self.side_data.listed_texts(collection, *cursor, PAGE).await?;
+            *cursor = page.get(PAGE - 1).map(|last| last.name);
+            let deleted = self.delete_expired(collection, &page).await?;
+            if cursor.is_none() || deleted <= PAGE / 2 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The cursor only moves on while there may be more to delete. So it passes old entries that a newer
+    /// version wrote, and never reads far into the live ones.
+    async fn sweep_oldest(
+        &self,
+        collection: Collection,
+        cursor: &mut Option<Name>,
+        after_us: u64,
+    ) -> Result<(), StoreError> {
+        let page = self.side_data.listed_texts(collection, *cursor, OLDEST_PAGE).await?;
+        let now = self.side_data.moment().now;
+        let last_name = page.get(OLDEST_PAGE - 1).map(|last| last.name);
+        *cursor = last_name.filter(|name| time_in_name(*name).plus(after_us) <= now);
+        self.delete_expired(collection, &page).await?;
+        Ok(())
+    }
+
+    /// Returns how many entries of `page` it has deleted.
+    async fn delete_expired(
+        &self,
+        collection: Collection,
+        page: &[ListedText],
+    ) -> Result<usize, StoreError> {
+        let moment = self.side_data.moment();
+        let mut names = Vec::new();
+        for entry in page {
+            if let Ok(text) = &entry.text
+                && is_to_delete(collection, entry.name, text, moment)
+            {
+                names.push(entry.name);
+            }
+        }
+        // Another server may have renewed an entry since the page was read, so the swap decides again.
+        let decide = |place: usize, text: Option<&str>, moment| {
+            let deletes =
+                text.is_some_and(|text| is_to_delete(collection, names[place], text, moment));
+            (deletes.then_some(Text::Delete), deletes)
+        };
+        let mut deleted = 0;
+        for answer in self.side_data.update_all(collection, &names, decide).await {
+            match answer {
+                Ok(is_deleted) => deleted += usize::from(is_deleted),
+                Err(StoreError::Unreadable(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(deleted)
+    }
+}
+
+fn is_to_delete(collection: Collection, name: Name, text: &str, moment: Moment) -> bool {
+    if must_wait(collection, moment) {
+        return false;
+    }
+    let deletes_damaged = matches!(
+        collection.expiry(),
+        ExpiryRule::SweptByField { if_damaged: IfDamaged::Delete, .. }
+    );
+    let end = EntryEnd::of(collection, name, text);
+    end.has_passed(moment.now) || (end == EntryEnd::Unknown && deletes_damaged)
+}
+
+fn must_wait(collection: Collection, moment: Moment) -> bool {
+    let waits_in_doubt = matches!(
+        collection.expiry(),
+        ExpiryRule::SweptByField { in_doubt: InDoubt::Wait, .. }
+            | ExpiryRule::SweptByHook { in_doubt: InDoubt::Wait }
+    );
+    waits_in_doubt && moment.is_clock_in_doubt
+}
