@@ -3,6 +3,8 @@
 //! A request has a token or a session. The store keeps digests of tokens. The server caches them
 //! for [`FRESH`], or while the store is down. So a revoked token and its sessions end within that
 //! time.
+//!
+//! This room has no handlers, which are in `access`. It knows neither the audit log nor keys.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};

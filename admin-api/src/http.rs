@@ -1,4 +1,6 @@
-//! What all handlers need of HTTP.
+//! What all handlers need of HTTP: errors, bodies, queries, cookies and limits.
+//!
+//! This is the lowest room. It knows no settings, no actor and no feature.
 
 pub(crate) mod cookie;
 pub(crate) mod json;

@@ -6,12 +6,27 @@
 //! * **One guard** stands before everything (`guard`): it checks the host, the origin and the token.
 //!   A handler's first argument checks the role, and for changes also read-only mode and the rate.
 //! * **Every change is a compare-and-set** on what the operator saw, has a reason, and two entries
-//!   in the audit log: an intent before it, and its outcome after it (`operate`).
+//!   in the audit log: an intent before it, and its outcome after it (`keys::operations`).
 //! * **Some requests work without the store**: tokens and gateways are in memory. All others get
 //!   503 with the reason until the store is back.
 //!
 //! Deliberately absent: accounts and passwords (tokens are made on the command line), and any way
 //! to change or drop an entry of the audit log.
+//!
+//! # The rooms
+//!
+//! A room imports only from the rows below its own.
+//!
+//! | rooms | job |
+//! |---|---|
+//! | `openapi`, this file | Join the handlers into one router, and into one document. |
+//! | `monitoring`, `settlements` | What operators watch, and decisions from a provider's file. |
+//! | `keys`, `access`, `dashboard` | Keys and their changes; signing in; the dashboard's files. |
+//! | `audit`, `statistics`, `middleware` | The audit log; sums of requests; the guard around all handlers. |
+//! | `auth` | Who sends a request, and what they may do. |
+//! | `settings` | How the server is set up. |
+//! | `secrets` | The gateways' secrets: signatures and encryption. |
+//! | `http`, `namespaces`, `time_text` | Helpers that know no feature. |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "sso"), allow(dead_code))]
@@ -86,7 +101,7 @@ pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     None => env!("CARGO_PKG_VERSION"),
 };
 
-/// What the handlers share.
+/// What the handlers share. A room uses only its own fields, and those of the rooms below it.
 pub(crate) struct Admin {
     driver: Arc<Driver>,
     endpoint: Endpoint,
@@ -96,11 +111,11 @@ pub(crate) struct Admin {
     access_log: AccessLog,
     rates: Rates,
     bodies: BodyReader,
-    open: LastOpen,
+    open_keys: LastOpen,
     statistics: StatisticsReader,
     outage_points: monitoring::outages::Points,
-    events: Events,
-    exports: Slots,
+    live_updates: Events,
+    audit_exports: Slots,
     settlements: settlements::Settlements,
     #[cfg(feature = "sso")]
     sso: Option<Provider>,
@@ -135,10 +150,10 @@ impl AdminPlane {
             access_log: AccessLog::default(),
             rates: Rates::default(),
             bodies: http::json::body_reader(),
-            open: LastOpen::default(),
+            open_keys: LastOpen::default(),
             outage_points: monitoring::outages::Points::default(),
-            events: Events::default(),
-            exports: Slots::default(),
+            live_updates: Events::default(),
+            audit_exports: Slots::default(),
             settlements: settlements::Settlements::default(),
             #[cfg(feature = "sso")]
             sso,

@@ -1,4 +1,6 @@
 //! What every request passes before and after its handler.
+//!
+//! This room asks `auth` for the actor. It knows no handler, and checks no role.
 
 pub(crate) mod access_log;
 pub(crate) mod guard;

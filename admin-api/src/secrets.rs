@@ -1,4 +1,6 @@
-//! The gateways' secrets, and signatures with them.
+//! The gateways' secrets, and all signing and encryption with them.
+//!
+//! This room has no handlers, and does not know who asks. Its callers check the actor's rights.
 
 pub(crate) mod cipher;
 pub(crate) mod random;

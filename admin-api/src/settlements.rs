@@ -2,6 +2,10 @@
 //!
 //! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
 //! with these digests. So any server can take either request.
+//!
+//! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits their
+//! memory, `plan` decides, and `run` stores the decisions and carries them out. Keys change only
+//! through `keys::operations`.
 
 use std::sync::Arc;
 
@@ -19,6 +23,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::audit::audited::About;
 use crate::auth::Actor;
 use crate::auth::extract::{Operator, OperatorRole, Viewer};
 use crate::http::json::Body;
@@ -184,8 +189,12 @@ async fn audited<T>(
     reason: &str,
     change: impl Future<Output = ApiResult<T>>,
 ) -> ApiResult<T> {
-    let about = (Action::Settle, progress.id.clone(), Some(progress.name.clone()));
-    let changed = super::audit::audited::audited(admin, (actor, reason), about, change).await?;
+    let about = About {
+        action: Action::Settle,
+        subject: progress.id.clone(),
+        label: progress.name.clone(),
+    };
+    let changed = audit::audited::audited(admin, actor, reason, about, change).await?;
     admin.settlements.started.notify_one();
     Ok(changed)
 }

@@ -10,3 +10,8 @@ pub(crate) fn rfc3339(at_us: u64) -> String {
     let seconds = Duration::from_secs((at_us / 1_000_000).min(LATEST_S));
     humantime::format_rfc3339_seconds(UNIX_EPOCH + seconds).to_string()
 }
+
+/// For example `2026-05-04 14:02:11`. The text around it has to say that this is UTC.
+pub(crate) fn date_and_time(at_us: u64) -> String {
+    rfc3339(at_us).replace('T', " ").replace('Z', "")
+}

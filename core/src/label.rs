@@ -4,6 +4,10 @@
 //! weeks after the second one has expired. Its [doubts](crate::doubt) need to know that the order was
 //! paid, so a label's history outlives each of its keys, and ends with the last one.
 
+mod success;
+
+pub use success::is_success;
+
 use serde::{Deserialize, Serialize};
 
 use crate::key::identity::{Identity, framed_digest};
@@ -64,12 +68,6 @@ impl Standing {
             Self::Succeeded => Self::Succeeded,
         }
     }
-}
-
-/// Whether a client takes `status` for "done". A 303 leads to the receipt, but a 307 asks for the request again.
-#[must_use]
-pub const fn is_success(status: u16) -> bool {
-    status < 400 && status != 307 && status != 308
 }
 
 /// The name of the history of `subject`'s label. `None` without a label. Case does not matter.

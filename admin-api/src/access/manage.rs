@@ -11,7 +11,7 @@ use latchkey_core::hex;
 use latchkey_state::Name;
 
 use crate::Admin;
-use crate::audit::audited::audited;
+use crate::audit::audited::{About, audited};
 use crate::auth::extract::{Operator, OperatorRole};
 use crate::auth::tokens;
 use crate::http::json::Body;
@@ -56,8 +56,9 @@ pub(crate) async fn revoke_token(
     actor.check_everywhere()?;
     let token = tokens::infos(&admin.driver).await?.into_iter().find(|it| it.id == id);
     let token = token.ok_or_else(|| ApiError::not_found("token"))?;
-    let about = (Action::RevokeToken, id.clone(), Some(token.name.clone()));
-    audited(&admin, (&actor, &reason), about, tokens::remove(&admin.driver, &id)).await?;
+    let about =
+        About { action: Action::RevokeToken, subject: id.clone(), label: token.name.clone() };
+    audited(&admin, &actor, &reason, about, tokens::remove(&admin.driver, &id)).await?;
     admin.access.look_again(&admin.driver).await;
     Ok(Json(token))
 }
@@ -95,8 +96,8 @@ pub(crate) async fn end_session(
     actor.check_everywhere()?;
     let session = sessions(&admin).await?.into_iter().find(|(_, it)| it.id == id);
     let (name, session) = session.ok_or_else(|| ApiError::not_found("session"))?;
-    let about = (Action::EndSession, id, Some(session.actor.clone()));
-    audited(&admin, (&actor, &reason), about, admin.access.sessions.delete(&admin.driver, name))
+    let about = About { action: Action::EndSession, subject: id, label: session.actor.clone() };
+    audited(&admin, &actor, &reason, about, admin.access.sessions.delete(&admin.driver, name))
         .await?;
     Ok(Json(session))
 }

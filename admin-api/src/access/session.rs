@@ -33,7 +33,8 @@ pub(crate) async fn begin(
     admin: &Admin,
     visitor: &Visitor,
     actor: &Actor,
-    (proof, life): (Proof, Duration),
+    proof: Proof,
+    life: Duration,
     how: &str,
 ) -> ApiResult<String> {
     if !admin.rates.sign_ins_of_user.allow(&actor.name, true) {
@@ -80,7 +81,7 @@ pub(crate) async fn sign_in(
     };
     let proof = Proof::Token(token.info.id.clone());
     let actor = Actor::from(token).at(&visitor);
-    let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with a token").await?;
+    let cookie = begin(&admin, &visitor, &actor, proof, LIFE, "with a token").await?;
     Ok((AppendHeaders([(SET_COOKIE, cookie)]), Json(me_of(&admin, actor))).into_response())
 }
 
@@ -129,7 +130,7 @@ pub(crate) async fn login(
     }
     let actor = Actor::without_token(LOCAL_USER, "").at(&visitor);
     let proof = admin.access.sign_in_link_proof();
-    let cookie = begin(&admin, &visitor, &actor, (proof, LIFE), "with the one-time link").await?;
+    let cookie = begin(&admin, &visitor, &actor, proof, LIFE, "with the one-time link").await?;
     Ok(redirect(&format!("{base}/"), [cookie]))
 }
 

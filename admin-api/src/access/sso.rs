@@ -62,6 +62,12 @@ pub(crate) struct Returned {
     error: Option<String>,
 }
 
+struct SignedIn {
+    /// The page to return to.
+    page: String,
+    session_cookie: String,
+}
+
 fn provider(admin: &Admin) -> ApiResult<&Provider> {
     admin.sso.as_ref().ok_or_else(|| ApiError::not_found("page"))
 }
@@ -108,9 +114,9 @@ pub(crate) async fn finish(
 ) -> ApiResult<Response> {
     let provider = provider(&admin)?;
     match sign_in(&admin, provider, &visitor, &headers, returned).await {
-        Ok((page, session)) => {
+        Ok(SignedIn { page, session_cookie }) => {
             let used = SSO.set(&visitor, "", Duration::ZERO);
-            Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session]))
+            Ok(redirect(&format!("{}{page}", admin.settings.base_path), [used, session_cookie]))
         }
         Err(error) => {
             // Another page can send a browser here, too.
@@ -129,14 +135,13 @@ fn failed(admin: &Admin, visitor: &Visitor, error: &ApiError) -> Response {
     redirect(&to, [SSO.set(visitor, "", Duration::ZERO)])
 }
 
-/// Returns the page to return to, and the session's cookie.
 async fn sign_in(
     admin: &Admin,
     provider: &Provider,
     visitor: &Visitor,
     headers: &HeaderMap,
     returned: Returned,
-) -> ApiResult<(String, String)> {
+) -> ApiResult<SignedIn> {
     let unauthenticated = |why: String| ApiError::new(Code::Unauthenticated, why);
     let begun = SSO.read(visitor, headers).and_then(|text| hex::decode(&text));
     let begun = begun.and_then(|text| serde_json::from_slice::<SignIn>(&text).ok());
@@ -164,8 +169,8 @@ async fn sign_in(
     let rights = is_everywhere.then(|| Rights::everywhere(actor.role(), actor.may_see_bodies()));
     let proof = Proof::Sso { name, rights, groups };
     let how = "with SSO";
-    let session = begin(admin, visitor, &actor, (proof, life.min(LIFE)), how).await?;
-    Ok((page, session))
+    let session_cookie = begin(admin, visitor, &actor, proof, life.min(LIFE), how).await?;
+    Ok(SignedIn { page, session_cookie })
 }
 
 #[cfg(test)]

@@ -5,17 +5,27 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::{Actor, Admin, audit};
 
-/// Makes the `change` of `subject`. If that fails, the log has only its intent.
+/// What a change is, in the words of its [`AuditEntry`].
+pub(crate) struct About {
+    pub(crate) action: Action,
+    /// The id of what is changed.
+    pub(crate) subject: String,
+    /// What people call the subject.
+    pub(crate) label: String,
+}
+
+/// Makes the `change`. If that fails, the log has only its intent.
 pub(crate) async fn audited<T, E: Into<ApiError>>(
     admin: &Admin,
-    (actor, reason): (&Actor, &str),
-    (action, subject, label): (Action, String, Option<String>),
+    actor: &Actor,
+    reason: &str,
+    About { action, subject, label }: About,
     change: impl Future<Output = Result<T, E>>,
 ) -> ApiResult<T> {
     let intent = AuditEntry {
         reason: audit::reason(reason)?.to_owned(),
         subject: Some(subject),
-        label,
+        label: Some(label),
         ..audit::entry(&admin.driver, actor, action)
     };
     audited_as(admin, intent, change).await

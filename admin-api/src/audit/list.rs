@@ -21,7 +21,7 @@ use crate::auth::Proof;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::http::query::QueryParams;
+use crate::http::query::{QueryParams, within};
 use crate::http::slots::Slot;
 
 const LIMIT: usize = 100;
@@ -35,14 +35,7 @@ const GROUPED_SCAN_MAX: usize = 10_000;
 
 /// The requested number of entries, or `most` by default.
 fn limit(query: &AuditQuery, most: usize) -> ApiResult<usize> {
-    match query.limit {
-        None => Ok(most),
-        Some(limit) if (1..=LIMIT_MAX).contains(&limit) => Ok(limit),
-        Some(limit) => {
-            let why = format!("limit: {limit} is out of range. Use 1 to {LIMIT_MAX}.");
-            Err(ApiError::new(Code::BadRequest, why))
-        }
-    }
+    query.limit.map_or(Ok(most), |limit| within("limit", limit, LIMIT_MAX))
 }
 
 fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
@@ -121,7 +114,7 @@ pub(crate) async fn export(
     QueryParams(query): QueryParams<AuditQuery>,
 ) -> ApiResult<impl IntoResponse> {
     let left = limit(&query, usize::MAX)?;
-    let Some(slot) = admin.exports.take(&actor.name, 1) else {
+    let Some(slot) = admin.audit_exports.take(&actor.name, 1) else {
         let why = "Your last export is still running. Wait until it ends, or cancel it.";
         return Err(ApiError::new(Code::TooManyRequests, why));
     };

@@ -28,9 +28,7 @@ pub(crate) struct Operator(pub(crate) Actor);
 pub(crate) struct SignInFrom(pub(crate) Visitor);
 
 fn actor(parts: &Parts) -> Result<Actor, ApiError> {
-    parts.extensions.get::<Actor>().cloned().ok_or_else(|| {
-        ApiError::new(Code::Unauthenticated, "Send a token as `Authorization: Bearer`, or sign in.")
-    })
+    parts.extensions.get::<Actor>().cloned().ok_or_else(ApiError::no_credentials)
 }
 
 impl FromRequestParts<Arc<Admin>> for Viewer {

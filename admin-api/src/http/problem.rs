@@ -39,6 +39,10 @@ impl ApiError {
         Self::new(Code::Unprocessable, detail)
     }
 
+    pub(crate) fn no_credentials() -> Self {
+        Self::new(Code::Unauthenticated, "Send a token as `Authorization: Bearer`, or sign in.")
+    }
+
     pub(crate) fn not_found(what: &str) -> Self {
         Self::new(Code::NotFound, format!("No such {what}."))
     }

@@ -1,5 +1,7 @@
 //! The parameters in a request's query.
 
+use std::fmt::Display;
+
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{FromRequestParts, Query};
 use axum::http::request::Parts;
@@ -23,8 +25,11 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for QueryParams<T>
 }
 
 /// The `value` of the parameter `name`, if it is from 1 to `most`.
-pub(crate) fn within(name: &str, value: usize, most: usize) -> ApiResult<usize> {
-    if (1..=most).contains(&value) {
+pub(crate) fn within<N>(name: &str, value: N, most: N) -> ApiResult<N>
+where
+    N: Copy + Display + From<u8> + PartialOrd,
+{
+    if (N::from(1)..=most).contains(&value) {
         return Ok(value);
     }
     Err(ApiError::new(

@@ -48,7 +48,10 @@ pub(crate) struct Rates {
 }
 
 /// What was counted for each user. Only users with a valid token get here, so there are few.
-pub(crate) struct ByUser(Limit, Mutex<HashMap<String, Busy>>);
+pub(crate) struct ByUser {
+    limit: Limit,
+    by_name: Mutex<HashMap<String, Busy>>,
+}
 
 /// Failures by address. Successes do not count, so that a visitor cannot lock operators out.
 pub(crate) struct Failures {
@@ -58,12 +61,13 @@ pub(crate) struct Failures {
 
 impl Default for Rates {
     fn default() -> Self {
+        let by_user = |limit| ByUser { limit, by_name: Mutex::default() };
         let failures = |limit| Failures { limit, by_address: Mutex::default() };
         Self {
             sign_ins: failures(FAILED_SIGN_INS),
             sessions: failures(UNKNOWN_SESSIONS),
-            sign_ins_of_user: ByUser(SIGN_INS, Mutex::default()),
-            wrong_keys: ByUser(WRONG_KEYS, Mutex::default()),
+            sign_ins_of_user: by_user(SIGN_INS),
+            wrong_keys: by_user(WRONG_KEYS),
             changes: Limited::default(),
         }
     }
@@ -79,11 +83,11 @@ impl Rates {
 impl ByUser {
     /// Whether one more is within the limit. It only uses up a place if it `counts`.
     pub(crate) fn allow(&self, user: &str, counts: bool) -> bool {
-        let (mut all, now) = (lock(&self.1), Instant::now());
+        let (mut all, now) = (lock(&self.by_name), Instant::now());
         all.retain(|_, busy| *busy > Some(now));
         let busy = all.entry(user.to_owned()).or_default();
         let mut uncounted = *busy;
-        self.0.count(if counts { busy } else { &mut uncounted }, now)
+        self.limit.count(if counts { busy } else { &mut uncounted }, now)
     }
 }
 

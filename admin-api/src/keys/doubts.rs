@@ -1,4 +1,6 @@
 //! Finds what [`latchkey_core::doubt`] needs to know, and puts its doubts into sentences.
+//!
+//! This folder only reads. `operations` decides whether an operator may override a doubt.
 
 mod facts;
 mod other_keys;

@@ -130,7 +130,7 @@ pub(crate) async fn recent_keys(admin: &Arc<Admin>) -> ApiResult<Arc<OpenKeys>> 
     let mut reading =
         tokio::spawn(async move { open_unless(&reader, WaitingKeys::All, is_fresh).await });
     let read = timeout(PATIENCE, &mut reading).await;
-    let read = match (read, admin.open.all.get(|last| last.began.elapsed() < STALE)) {
+    let read = match (read, admin.open_keys.all.get(|last| last.began.elapsed() < STALE)) {
         (Ok(read), _) => read,
         (Err(_), Some(open)) => return Ok(open),
         (Err(_), None) => reading.await,
@@ -149,7 +149,7 @@ async fn open_unless(
     waiting: WaitingKeys,
     is_fit: impl Fn(&OpenKeys) -> bool,
 ) -> ApiResult<Arc<OpenKeys>> {
-    let reads = admin.open.with(waiting);
+    let reads = admin.open_keys.with(waiting);
     let _turn = reads.turn.lock().await;
     if let Some(open) = reads.get(is_fit) {
         return Ok(open);

@@ -1,4 +1,7 @@
 //! The handlers that release, resolve and delete keys.
+//!
+//! `prepare` checks a change, and `run` makes it between two entries of the audit log. Settlements use
+//! both too, but this folder knows nothing of their files.
 
 use std::sync::Arc;
 
@@ -29,7 +32,7 @@ mod run;
 pub(crate) mod supplied;
 
 use command::Command;
-pub(crate) use command::What;
+pub(crate) use command::{Requester, Target, What};
 pub(crate) use grounds::Grounds;
 pub(crate) use prepare::{Change, check_secret, prepare};
 pub(crate) use run::commit;
@@ -157,7 +160,7 @@ async fn several(
         let why = format!("keys: {} is out of range. Select 1 to {BULK_MAX} keys.", keys.len());
         return Err(ApiError::unprocessable(why));
     }
-    let select = |it: Selected| Ok((identity(&it.identity)?, it.seen));
+    let select = |it: Selected| Ok(Target { identity: identity(&it.identity)?, seen: it.seen });
     let selected = keys.into_iter().map(select).collect::<ApiResult<_>>()?;
     let results = run(admin, actor, selected, command).await?;
     Ok(Json(BulkOperated { results }))
@@ -171,7 +174,7 @@ async fn one(
     seen: SeenKey,
     command: Command,
 ) -> ApiResult<Response> {
-    let keys = vec![(identity(text)?, seen)];
+    let keys = vec![Target { identity: identity(text)?, seen }];
     let mut results = run(admin, actor, keys, command).await?;
     let operated = results.pop().ok_or_else(|| ApiError::not_found("key"))?;
     let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::OK);

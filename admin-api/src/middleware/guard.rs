@@ -134,8 +134,7 @@ async fn check(admin: &Admin, request: &mut Request, visitor: &Visitor) -> ApiRe
         request.extensions().get::<Arc<Caller>>().inspect(|it| it.accept());
         request.extensions_mut().insert(actor);
     } else if !is_public {
-        let why = "Send a token as `Authorization: Bearer`, or sign in.";
-        return Err(ApiError::new(Code::Unauthenticated, why));
+        return Err(ApiError::no_credentials());
     }
     Ok(())
 }

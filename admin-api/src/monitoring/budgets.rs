@@ -14,7 +14,7 @@ use latchkey_core::budget::{Account, AccountId, Limits};
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
 
 use crate::Admin;
-use crate::audit::audited::audited;
+use crate::audit::audited::{About, audited};
 use crate::auth::extract::{Operator, Viewer};
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
@@ -117,8 +117,8 @@ pub(crate) async fn raise(
     let (raise, what) =
         (Raise { per_s, until_us }, format!("{rule}: +{per_s}/s for {minutes} min"));
     let raising = try_join_all(namespaces.iter().map(|it| budgets.raise(it, &rule, raise)));
-    audited(&admin, (&actor, &reason), (Action::RaiseBudget, rule.clone(), Some(what)), raising)
-        .await?;
+    let about = About { action: Action::RaiseBudget, subject: rule.clone(), label: what };
+    audited(&admin, &actor, &reason, about, raising).await?;
     Ok(Json(shown(raise)))
 }
 

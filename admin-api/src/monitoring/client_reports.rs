@@ -21,6 +21,7 @@ use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::http::visitor::Visitor;
+use crate::time_text::date_and_time;
 
 /// Where links lead. Their secret is in the query, which the server does not log.
 pub(crate) const PATH: &str = "/report";
@@ -73,7 +74,7 @@ pub(crate) async fn page(
             "<p>This link does not say which client it is for. Ask its sender for a new one.</p>";
         return Ok((StatusCode::NOT_FOUND, framed(&admin, text)));
     }
-    let ends = report::time(link.expires_at_us / 1_000_000);
+    let ends = date_and_time(link.expires_at_us);
     Ok((StatusCode::OK, framed(&admin, &format!("{html}<p>This link ends on {ends} UTC.</p>"))))
 }
 

@@ -76,7 +76,7 @@ pub(crate) async fn listen(
     Extension(visitor): Extension<Visitor>,
     headers: HeaderMap,
 ) -> ApiResult<impl IntoResponse> {
-    let events = &admin.events;
+    let events = &admin.live_updates;
     let is_full = events.last.receiver_count() >= LISTENERS_MAX;
     let slot = events.slots.take(&actor.name, LISTENERS_OF_ACTOR_MAX).filter(|_| !is_full);
     let Some(slot) = slot else {
@@ -136,7 +136,7 @@ async fn signed_out(admin: Arc<Admin>, headers: HeaderMap, visitor: Visitor) {
 async fn look_on(admin: Arc<Admin>) {
     loop {
         tokio::time::sleep(LOOK).await;
-        if admin.events.last.receiver_count() > 0 {
+        if admin.live_updates.last.receiver_count() > 0 {
             look(&admin, false).await;
         }
     }
@@ -144,7 +144,7 @@ async fn look_on(admin: Arc<Admin>) {
 
 /// Sends the current state, if it has changed.
 async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
-    let last = admin.events.last.borrow().clone().map(|(_, event)| event);
+    let last = admin.live_updates.last.borrow().clone().map(|(_, event)| event);
     let event = present(admin, last.as_ref()).await;
     let is_only_busy = last.is_some_and(|last| {
         let (open, now_us) = (last.open.clone(), last.now_us);
@@ -153,12 +153,12 @@ async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
             && open.needs_approval == event.open.needs_approval
             && Event { open, now_us, ..event.clone() } == last
     });
-    if is_only_busy && !has_new_listener && !admin.events.busy.count(&BUSY) {
+    if is_only_busy && !has_new_listener && !admin.live_updates.busy.count(&BUSY) {
         return;
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-    admin.events.last.send_if_modified(|last| {
+    admin.live_updates.last.send_if_modified(|last| {
         let (last_id, same) = match last {
             Some((id, last)) => (*id, Event { now_us: event.now_us, ..last.clone() } == event),
             None => (0, false),

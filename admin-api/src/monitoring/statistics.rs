@@ -14,7 +14,7 @@ use latchkey_state::reports::conflicts::Clash;
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::http::query::QueryParams;
+use crate::http::query::{QueryParams, within};
 use crate::keys::open::count_open_keys;
 use crate::statistics::{MINUTES_MAX, Question, Wholes};
 
@@ -122,11 +122,7 @@ pub(crate) async fn conflicts(
 
 /// `minutes`, if the statistics have that many.
 pub(crate) fn minutes(minutes: u64) -> ApiResult<u64> {
-    if !(1..=MINUTES_MAX).contains(&minutes) {
-        let why = format!("minutes: {minutes} is out of range. Use 1 to {MINUTES_MAX}.");
-        return Err(ApiError::new(Code::BadRequest, why));
-    }
-    Ok(minutes)
+    within("minutes", minutes, MINUTES_MAX)
 }
 
 fn ever(counts: &Counts) -> Ever {

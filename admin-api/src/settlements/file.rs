@@ -1,4 +1,6 @@
 //! A file as providers and people save it, as a table with named columns.
+//!
+//! This folder knows neither keys nor the store, and not what a value means for a payment.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
@@ -20,6 +22,9 @@ mod zip;
 
 use cells::{CELL_BYTES, CellWriter, Content, Format, TABLE_BYTES_MAX};
 pub(crate) use cells::{RECORDS_BYTES_MAX, cost};
+
+/// Without this mark at its start, Excel does not read a CSV file as UTF-8.
+pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Longer names of columns are cut off, in characters. The detail of each line can repeat a name.
 const COLUMN_NAME_MAX: usize = 200;

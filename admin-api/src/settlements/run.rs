@@ -1,4 +1,6 @@
 //! Keeps confirmed settlements in the store, and carries them out.
+//!
+//! This folder takes its decisions from a finished plan. It never matches a line with a key.
 
 pub(crate) mod actor;
 pub(crate) mod columns;

@@ -22,6 +22,8 @@ pub mod problem;
 pub mod refused_events;
 pub mod settlements;
 pub mod statistics;
+#[path = "../../../core/src/label/success.rs"]
+pub mod success;
 pub mod text;
 
 pub use latchkey_statistics::latency;

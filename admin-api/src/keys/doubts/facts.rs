@@ -132,7 +132,7 @@ fn standing(other: &OtherKey) -> String {
 
 /// For example `2026-05-04 14:02:11 UTC`.
 fn time(at: StoreTime) -> String {
-    time_text::rfc3339(at.0).replace('T', " ").replace('Z', " UTC")
+    format!("{} UTC", time_text::date_and_time(at.0))
 }
 
 /// The first whole second that is not before `at`.

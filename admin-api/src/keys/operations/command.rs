@@ -1,17 +1,34 @@
 //! What an operator asks for: a release, a result, a deletion, or more time.
 
 use latchkey_api::audit::Action;
+use latchkey_api::keys::operations::SeenKey;
 use latchkey_core::doubt::Decision;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Outcome;
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 
 use super::grounds::Grounds;
+use crate::auth::Actor;
 
 /// What an operator does to one or several keys.
 pub(super) struct Command {
     pub(super) reason: String,
     pub(super) what: What,
+}
+
+/// Who asks for a change, and why.
+#[derive(Clone, Copy)]
+pub(crate) struct Requester<'a> {
+    pub(crate) actor: &'a Actor,
+    pub(crate) reason: &'a str,
+}
+
+/// A key, in the version that the operator saw.
+#[derive(Clone, Copy)]
+pub(crate) struct Target {
+    pub(crate) identity: Identity,
+    pub(crate) seen: SeenKey,
 }
 
 /// A change to a key.

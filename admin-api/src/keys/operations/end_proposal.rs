@@ -14,6 +14,7 @@ use crate::auth::extract::Operator;
 use crate::auth::{Actor, names};
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::detail::visible_record;
 use crate::keys::names::identity;
 use crate::{Admin, audit};
 
@@ -62,9 +63,7 @@ async fn end(
 ) -> ApiResult<Proposal> {
     let identity = identity(key)?;
     let reason = audit::reason(&request.reason)?;
-    let record = admin.driver.get(identity).await?;
-    let record = record.filter(|record| actor.sees().has(&record.subject.namespace));
-    let record = record.ok_or_else(|| ApiError::not_found("key"))?;
+    let record = visible_record(admin, actor, identity).await?;
     let namespace = &record.subject.namespace;
     if !actor.changes().has(namespace) {
         let why = format!("You can read the namespace {namespace:?}, but not end its proposals.");

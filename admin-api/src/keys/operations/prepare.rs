@@ -17,7 +17,7 @@ use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
 use super::super::doubts::{Search, of_case, other_keys};
-use super::command::{What, late};
+use super::command::{Requester, Target, What, late};
 use super::{outcome, proposal, supplied};
 use crate::Admin;
 use crate::auth::{Actor, Proof};
@@ -66,8 +66,8 @@ pub(super) enum Step {
 /// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
 pub(crate) async fn prepare(
     admin: &Admin,
-    by: (&Actor, &str),
-    key: (Identity, SeenKey),
+    by: Requester<'_>,
+    key: Target,
     what: &What,
     deadline: Instant,
 ) -> ApiResult<Change> {
@@ -77,8 +77,8 @@ pub(crate) async fn prepare(
 /// The same with the key's `others`, if the caller has just searched for them.
 pub(super) async fn prepare_with(
     admin: &Admin,
-    (actor, reason): (&Actor, &str),
-    (identity, seen): (Identity, SeenKey),
+    Requester { actor, reason }: Requester<'_>,
+    Target { identity, seen }: Target,
     what: &What,
     others: Option<OtherKeys>,
     deadline: Instant,

@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::Named as _;
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
-use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
+use latchkey_api::keys::operations::{Operated, OperationOutcome};
 use latchkey_core::doubt::{NamedBy, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, Operation};
@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{Instrument as _, error, warn};
 
 use super::super::doubts::{Search, other_keys};
-use super::command::{Command, late};
+use super::command::{Command, Requester, Target, late};
 use super::outcome::ChangeError;
 use super::prepare::{READ_TIMEOUT, Step, prepare_with};
 use super::{Change, outcome, proposal};
@@ -42,7 +42,7 @@ struct Intent {
 pub(super) async fn run(
     admin: Arc<Admin>,
     actor: &Actor,
-    keys: Vec<(Identity, SeenKey)>,
+    keys: Vec<Target>,
     command: Command,
 ) -> ApiResult<Vec<Operated>> {
     let reason = audit::reason(&command.reason)?;
@@ -52,8 +52,8 @@ pub(super) async fn run(
     };
     let (is_bulk, deadline) = (keys.len() > 1, Instant::now() + STORE_TIMEOUT);
     let preparing = keys.into_iter().map(|key| {
-        let others = others.remove(&key.0);
-        prepare_with(&admin, (actor, reason), key, &command.what, others, deadline)
+        let others = others.remove(&key.identity);
+        prepare_with(&admin, Requester { actor, reason }, key, &command.what, others, deadline)
     });
     let changes =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).try_collect().await?;
@@ -64,13 +64,13 @@ pub(super) async fn run(
 async fn search_others(
     admin: &Admin,
     actor: &Actor,
-    keys: &[(Identity, SeenKey)],
+    keys: &[Target],
 ) -> HashMap<Identity, OtherKeys> {
     let read = |identity| async move {
         let record = admin.driver.get(identity).await.ok().flatten();
         record.filter(Record::unresolved).map(|record| (identity, record))
     };
-    let identities: Vec<_> = keys.iter().map(|(identity, _)| *identity).collect();
+    let identities: Vec<_> = keys.iter().map(|key| key.identity).collect();
     let reading = futures_util::stream::iter(identities).map(read).buffer_unordered(READ_AT_ONCE);
     let records: Vec<_> = reading.take_until(tokio::time::sleep(READ_TIMEOUT)).collect().await;
     let keys: Vec<_> =

@@ -1,10 +1,10 @@
 //! Writes a client's report.
 
 use std::cmp::Reverse;
-use std::time::{Duration, UNIX_EPOCH};
 
 use latchkey_api::Named as _;
 use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
+use latchkey_api::keys::retention::DAY_US;
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
 use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
@@ -12,6 +12,7 @@ use latchkey_state::statistics::Statistic;
 
 use super::causes::{CAUSES, Cause};
 use super::document::Document;
+use crate::time_text::date_and_time;
 
 pub(super) fn report(
     ReportQuery { client, language, .. }: &ReportQuery,
@@ -84,7 +85,7 @@ fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Exampl
     text.paragraph(&format!("Fix: {}", cause.fix));
     let row = |it: &Example| {
         let Example { request, label, request_id, .. } = it.clone();
-        vec![time(it.last_at_us / 1_000_000), request, label, request_id, count(it.count)]
+        vec![date_and_time(it.last_at_us), request, label, request_id, count(it.count)]
     };
     let heads = ["Last (UTC)", "Request", "Your number", "Request ID", "Rejected"];
     let rows: Vec<_> = examples.iter().map(row).collect();
@@ -96,17 +97,12 @@ fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
         ["Day (UTC)"].into_iter().chain(causes.iter().map(|(it, _)| it.name)).collect();
     let rows = history.days.iter().rev().filter_map(|(day, numbers)| {
         let numbers = causes.iter().map(|(it, _)| numbers.get(&it.statistic.position()).copied());
-        let date = time(day * 24 * 60 * 60).split(' ').next()?.to_owned();
+        let date = date_and_time(day.saturating_mul(DAY_US)).split(' ').next()?.to_owned();
         let cells = [date].into_iter().chain(numbers.clone().map(|n| count(n.unwrap_or(0))));
         numbers.flatten().next().map(|_| cells.collect())
     });
     text.heading(3, "Rejected requests by day");
     text.table("Rejected requests by day", &heads, &rows.collect::<Vec<_>>());
-}
-
-pub(super) fn time(at_s: u64) -> String {
-    let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(at_s));
-    time.to_string().replace('T', " ").replace('Z', "")
 }
 
 /// The programs of the manual, which tests run against a gateway.

@@ -10,6 +10,7 @@ use latchkey_core::time::StoreTime;
 use super::Plan;
 use super::keys::OpenKey;
 use super::verdict::Verdict;
+use crate::settlements::file::BYTE_ORDER_MARK;
 use crate::settlements::file::time::to_the_second;
 use crate::settlements::file::words::clipped;
 
@@ -88,8 +89,7 @@ impl<'a> Rows<'a> {
     /// All rows, with the separator of the operator's own file.
     pub(crate) fn csv(&self) -> String {
         let separator = self.plan.table.separator;
-        // Without the mark, Excel does not read it as UTF-8.
-        let mut csv = format!("\u{feff}{}\r\n", csv_line(&CSV_COLUMNS, separator));
+        let mut csv = format!("{BYTE_ORDER_MARK}{}\r\n", csv_line(&CSV_COLUMNS, separator));
         for place in &self.places {
             let row = self.row(place);
             let key = row.key.as_ref();

@@ -8,13 +8,10 @@ use latchkey_api::settlements::csv_line;
 
 use super::parts::NOT_IN_FILE;
 use crate::settlements::file;
-use crate::settlements::file::Table;
 use crate::settlements::file::template::Template;
 use crate::settlements::file::time::LineTimes;
+use crate::settlements::file::{BYTE_ORDER_MARK, Table};
 use crate::settlements::plan::Plan;
-
-/// Without this mark at its start, Excel does not read a result as UTF-8.
-pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Empties the cells that the settlement neither needs nor was asked to return.
 pub(crate) fn empty_unneeded(plan: &mut Plan) {

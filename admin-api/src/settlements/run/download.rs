@@ -7,13 +7,13 @@ use axum::body::Body;
 use futures_util::stream::try_unfold;
 use latchkey_api::problem::Code;
 
-use super::columns::BYTE_ORDER_MARK;
 use super::parts;
 use super::progress::Progress;
 use crate::Admin;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::slots::Slot;
+use crate::settlements::file::BYTE_ORDER_MARK;
 
 /// How many results one operator can download at once.
 const DOWNLOADS_MAX: usize = 4;

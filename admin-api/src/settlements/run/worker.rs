@@ -20,7 +20,7 @@ use super::progress::{self, Progress};
 use crate::Admin;
 use crate::auth::Actor;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::keys::operations::{Grounds, What, supplied};
+use crate::keys::operations::{Grounds, Requester, Target, What, supplied};
 use crate::keys::{READ_AT_ONCE, operations};
 use crate::secrets::random::random_hex;
 use crate::settlements::plan::verdict::Verdict;
@@ -163,8 +163,10 @@ async fn change(
 ) -> ApiResult<()> {
     let mut lines: Vec<_> =
         part.lines.iter_mut().filter_map(|it| Some((it.step.take()?, it))).collect();
-    let preparing: Vec<_> =
-        lines.iter().map(|(step, _)| prepare(admin, (actor, &taken.reason), step)).collect();
+    let preparing: Vec<_> = lines
+        .iter()
+        .map(|(step, _)| prepare(admin, Requester { actor, reason: &taken.reason }, step))
+        .collect();
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
     let (mut changes, mut changed) = (Vec::new(), Vec::new());
@@ -197,7 +199,7 @@ async fn change(
     Ok(())
 }
 
-async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<operations::Change> {
+async fn prepare(admin: &Admin, by: Requester<'_>, step: &Step) -> ApiResult<operations::Change> {
     let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
     let what = match step.paid.clone() {
         Some(paid) => What::Resolve {
@@ -210,7 +212,7 @@ async fn prepare(admin: &Admin, by: (&Actor, &str), step: &Step) -> ApiResult<op
     operations::prepare(
         admin,
         by,
-        (step.identity()?, step.seen),
+        Target { identity: step.identity()?, seen: step.seen },
         &what,
         Instant::now() + STORE_TIMEOUT,
     )

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::approvals::{change, hold, key};
-use crate::keys::operations::{Grounds, What, prepare};
+use crate::keys::operations::{Grounds, Requester, Target, What, prepare};
 use crate::secrets::cipher::Cipher;
 use crate::tests::auth::namespaces::only;
 use crate::tests::world::{Response, SECOND_US, World, identity};
@@ -103,7 +103,8 @@ async fn a_proposal_whose_approval_is_on_its_way_cannot_be_withdrawn() {
     let ben = Actor::without_token("ben", "");
     let what = What::Release { force: false, grounds: Grounds::Selection };
     let deadline = Instant::now() + std::time::Duration::from_secs(600);
-    prepare(&anna.plane.0, (&ben, "checked"), (identity("a"), seen), &what, deadline)
+    let by = Requester { actor: &ben, reason: "checked" };
+    prepare(&anna.plane.0, by, Target { identity: identity("a"), seen }, &what, deadline)
         .await
         .unwrap();
     assert_eq!(propose(&anna).await, id);

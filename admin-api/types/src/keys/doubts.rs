@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::success::is_success;
+
 /// A fact that speaks against a decision. The server refuses the decision unless `despite` has its kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -66,8 +68,8 @@ impl KeyDoubts {
     pub fn against(&self, status: Option<u16>) -> &[Doubt] {
         match status {
             None => &self.release,
-            Some(307 | 308 | 400..) => &self.failure,
-            Some(_) => &self.success,
+            Some(status) if is_success(status) => &self.success,
+            Some(_) => &self.failure,
         }
     }
 

@@ -1,0 +1,10 @@
+//! Which statuses are a success.
+//!
+//! `admin-api/types` compiles this file too, because the dashboard needs the rule but not all of `core`.
+//! So this file must import nothing.
+
+/// Whether a client takes `status` for "done". A 303 leads to the receipt, but a 307 asks for the request again.
+#[must_use]
+pub const fn is_success(status: u16) -> bool {
+    status < 400 && status != 307 && status != 308
+}
