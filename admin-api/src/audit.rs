@@ -17,7 +17,7 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) mod audited;
 mod block;
 mod chain;
-pub(super) mod deprecated;
+mod deprecated;
 pub(crate) mod list;
 mod page;
 mod report;

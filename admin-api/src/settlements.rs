@@ -35,8 +35,8 @@ use plan::doubts::drop_doubted_changes;
 
 mod file;
 mod plan;
-pub(crate) mod run;
-pub(crate) mod upload;
+mod run;
+mod upload;
 
 pub use file::reader::child::run_as_file_reader;
 use plan::Plan;

@@ -16,7 +16,7 @@ const NEWER_ACTIONS: [Action; 6] = [
 
 /// Whether the sender of `headers` can read an entry with `action`. Newer command lines call
 /// themselves `latchkey-cli`.
-pub(crate) fn can_read(headers: &HeaderMap, action: Action) -> bool {
+pub(super) fn can_read(headers: &HeaderMap, action: Action) -> bool {
     let is_older =
         headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"latchkey/"));
     !(is_older && NEWER_ACTIONS.contains(&action))

@@ -16,7 +16,7 @@ use utoipa::openapi::{ContentBuilder, Ref, RefOr, ResponseBuilder};
 const PROBLEM: &str = "application/problem+json";
 
 /// What every problem's `type` begins with. The page is `docs/api.md`.
-pub(crate) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
+pub(super) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
 
 /// Why a request is rejected.
 #[derive(Clone, Debug)]

@@ -8,11 +8,11 @@ use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::{Happening, KeyDetail, What};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Record;
 
 use super::doubts;
 use super::names::identity;
 use super::operations::proposal;
+use super::record::visible_record;
 use super::view::View;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
@@ -36,18 +36,6 @@ pub(crate) async fn show(
     Path(text): Path<String>,
 ) -> ApiResult<Json<KeyDetail>> {
     detail(&admin, &actor, identity(&text)?).await.map(Json)
-}
-
-/// Keys of other namespaces do not exist for `actor`.
-pub(super) async fn visible_record(
-    admin: &Admin,
-    actor: &Actor,
-    identity: Identity,
-) -> ApiResult<Record> {
-    let record = admin.driver.get(identity).await?;
-    record
-        .filter(|it| actor.sees().has(&it.subject.namespace))
-        .ok_or_else(|| ApiError::not_found("key"))
 }
 
 pub(super) async fn detail(

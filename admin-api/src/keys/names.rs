@@ -7,7 +7,7 @@ use latchkey_core::key::{Key, KeySyntax, parse};
 use crate::http::problem::ApiError;
 
 /// The longest text, in characters: as long as keys can be.
-pub(crate) const TEXT_MAX: usize = 1024;
+pub(super) const TEXT_MAX: usize = 1024;
 
 /// The identity that a path names.
 pub(crate) fn identity(text: &str) -> Result<Identity, ApiError> {
@@ -18,7 +18,7 @@ pub(crate) fn identity(text: &str) -> Result<Identity, ApiError> {
 
 /// Reads a key as the gateway does. One that clients have to quote may also come without quotes,
 /// as it is shown.
-pub(crate) fn read_key(text: &str) -> Option<Key> {
+pub(super) fn read_key(text: &str) -> Option<Key> {
     let read = |text: &str| parse(&[text.as_bytes()], KeySyntax::Lenient, TEXT_MAX).ok().flatten();
     let quoted = || format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
     read(text).or_else(|| read(&quoted()))

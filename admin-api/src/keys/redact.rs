@@ -5,11 +5,11 @@ use quick_xml::{Reader, Writer};
 use serde_json::Value;
 
 /// What is shown instead of a hidden value.
-pub(crate) const HIDDEN: &str = "(redacted)";
+pub(super) const HIDDEN: &str = "(redacted)";
 
 /// `text` without the values that `names` names, in lower case. If its values have no names, none of it
 /// is shown.
-pub(crate) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
+pub(super) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
     // A card number alone is JSON, too.
     let json = serde_json::from_str(text).ok().filter(|it: &Value| it.is_object() || it.is_array());
     if let Some(mut json) = json {

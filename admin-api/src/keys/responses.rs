@@ -11,8 +11,8 @@ use latchkey_api::problem::Code;
 use latchkey_core::record::{Outcome, Response, State as RecordState};
 use latchkey_core::request::headers::stored;
 
-use super::detail::visible_record;
 use super::names::{identity, read_key};
+use super::record::visible_record;
 use super::redact::{HIDDEN, redacted};
 use super::secret::response_cipher;
 use crate::auth::extract::Viewer;

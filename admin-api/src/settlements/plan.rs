@@ -7,19 +7,19 @@
 
 pub(super) mod doubts;
 mod entry;
-pub(crate) mod evidence;
-pub(crate) mod guess;
-pub(crate) mod history;
-pub(crate) mod instalments;
+mod evidence;
+mod guess;
+mod history;
+mod instalments;
 pub(crate) mod keys;
-pub(crate) mod matching;
-pub(crate) mod meaning;
+mod matching;
+mod meaning;
 pub(crate) mod preview;
 pub(crate) mod response;
-pub(crate) mod rows;
+mod rows;
 mod ruling;
 pub(crate) mod verdict;
-pub(crate) mod width;
+mod width;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ use ruling::Ruling;
 use verdict::{Tally, Verdict};
 
 /// What paid keys get unless the operator chooses another status.
-pub(crate) const DEFAULT_STATUS: u16 = 201;
+pub(super) const DEFAULT_STATUS: u16 = 201;
 
 pub(crate) struct Plan {
     pub(crate) table: Table,
@@ -51,7 +51,7 @@ pub(crate) struct Plan {
     pub(crate) choices: SettleChoices,
     pub(crate) meanings: Meanings,
     pub(crate) times: Option<LineTimes>,
-    pub(crate) matches: Matches,
+    matches: Matches,
     /// One for each line. Empty if no column names the keys.
     pub(crate) rulings: Vec<Ruling>,
     pub(crate) missing: BTreeSet<MissingChoice>,
@@ -94,12 +94,12 @@ impl Plan {
         Ok(plan)
     }
 
-    pub(crate) fn tally(&self) -> Tally {
+    pub(super) fn tally(&self) -> Tally {
         Tally::of(self.rulings.iter().map(|ruling| ruling.verdict))
     }
 
     /// The places of the stuck keys that no line of the table is about.
-    pub(crate) fn keys_without_line(&self) -> Vec<usize> {
+    pub(super) fn keys_without_line(&self) -> Vec<usize> {
         let client = &self.choices.client;
         let is_any_client = client.is_empty() || client.contains('{');
         let mut places = Vec::new();

@@ -2,7 +2,7 @@
 //!
 //! This folder takes its decisions from a finished plan. It never matches a line with a key.
 
-pub(crate) mod actor;
+mod actor;
 pub(crate) mod columns;
 pub(crate) mod download;
 pub(crate) mod parts;

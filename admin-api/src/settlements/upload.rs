@@ -46,7 +46,7 @@ const KEY_BYTES: usize = 2_048;
 const WAIT: Duration = Duration::from_secs(20);
 
 /// What the uploads of one server share.
-pub(crate) struct Uploads {
+pub(super) struct Uploads {
     small_lanes: Arc<Semaphore>,
     large_lane: Arc<Semaphore>,
     /// One turn for each operator who has a request, by name.
@@ -55,13 +55,13 @@ pub(crate) struct Uploads {
 
 /// An operator whose turn it is. Each operator has one file at a time, so nobody takes all lanes. A
 /// request waits for its turn before its body is read, and so takes no room from other requests.
-pub(crate) struct Uploader {
-    pub(crate) actor: Actor,
-    pub(crate) turn: OwnedSemaphorePermit,
+pub(super) struct Uploader {
+    pub(super) actor: Actor,
+    pub(super) turn: OwnedSemaphorePermit,
 }
 
 /// The right to keep a file's table and plan in memory, until this is dropped.
-pub(crate) struct Lane {
+pub(super) struct Lane {
     permit: OwnedSemaphorePermit,
     /// The lane to move to. `None` if this is the large lane.
     large_lane: Option<Arc<Semaphore>>,
@@ -82,7 +82,7 @@ impl AsRef<[u8]> for Unsent {
     }
 }
 
-pub(crate) fn keep_turn_until_sent(json: Vec<u8>, turn: OwnedSemaphorePermit) -> Bytes {
+pub(super) fn keep_turn_until_sent(json: Vec<u8>, turn: OwnedSemaphorePermit) -> Bytes {
     Bytes::from_owner(Unsent { json, _turn: turn })
 }
 
@@ -98,7 +98,7 @@ impl Default for Uploads {
 
 impl Uploads {
     /// Reads a file in Base64. Returns the records for [`file::table`], and the lane to use them in.
-    pub(crate) async fn read(
+    pub(super) async fn read(
         &self,
         base64: String,
         choices: &SettleChoices,
@@ -144,7 +144,7 @@ impl Uploads {
 
 impl Lane {
     /// Moves to the large lane if the file and this many keys do not fit into a small one.
-    pub(crate) async fn make_room_for_keys(&mut self, keys: usize) -> ApiResult<()> {
+    pub(super) async fn make_room_for_keys(&mut self, keys: usize) -> ApiResult<()> {
         let bytes = self.file_bytes.saturating_add(keys * KEY_BYTES);
         if bytes > SMALL_PLAN_BYTES_MAX
             && let Some(large_lane) = &self.large_lane

@@ -14,8 +14,8 @@ use crate::auth::extract::Operator;
 use crate::auth::{Actor, names};
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
-use crate::keys::detail::visible_record;
 use crate::keys::names::identity;
+use crate::keys::record::visible_record;
 use crate::{Admin, audit};
 
 /// Withdraw your proposal

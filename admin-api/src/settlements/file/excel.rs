@@ -9,12 +9,12 @@ use super::cells::CellWriter;
 use super::{damaged, value};
 
 /// How an xls file begins.
-pub(crate) const XLS_START: &[u8] = b"\xd0\xcf\x11\xe0";
+pub(super) const XLS_START: &[u8] = b"\xd0\xcf\x11\xe0";
 
 /// An xls file is read as a whole, with its empty cells.
 const XLS_CELLS_MAX: usize = 2_000_000;
 
-pub(crate) fn read_xlsx(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
+pub(super) fn read_xlsx(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
     let mut book = Xlsx::new(Cursor::new(bytes)).map_err(|why| damaged(&why))?;
     for name in visible_sheets(&book)? {
         writer.begin_sheet(&name)?;
@@ -33,7 +33,7 @@ pub(crate) fn read_xlsx(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(),
     Ok(())
 }
 
-pub(crate) fn read_xls(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
+pub(super) fn read_xls(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<(), String> {
     let mut options = XlsOptions::default();
     options.max_cells = XLS_CELLS_MAX;
     let mut book =

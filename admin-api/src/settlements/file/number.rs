@@ -39,7 +39,7 @@ pub(crate) fn before_rounding(text: &str) -> Option<RangeInclusive<f64>> {
 }
 
 /// Whether `text` is like `1.23457E+15`, which has lost digits.
-pub(crate) fn is_rounded(text: &str) -> bool {
+pub(super) fn is_rounded(text: &str) -> bool {
     let is_number = |it: &str| {
         it.starts_with(|c: char| c.is_ascii_digit())
             && it.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))

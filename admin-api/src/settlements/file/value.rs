@@ -19,7 +19,7 @@ pub(crate) fn number(value: f64) -> String {
 
 /// `2026-12-01T14:02:05`, `2026-12-01` or `14:02:05`. Excel stores a date as its midnight, and a
 /// time without a date as a part of day 0.
-pub(crate) fn excel_time(time: &ExcelDateTime) -> String {
+pub(super) fn excel_time(time: &ExcelDateTime) -> String {
     if time.is_duration() || time.as_f64() < 1.0 {
         return clock(time.as_f64() * DAY_S);
     }
@@ -32,7 +32,7 @@ pub(crate) fn excel_time(time: &ExcelDateTime) -> String {
 }
 
 /// `14:02:05` for `PT14H02M05S`, which is how an ods file stores a time without a date.
-pub(crate) fn ods_time(duration: &str) -> Option<String> {
+pub(super) fn ods_time(duration: &str) -> Option<String> {
     let (sign, unsigned) = duration.strip_prefix('-').map_or((1.0, duration), |rest| (-1.0, rest));
     let (days, time) = unsigned.strip_prefix('P')?.split_once('T')?;
     let mut seconds = 0.0;

@@ -9,7 +9,7 @@ use flate2::bufread::DeflateDecoder;
 use super::{damaged, too_large};
 
 /// How an entry begins.
-pub(crate) const ENTRY: &[u8] = b"PK\x03\x04";
+pub(super) const ENTRY: &[u8] = b"PK\x03\x04";
 
 const UNPACKED_BYTES_MAX: u64 = 64 << 20;
 const ENTRIES_MAX: usize = 1_000;
@@ -18,7 +18,7 @@ const ENTRIES_MAX: usize = 1_000;
 const HEADER_BYTES: usize = 30;
 
 /// The entries of a zip file that is within the limit.
-pub(crate) struct Archive<'a>(Vec<Entry<'a>>);
+pub(super) struct Archive<'a>(Vec<Entry<'a>>);
 
 struct Entry<'a> {
     name: &'a [u8],
@@ -33,7 +33,7 @@ enum Data<'a> {
 
 impl<'a> Archive<'a> {
     /// Checks that all entries together are within the limit.
-    pub(crate) fn open(bytes: &'a [u8]) -> Result<Self, String> {
+    pub(super) fn open(bytes: &'a [u8]) -> Result<Self, String> {
         let mut bytes_left = UNPACKED_BYTES_MAX;
         let mut entries = Vec::new();
         // Whatever the directory says, an entry can only begin at one of these places.
@@ -67,7 +67,7 @@ impl<'a> Archive<'a> {
     }
 
     /// The content of the last entry with this name, if there is one.
-    pub(crate) fn unpack(&self, name: &str) -> Result<Option<Cow<'a, [u8]>>, String> {
+    pub(super) fn unpack(&self, name: &str) -> Result<Option<Cow<'a, [u8]>>, String> {
         let Some(entry) = self.0.iter().rfind(|entry| entry.name == name.as_bytes()) else {
             return Ok(None);
         };

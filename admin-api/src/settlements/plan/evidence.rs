@@ -9,8 +9,8 @@ use crate::settlements::file::time;
 
 /// What the operator states about all lines of a file.
 #[derive(Clone, Copy)]
-pub(crate) struct Statements {
-    pub(crate) by: MatchBy,
+pub(super) struct Statements {
+    pub(super) by: MatchBy,
     exported_at: Option<StoreTime>,
     /// Whether the operator has said "now", and not a time.
     is_exported_now: bool,
@@ -19,7 +19,7 @@ pub(crate) struct Statements {
 }
 
 impl Statements {
-    pub(crate) fn new(choices: &SettleChoices, exported_at: Option<StoreTime>) -> Self {
+    pub(super) fn new(choices: &SettleChoices, exported_at: Option<StoreTime>) -> Self {
         Self {
             by: choices.by,
             exported_at,
@@ -29,7 +29,7 @@ impl Statements {
         }
     }
 
-    pub(crate) const fn evidence(&self, line_time: Option<TimeRange>) -> Evidence {
+    pub(super) const fn evidence(&self, line_time: Option<TimeRange>) -> Evidence {
         Evidence {
             names_key_by: named_by(self.by),
             line_time,
@@ -42,7 +42,7 @@ impl Statements {
     }
 
     /// The evidence of a line that would release the key with this `record`.
-    pub(crate) fn evidence_for_release(
+    pub(super) fn evidence_for_release(
         &self,
         line_time: Option<TimeRange>,
         record: &Record,
@@ -61,7 +61,7 @@ pub(super) const fn named_by(by: MatchBy) -> NamedBy {
 }
 
 /// Whether a payment at `line_time` is too old to be the request of `record`.
-pub(crate) fn is_before_request(line_time: Option<TimeRange>, record: &Record) -> bool {
+pub(super) fn is_before_request(line_time: Option<TimeRange>, record: &Record) -> bool {
     let case = Case {
         record,
         decision: Decision::Resolve { status: 200 },

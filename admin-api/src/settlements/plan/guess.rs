@@ -51,7 +51,7 @@ struct Form<'a> {
 }
 
 /// The template that finds the most keys, if no other one finds half as many in another way.
-pub(crate) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
+pub(super) fn template(table: &Table, keys: &[OpenKey]) -> Option<(MatchBy, String)> {
     let mut by_text = HashMap::<&str, Vec<(Form<'_>, usize)>>::new();
     for (at, key) in keys.iter().enumerate().filter(|(_, key)| key.is_stuck()) {
         for by in [MatchBy::Label, MatchBy::Key, MatchBy::UpstreamKey] {
@@ -105,7 +105,7 @@ fn forms(name: &str, by: MatchBy) -> Vec<(&str, Form<'_>)> {
 }
 
 /// The only column with the values that you decided about, or else the only one with a fitting name.
-pub(crate) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
+pub(super) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
     let decided: Vec<_> = choices.paid.iter().chain(&choices.unpaid).map(|it| plain(it)).collect();
     let has_value = |column: usize| {
         let is_decided = |cell: &str| !cell.is_empty() && decided.contains(&plain(cell));
@@ -122,19 +122,19 @@ pub(crate) fn column(table: &Table, choices: &SettleChoices) -> Option<String> {
     only(&has_value).or_else(|| only(&has_name)).map(|it| table.columns[it].clone())
 }
 
-pub(crate) fn type_columns(table: &Table) -> Vec<usize> {
+pub(super) fn type_columns(table: &Table) -> Vec<usize> {
     let columns = 0..table.columns.len();
     columns.filter(|column| has_word(&table.columns[*column], &TYPE_WORDS)).collect()
 }
 
-pub(crate) fn amount_column(table: &Table) -> Option<usize> {
+pub(super) fn amount_column(table: &Table) -> Option<usize> {
     let is_amount =
         |name: &String| has_word(name, &AMOUNT_WORDS) && !has_word(name, &OTHER_AMOUNT_WORDS);
     table.columns.iter().position(is_amount)
 }
 
 /// The column with the provider's id for a payment. The columns that name the key do not count.
-pub(crate) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
+pub(super) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
     let names: Vec<String> = table.columns.iter().map(|it| words(&plain(it)).collect()).collect();
     let find = |wanted: &&str| names.iter().position(|name| name == wanted);
     PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))

@@ -26,12 +26,12 @@ const RESPONSES_BYTES_MAX: usize = 32 << 20;
 const FIRST_STEPS: [&str; 5] = ["received", "created", "initiated", "open", "pending"];
 
 /// Decides the histories of one file.
-pub(crate) struct LineHistories<'a> {
-    pub(crate) meanings: &'a Meanings,
-    pub(crate) statements: Statements,
-    pub(crate) response: ResponseTemplate,
-    pub(crate) response_bytes: usize,
-    pub(crate) missing: BTreeSet<MissingChoice>,
+pub(super) struct LineHistories<'a> {
+    pub(super) meanings: &'a Meanings,
+    pub(super) statements: Statements,
+    pub(super) response: ResponseTemplate,
+    pub(super) response_bytes: usize,
+    pub(super) missing: BTreeSet<MissingChoice>,
 }
 
 /// What a history comes to.
@@ -54,7 +54,7 @@ enum Conclusion<'a> {
 
 impl LineHistories<'_> {
     /// One ruling for each of `entries`. `blocked` says why the key must not change.
-    pub(crate) fn decide(
+    pub(super) fn decide(
         &mut self,
         key: &OpenKey,
         entries: &[Entry<'_>],
@@ -359,7 +359,7 @@ fn unreadable_time(entries: &[&Entry<'_>]) -> Option<String> {
 }
 
 /// Two of the `paid` lines that are neither copies nor steps of one payment.
-pub(crate) fn two_payments<'a>(paid: &[&'a Entry<'a>]) -> Option<(&'a Entry<'a>, &'a Entry<'a>)> {
+pub(super) fn two_payments<'a>(paid: &[&'a Entry<'a>]) -> Option<(&'a Entry<'a>, &'a Entry<'a>)> {
     let mut first_with_id = None;
     let mut first_by_value = HashMap::new();
     for entry in paid.iter().copied() {

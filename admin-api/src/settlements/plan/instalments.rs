@@ -12,7 +12,7 @@ use super::meaning::Role;
 use crate::settlements::file::plain;
 
 /// What a file shows from before a key's first attempt.
-pub(crate) struct Earlier<'a> {
+pub(super) struct Earlier<'a> {
     record: &'a Record,
     /// The ids of all payments that had begun.
     begun_ids: HashSet<&'a str>,
@@ -23,7 +23,7 @@ pub(crate) struct Earlier<'a> {
 }
 
 impl<'a> Earlier<'a> {
-    pub(crate) fn new(record: &'a Record, entries: &[&Entry<'a>]) -> Self {
+    pub(super) fn new(record: &'a Record, entries: &[&Entry<'a>]) -> Self {
         let (mut begun_ids, mut paid_ids) = (HashSet::new(), HashSet::new());
         let mut paid_values = HashSet::new();
         for entry in entries.iter().filter(|entry| is_before_request(entry.time, record)) {
@@ -39,7 +39,7 @@ impl<'a> Earlier<'a> {
     }
 
     /// Whether `entry` may belong to an earlier instalment, so that it cannot resolve the key.
-    pub(crate) fn may_have(&self, entry: &Entry<'_>) -> bool {
+    pub(super) fn may_have(&self, entry: &Entry<'_>) -> bool {
         // Without ids, `Settled` after `Authorised` can be a step, but a second `Authorised` is not.
         let may_be_next_step = entry.payment_id.is_empty()
             && entry.role == Role::Paid
@@ -51,13 +51,13 @@ impl<'a> Earlier<'a> {
     }
 
     /// Whether `entry` belongs to a payment that was complete before the request.
-    pub(crate) fn has_surely_paid(&self, entry: &Entry<'_>) -> bool {
+    pub(super) fn has_surely_paid(&self, entry: &Entry<'_>) -> bool {
         self.paid_ids.contains(entry.payment_id)
             || (entry.role == Role::Paid && is_before_request(entry.time, self.record))
     }
 
     /// How many earlier payments of `entries` have another id than `own`.
-    pub(crate) fn payments_besides(&self, own: &Entry<'_>, entries: &[&Entry<'_>]) -> usize {
+    pub(super) fn payments_besides(&self, own: &Entry<'_>, entries: &[&Entry<'_>]) -> usize {
         if own.payment_id.is_empty() {
             return 0;
         }

@@ -24,7 +24,7 @@ const TOTALS: [&str; 7] = ["total", "totals", "subtotal", "grand", "sum", "summe
 const HEADER_LINES_MAX: usize = 30;
 
 /// What a line names. Keys are places in the list of open keys.
-pub(crate) enum Match {
+pub(super) enum Match {
     Key(usize),
     SeveralKeys {
         count: usize,
@@ -43,17 +43,17 @@ pub(crate) enum Match {
 
 /// How the lines of a file and the open keys belong together.
 #[derive(Default)]
-pub(crate) struct Matches {
+pub(super) struct Matches {
     /// One for each line.
-    pub(crate) lines: Vec<Match>,
+    pub(super) lines: Vec<Match>,
     /// For each line, the text that was compared. Long ones are clipped.
-    pub(crate) names: Vec<String>,
+    pub(super) names: Vec<String>,
     /// The keys that a line of the table names or may mean.
-    pub(crate) mentioned: HashSet<usize>,
+    pub(super) mentioned: HashSet<usize>,
     /// Why these stuck keys must not change.
-    pub(crate) blocked: HashMap<usize, String>,
+    pub(super) blocked: HashMap<usize, String>,
     /// The columns that the names are made of.
-    pub(crate) name_columns: Vec<usize>,
+    pub(super) name_columns: Vec<usize>,
 }
 
 /// A name without its spelling, and the same of a client. An empty client stands for all clients.
@@ -99,7 +99,7 @@ struct Matcher<'a> {
     matches: Matches,
 }
 
-pub(crate) fn match_lines(
+pub(super) fn match_lines(
     table: &Table,
     keys: &[OpenKey],
     choices: &SettleChoices,

@@ -62,7 +62,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// Whether such a line is surely not a way to pay an order. A `Membership fee` can be one.
-    pub(crate) const fn is_other_operation(self) -> bool {
+    pub(super) const fn is_other_operation(self) -> bool {
         matches!(self, Self::Reversal | Self::Void | Self::Verification)
     }
 }
@@ -178,7 +178,7 @@ impl Meanings {
     }
 
     /// Whether `line` could neither decide its key nor speak against a decision.
-    pub(crate) fn is_harmless(&self, line: &Line) -> bool {
+    pub(super) fn is_harmless(&self, line: &Line) -> bool {
         match self.kind(line) {
             // A `Membership fee` that is paid can be the order's payment.
             Kind::Fee => {
@@ -191,7 +191,7 @@ impl Meanings {
 
     /// Whether the value of `line` needs a meaning. A payment that you did not select can still have
     /// paid the order.
-    pub(crate) fn is_relevant(&self, line: &Line) -> bool {
+    pub(super) fn is_relevant(&self, line: &Line) -> bool {
         self.is_selected(line)
             || (!self.expects_other_operations && self.kind(line) == Kind::Payment)
     }
@@ -210,7 +210,7 @@ impl Meanings {
         !self.selected.is_empty()
     }
 
-    pub(crate) fn is_selected(&self, line: &Line) -> bool {
+    pub(super) fn is_selected(&self, line: &Line) -> bool {
         match self.selection_column {
             Some(column) if self.has_selection() => {
                 self.selected.contains(&plain(line.cell(column)))
@@ -259,7 +259,7 @@ impl Meanings {
     }
 
     /// Whether `line` ends before a column that says what it means.
-    pub(crate) fn is_cut_off(&self, line: &Line) -> bool {
+    pub(super) fn is_cut_off(&self, line: &Line) -> bool {
         let mut needed = [self.result_column, self.selection_column].into_iter().flatten();
         needed.any(|column| column >= line.cells.len())
     }

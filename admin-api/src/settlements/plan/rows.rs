@@ -28,7 +28,7 @@ const CSV_COLUMNS: [&str; 10] = [
 ];
 
 /// The rows of a plan, with the most urgent first.
-pub(crate) struct Rows<'a> {
+pub(super) struct Rows<'a> {
     plan: &'a Plan,
     places: Vec<RowPlace>,
 }
@@ -49,7 +49,7 @@ enum Source {
 }
 
 impl<'a> Rows<'a> {
-    pub(crate) fn of(plan: &'a Plan) -> Self {
+    pub(super) fn of(plan: &'a Plan) -> Self {
         let mut places = Vec::new();
         for (line, ruling) in plan.rulings.iter().enumerate() {
             let action = action(ruling.verdict);
@@ -70,15 +70,15 @@ impl<'a> Rows<'a> {
     }
 
     /// The rows for a screen.
-    pub(crate) fn first(&self) -> Vec<SettlementRow> {
+    pub(super) fn first(&self) -> Vec<SettlementRow> {
         self.for_screen().take(PREVIEW_ROWS_MAX).map(|place| self.row(place)).collect()
     }
 
-    pub(crate) fn left_out(&self) -> usize {
+    pub(super) fn left_out(&self) -> usize {
         self.for_screen().count().saturating_sub(PREVIEW_ROWS_MAX)
     }
 
-    pub(crate) fn actions(&self) -> Vec<ActionCount> {
+    pub(super) fn actions(&self) -> Vec<ActionCount> {
         let mut counts = BTreeMap::<RowAction, usize>::new();
         for place in self.for_screen() {
             *counts.entry(place.action).or_default() += 1;
@@ -87,7 +87,7 @@ impl<'a> Rows<'a> {
     }
 
     /// All rows, with the separator of the operator's own file.
-    pub(crate) fn csv(&self) -> String {
+    pub(super) fn csv(&self) -> String {
         let separator = self.plan.table.separator;
         let mut csv = format!("{BYTE_ORDER_MARK}{}\r\n", csv_line(&CSV_COLUMNS, separator));
         for place in &self.places {

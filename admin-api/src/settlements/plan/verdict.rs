@@ -73,7 +73,7 @@ impl Verdict {
     }
 
     /// What this many lines have in common.
-    pub(crate) fn sentence(self, lines: usize) -> String {
+    pub(super) fn sentence(self, lines: usize) -> String {
         let (one, many) = match self {
             Self::Resolved => ("resolved", None),
             Self::Released => ("released", None),

@@ -7,7 +7,7 @@ use super::meaning::{Meaning, Meanings};
 use crate::settlements::file::{Line, Table};
 
 /// How wide the lines of one table should be.
-pub(crate) struct Widths {
+pub(super) struct Widths {
     header: usize,
     /// What most lines have. Some exports end each line with a separator, but not the header.
     usual: usize,
@@ -17,7 +17,7 @@ pub(crate) struct Widths {
 }
 
 impl Widths {
-    pub(crate) fn of(table: &Table) -> Self {
+    pub(super) fn of(table: &Table) -> Self {
         let header = table.columns.len();
         let mut lines_by_width = BTreeMap::<usize, usize>::new();
         for line in &table.lines {
@@ -38,7 +38,7 @@ impl Widths {
     }
 
     /// Whether the cells of `line` may not be in their columns.
-    pub(crate) fn is_wrong(&self, line: &Line, meanings: &Meanings) -> bool {
+    pub(super) fn is_wrong(&self, line: &Line, meanings: &Meanings) -> bool {
         let is_too_long =
             filled_width(line) > self.header || line.cells.len() > self.usual.max(self.header);
         // Exports leave out empty cells at the end, and people write notes next to a table. Such a line
@@ -49,7 +49,7 @@ impl Widths {
         is_too_long || meanings.is_cut_off(line) || (is_unusual && !makes_sense)
     }
 
-    pub(crate) fn complaint(&self, line: &Line) -> String {
+    pub(super) fn complaint(&self, line: &Line) -> String {
         format!(
             "The line has {} cells, but the header has {}. Complete the line, or put cells that \
              contain the separator in quotes.",
