@@ -1,7 +1,5 @@
 //! Ranges, each with its reason. The published schema has them too.
 
-use crate::budget::RATIO_PERMILLE_MAX;
-
 /// Half of the 1 GiB that Envoy gives a VM.
 pub(crate) const BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub(crate) const EXECUTIONS_MAX: u32 = 65_536;
@@ -37,8 +35,6 @@ pub(crate) const RESPONSE_BODY_MAX_BYTES: u32 = 3 * 1024 * 1024;
 pub(crate) const REQUEST_BODY_MAX_BYTES: u32 = 32 * 1024 * 1024;
 /// Senders of events retry for weeks.
 pub(crate) const ATTEMPTS_MAX: u32 = 10_000;
-/// One re-execution for each first execution. A higher ratio would limit nothing.
-pub(crate) const RATIO_MAX: f64 = RATIO_PERMILLE_MAX as f64 / 1000.0;
 /// An hour.
 pub(crate) const RETRY_AFTER_MAX_S: u32 = 60 * 60;
 /// Five minutes: Envoy's own bound for a stream on which nothing happens.

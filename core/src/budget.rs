@@ -19,6 +19,9 @@ pub const SLOTS: u64 = 10;
 /// One re-execution for each first execution. A higher ratio would limit nothing.
 pub const RATIO_PERMILLE_MAX: u32 = 1000;
 
+/// [`RATIO_PERMILLE_MAX`] as the configuration writes it.
+pub(crate) const RATIO_MAX: f64 = RATIO_PERMILLE_MAX as f64 / 1000.0;
+
 /// A higher rate would limit nothing. With [`WINDOW_MAX_S`], it also prevents overflow.
 pub const MIN_PER_S_MAX: u32 = 1_000_000;
 

@@ -11,6 +11,7 @@ mod rule;
 #[cfg(feature = "schema")]
 mod schema;
 mod senders;
+mod strangers;
 mod validate;
 
 use serde::{Deserialize, Serialize};
@@ -86,7 +87,7 @@ pub struct StateEndpoint {
 /// Bounds per worker. A detached execution has no connection that Envoy's own limits count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Requests that are claimed, executed or settled at one time.
+    /// Requests that are claimed, executed or reported at one time.
     pub executions_max: u32,
     /// Bodies held at one time, in bytes.
     pub bytes_max: u64,

@@ -1,7 +1,7 @@
 //! Whether a store still has what was written to it.
 //!
 //! Servers write the time into the store's [`Stamp`] every second, and they and their gateways remember
-//! it. A store that does not know a time that was [seen](Sighting) in it has lost data.
+//! it. A store that does not know a time that was [seen](SeenStamp) in it has lost data.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::record::counter::Counts;
 use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
 use crate::time::StoreTime;
-pub use crate::wire::state_v1::Sighting;
+use crate::wire::state_v1;
 
 #[cfg(test)]
 mod tests;
@@ -34,6 +34,9 @@ const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 
 /// How many namespaces a loss names. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
+
+/// What a server or a gateway remembers of a [`Stamp`]: which store it was, and which time it had.
+pub type SeenStamp = state_v1::Sighting;
 
 /// Which store this is, and until when it has everything. Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,8 +128,8 @@ impl Stamp {
 
     /// What to remember of it.
     #[must_use]
-    pub const fn sighting(&self) -> Sighting {
-        Sighting { store: self.id, born_us: self.born_us, at_us: self.at_us }
+    pub const fn as_seen(&self) -> SeenStamp {
+        SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
     }
 
     /// When it was last written, for people. After a jump to 2028 and back, `at_us` stays in 2028.
@@ -165,7 +168,7 @@ impl Stamp {
 
     /// The loss that `seen` proves, if this stamp was read after it.
     #[must_use]
-    pub fn lacks(&self, seen: &Sighting) -> Option<Loss> {
+    pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         let (cause, from_us) = if seen.store != self.id {
             (if self.born_us > seen.at_us { Cause::Empty } else { Cause::Other }, seen.born_us)
         } else if seen.at_us > self.at_us {

@@ -3,3 +3,4 @@
 pub mod classify;
 pub mod problem;
 pub mod retry_after;
+pub mod syntax;

@@ -93,7 +93,18 @@ pub enum KeyError {
     Placeholder(&'static str),
     /// The body's field cannot be read.
     #[error("{0}")]
-    Field(#[from] crate::request::body_fields::FieldError),
+    Field(#[from] FieldError),
+}
+
+/// Why a body's field is not read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FieldError {
+    /// The body is not what its content type says, or the field is no text.
+    #[error("the body is invalid, or the field is neither a string nor a number")]
+    Invalid,
+    /// Servers could read either of them.
+    #[error("the body has this field more than once. Send it once")]
+    Twice,
 }
 
 /// Reads the key from the values of the field's lines.

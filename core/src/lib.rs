@@ -3,19 +3,23 @@
 //! Times and ids are arguments, and decisions are return values. So tests can search millions of
 //! states.
 //!
-//! * [`key`] reads the `Idempotency-Key` header, [`identity`] names a key across clients, and
-//!   [`fingerprint`] compares requests.
-//! * [`record`] is what is stored for a key, and [`transition`] everything that can happen to it.
-//!   [`seal`] encrypts its outcome, and [`retention`] says how long it stays.
-//! * [`doubt`] says what speaks against an operator's decision, and [`label`] remembers an order's keys for it.
-//! * [`budget`] limits retries, and [`stamp`] shows whether a store has lost data.
-//! * [`strangers`] limits what requests without authentication leave in the store.
-//! * [`observe`] says what a rule that only observes would have done.
-//! * [`classify`] finds the outcome in an upstream's response, and [`headers`] what of it is
-//!   stored.
-//! * [`problem`] has the errors that clients get, and [`wire`] the messages between filter and
-//!   server.
-//! * [`config`] is the filter's configuration.
+//! The modules form layers. A module uses only those above it in this list, so you can read from the top.
+//!
+//! 1. **Basics.** [`time`] is the store's clock, and [`hex`] writes digests. `bounds` has the ranges of
+//!    settings, and [`network`] the timeouts that fit a round trip.
+//! 2. **What identifies a request.** [`key`] says what a key may be, and gives it a name in the store.
+//!    [`fingerprint`] compares requests.
+//! 3. **What is stored.** [`budget`] limits retries. [`record`] is what the store has for a key, and
+//!    [`operation`] what gateways and operators can ask of a record.
+//! 4. **Facts of HTTP.** [`http`] says what a response means, and writes the errors that clients get.
+//! 5. **How long a record stays.** [`strangers`] limits what requests without authentication leave in
+//!    the store, and [`retention`] says when a record expires.
+//! 6. **What happens to a record.** [`transition`] decides every operation. [`label`] remembers the keys of
+//!    an order, and [`doubt`] says what speaks against an operator's decision.
+//! 7. **Bytes.** [`wire`] has the messages between filter and server, and the stored formats. Its
+//!    [`seal`] encrypts outcomes. [`data_loss`] shows whether a store has lost data.
+//! 8. **Rules.** [`config`] is the filter's configuration. [`request`] applies a rule to a request, and
+//!    [`observe`] says what a rule that only observes would have done.
 
 #![cfg_attr(
     not(test),
@@ -38,6 +42,7 @@ pub mod observe;
 pub mod operation;
 pub mod record;
 pub mod request;
+pub mod retention;
 pub mod strangers;
 pub mod time;
 pub mod transition;

@@ -1,4 +1,4 @@
-//! The latency of a network link, and the timeouts that fit it.
+//! The latency of a network path, and the timeouts that fit it.
 
 pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 
@@ -15,7 +15,7 @@ pub const WRITE_LIVES_US: u64 = 1_000_000;
 /// A larger value travels apart from others. This takes 26 ms at 10 Mbit/s.
 pub const LARGE_BYTES: usize = 32 * 1024;
 
-/// The round trip of a link without its queues: it falls at once, and rises slowly.
+/// The round trip of a network path without its queues: it falls at once, and rises slowly.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RoundTrip(Option<u64>);
 
@@ -34,7 +34,7 @@ impl RoundTrip {
 }
 
 /// The shortest `state.timeout_ms` for a round trip from gateway to store, and the time that the largest
-/// response needs on the slowest link. A call can take two round trips.
+/// response needs on the slowest path. A call can take two round trips.
 #[must_use]
 pub const fn timeout_needed_ms(round_trip_ms: u64, transfer_ms: u64) -> u64 {
     round_trip_ms.saturating_mul(9).saturating_add(transfer_ms.saturating_mul(6)).div_ceil(4)

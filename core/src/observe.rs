@@ -12,7 +12,8 @@ use crate::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, o
 use crate::key::identity::{Identity, framed_digest};
 use crate::operation::FailKind;
 use crate::record::mark::{Mark, MarkKind, Stored};
-use crate::record::{OnAmbiguous, Record, State};
+use crate::record::{OnAmbiguous, Record, State, Strangers};
+use crate::strangers::{Leftover, of_final_error};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
@@ -207,6 +208,19 @@ impl PastRun {
             key: key.map(hex::encode),
         }
     }
+}
+
+/// How many runs like `run` a rule that only observes may store. `None` if there is no limit.
+#[must_use]
+pub fn observed_runs_max(run: &Observation) -> Option<u32> {
+    let strangers = Strangers::from(run.strangers?);
+    let leftover = match u16::try_from(run.status).unwrap_or(0) {
+        0 if run.may_rerun => Leftover::Failed,
+        0 => Leftover::Held,
+        1..400 => return None,
+        status => of_final_error(status),
+    };
+    strangers.limits(leftover).then_some(strangers.keys_max)
 }
 
 #[cfg(test)]

@@ -255,8 +255,8 @@ pub enum OperatorEvent {
 pub enum Reply {
     /// To a claim: execute.
     Claimed(Claimed),
-    /// To a claim: do not.
-    Refused(Verdict),
+    /// To a claim: do not execute. The client gets this verdict.
+    NotClaimed(Verdict),
     /// To a claim: these of its budgets must pay first. The same claim without a budget succeeds. A
     /// filter gets this reply without the budgets, and asks again in a call for retries.
     Unpaid(Budget),
@@ -269,8 +269,8 @@ pub enum Reply {
         /// In µs.
         lease_left_us: u64,
     },
-    /// To a completion or failure: recorded.
-    Settled,
+    /// To a completion or failure: the store has the execution's report.
+    Reported,
     /// The execution no longer owns the key. Its client gets this verdict.
     Fenced(Verdict),
     /// To a failure: there is no record.
@@ -403,7 +403,7 @@ pub enum OperatorReply {
     /// An execution is running, and `force` was not given.
     Live,
     /// The record's state does not allow it.
-    Refused,
+    WrongState,
     /// The record has just changed, and can be deleted in a few seconds.
     TooSoon,
     /// The record is no longer what the operator saw.

@@ -16,11 +16,9 @@
 pub mod counter;
 pub mod listening;
 pub mod mark;
-pub mod retention;
 
 use crate::fingerprint::Candidate;
 use crate::key::identity::{Identity, framed_digest};
-use crate::strangers::Strangers;
 use crate::time::StoreTime;
 use listening::Listening;
 
@@ -30,6 +28,10 @@ pub const HISTORY_MAX: usize = 16;
 
 /// How many redirects a key can follow.
 pub const HOPS_MAX: usize = 5;
+
+/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the
+/// key's next fence is above the last one.
+pub const REST_US: u64 = 5_000_000;
 
 /// One try at executing a request: 128 random bits, chosen by the gateway. It claims once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -76,6 +78,31 @@ pub struct Terms {
     pub second_person: bool,
     /// Whether different operations have the same label on purpose, as instalments do.
     pub label_repeats: bool,
+}
+
+/// The terms for requests that may come from anyone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Strangers {
+    /// How many leftovers of each kind the rule keeps, at least 1.
+    pub keys_max: u32,
+    /// Whether the rule surely has no authentication. Otherwise it may guard payments behind an
+    /// authentication that the filter cannot see.
+    pub is_certain: bool,
+    /// Whether the requests are events. Then a failed delivery may be forged, so it must not keep the
+    /// next delivery from running.
+    pub are_events: bool,
+}
+
+impl Strangers {
+    /// The terms of a key that had claims with both. What protects the key more wins.
+    pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
+        let (stored, claimed) = (stored?, claimed?);
+        Some(Self {
+            keys_max: stored.keys_max,
+            is_certain: stored.is_certain && claimed.is_certain,
+            are_events: stored.are_events && claimed.are_events,
+        })
+    }
 }
 
 /// How operators identify a key.
@@ -395,5 +422,27 @@ impl Record {
             State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => true,
             State::Completed { .. } => false,
         }
+    }
+
+    /// Whether an operator has asked to keep the key.
+    pub(crate) fn is_kept(&self) -> bool {
+        self.kept_until != StoreTime(0)
+    }
+
+    /// Whether the key has no result, and no further attempt may begin.
+    #[must_use]
+    pub fn has_used_all_attempts(&self) -> bool {
+        self.unresolved() && self.sent >= self.terms.attempts_max
+    }
+
+    /// The requests that had the key until the client followed their redirects, oldest first.
+    pub(crate) fn hops(&self) -> &[Hop] {
+        self.trail.as_ref().map_or(&[], |trail| &trail.hops)
+    }
+
+    /// Whether an attempt may have had an effect, apart from what the state says.
+    pub(crate) fn may_have_acted(&self) -> bool {
+        self.trail.as_ref().is_none_or(|trail| trail.may_have_acted)
+            || self.history.iter().any(|past| past.suspected)
     }
 }

@@ -7,14 +7,11 @@
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
-use crate::config::{ClientName, MissingClient, Rule};
 use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
-use crate::operation::{Claim, FailKind};
-use crate::record::{CompletedBy, OnAmbiguous, Record, State, Terms};
+use crate::operation::FailKind;
+use crate::record::{CompletedBy, OnAmbiguous, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
-use crate::transition::REST_US;
-use crate::wire::state_v1::Observation;
 
 /// The default of `stranger_keys_max`. With the longest keys, each kind then takes about 15 MB.
 pub const KEYS_MAX_DEFAULT: u32 = 10_000;
@@ -24,19 +21,6 @@ pub const KEYS_MAX_LIMIT: u32 = 100_000;
 
 /// How long a request that did nothing is kept: long enough for an operator who is testing a webhook.
 pub const REFUSED_KEPT_US: u64 = 10 * 60 * 1_000_000;
-
-/// The terms for requests that may come from anyone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Strangers {
-    /// How many leftovers of each kind the rule keeps, at least 1.
-    pub keys_max: u32,
-    /// Whether the rule surely has no authentication. Otherwise it may guard payments behind an
-    /// authentication that the filter cannot see.
-    pub is_certain: bool,
-    /// Whether the requests are events. Then a failed delivery may be forged, so it must not keep the
-    /// next delivery from running.
-    pub are_events: bool,
-}
 
 /// A stranger's key that the service has not confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,22 +35,12 @@ pub enum Leftover {
 
 impl Strangers {
     /// Whether keys of this kind are limited. A payment that may have had an effect is never dropped on a guess.
-    const fn limits(self, leftover: Leftover) -> bool {
+    pub(crate) const fn limits(self, leftover: Leftover) -> bool {
         match leftover {
             Leftover::Refused => true,
             Leftover::Failed => self.is_certain || self.are_events,
             Leftover::Held => self.is_certain,
         }
-    }
-
-    /// The terms of a key that had claims with both. What protects the key more wins.
-    pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
-        let (stored, claimed) = (stored?, claimed?);
-        Some(Self {
-            keys_max: stored.keys_max,
-            is_certain: stored.is_certain && claimed.is_certain,
-            are_events: stored.are_events && claimed.are_events,
-        })
     }
 }
 
@@ -79,33 +53,6 @@ impl Leftover {
             Self::Failed => "failed",
             Self::Held => "held",
         }
-    }
-}
-
-impl Rule {
-    /// The terms for a request of `client`.
-    #[must_use]
-    pub fn terms_for(&self, client: &str) -> Terms {
-        Terms { strangers: self.strangers(client), ..self.terms }
-    }
-
-    fn strangers(&self, client: &str) -> Option<Strangers> {
-        let are_events = self.is_for_events();
-        let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
-        // Senders name their account in a header that anyone can set.
-        let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
-        let own_name = match &self.client.realm {
-            Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
-            None => Some(client),
-        };
-        let is_anonymous = self.client.missing == MissingClient::Anonymous && own_name == Some("");
-        let is_certain = match self.open_to_strangers {
-            Some(true) => true,
-            None if is_fixed || is_anonymous => are_events,
-            None if is_named_by_sender => false,
-            Some(false) | None => return None,
-        };
-        Some(Strangers { keys_max: self.stranger_keys_max, is_certain, are_events })
     }
 }
 
@@ -130,11 +77,6 @@ impl Terms {
 }
 
 impl Record {
-    /// Whether the key's earlier attempts may be forgeries of the event in `claim`.
-    pub(crate) fn may_be_forgery_of(&self, claim: &Claim) -> bool {
-        self.unresolved() && self.terms.allows_forged_events() && claim.terms.allows_forged_events()
-    }
-
     /// The limit that this key counts towards. `None` if the key is never dropped as it is now.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
@@ -205,23 +147,10 @@ impl Record {
 
 /// What a stored error is. After a decline (402) or a conflict (409), the same request can succeed
 /// later, when its customer has paid in another way.
-fn of_final_error(status: u16) -> Leftover {
+pub(crate) fn of_final_error(status: u16) -> Leftover {
     if matches!(status, 402 | 409 | 500..) || may_hide_success(status) {
         Leftover::Held
     } else {
         Leftover::Refused
     }
-}
-
-/// How many runs like `run` a rule that only observes may store. `None` if there is no limit.
-#[must_use]
-pub fn observed_runs_max(run: &Observation) -> Option<u32> {
-    let strangers = Strangers::from(run.strangers?);
-    let leftover = match u16::try_from(run.status).unwrap_or(0) {
-        0 if run.may_rerun => Leftover::Failed,
-        0 => Leftover::Held,
-        1..400 => return None,
-        status => of_final_error(status),
-    };
-    strangers.limits(leftover).then_some(strangers.keys_max)
 }

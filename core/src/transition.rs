@@ -4,30 +4,31 @@
 //! for the result. If the store has another record, the server asks again with that one. [`swap`]
 //! says when the server may reply.
 //!
-//! [`Safeguard`] names these. The exhaustive model shows what goes wrong without each:
+//! | file | decides |
+//! |---|---|
+//! | `claim` | Whether a request may run. |
+//! | `report` | What an execution's renewal, outcome or failure does to its key. |
+//! | `late` | The same for an answer that comes after the timeout. |
+//! | `operator` | What an operator's release, resolve, delete or keep does. |
+//! | `handover`, `forgery` | When a key passes to a different request. |
+//! | [`names`] | Which name has the record, if a key has several names. |
 //!
-//! * A claim with a different fingerprint is a **mismatch**, unless the key is free or the claim
-//!   follows its redirect.
-//! * Possible **effects are remembered**: after one, the key is never free.
-//! * The request that takes a free key **replaces the fingerprint**, so the old one cannot run too.
-//! * An execution id **claims once**, so a late copy of its claim does nothing.
-//! * The **fence never restarts**, so an operator's old view never matches by chance.
-//! * Operators compare **fence and revision**.
-//! * The **strictest terms** of all claims apply.
-//! * An **outage** does not end leases.
-//! * An owner's **own lease** is what its record says. Outages extend it only for others.
-//! * The number of **attempts** is limited.
+//! # What is proven, and how
+//!
+//! The exhaustive model in `tests/model` removes each variant of `Safeguard` in turn, and shows
+//! what then goes wrong. Its header lists what its world leaves out.
+//!
+//! These rules protect money too, but **the model never reaches them**. Only tests of single cases
+//! check them, here and in the crates `state` and `plugin`:
+//!
 //! * A request that **waited** for a failed execution does not start the next one.
-//! * A re-execution under a budget is **paid** before it is claimed. Otherwise nothing changes.
-//! * A success **after a lost lease** counts if nothing else is running or known.
-//! * A **late answer**, which comes after the timeout, decides the key as if it had come in time.
-//! * A **late success** also counts while a later attempt runs.
-//! * If a record is held only because its lease was lost, its **owner can return**.
-//! * Only records **at rest** can be deleted, so that a fence never falls.
-//! * **Replies are current**: without a write, the store must have just returned the record.
-//! * After a write, the owner gets the **lease of the record**, by the store's clock.
+//! * A re-execution under a [budget](crate::budget) is **paid** before it is claimed.
+//! * After a **loss of data**, a claim that heeds the loss does not run.
+//! * A retry does not run before the upstream's **`Retry-After`**.
+//! * A **forged event** does not keep the real event out.
+//! * A request that ran while its rule only **observed** counts as the key's first attempt.
 //!
-//! The store checks `void_after`. Budgets are in [`crate::budget`].
+//! No transition checks an operation's `void_after`. The store does.
 
 mod claim;
 mod forgery;
@@ -35,12 +36,10 @@ mod handover;
 mod late;
 pub mod names;
 mod operator;
-mod settle;
+mod report;
 pub mod swap;
 #[cfg(test)]
 mod tests;
-
-pub use operator::REST_US;
 
 use crate::key::identity::Identity;
 use crate::operation::{Event, FilterEvent, Reply, Timing, Verdict};
@@ -61,32 +60,54 @@ pub struct Env {
     pub is_clock_in_doubt: bool,
     /// Whether the store has a loss that is not acknowledged.
     pub has_loss: bool,
-    /// A mark that leads to this name does not count, since that one leads back.
+    /// A claim ignores a mark that points to this name.
+    ///
+    /// Say that the name `old` has the mark "moved to `new`", and `new` has the mark "moved to `old`".
+    /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
+    /// under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
     /// The safeguard that the model removes.
     #[cfg(test)]
     pub(crate) without: Option<Safeguard>,
 }
 
-/// What keeps the transitions safe. Tests remove each safeguard to show that it is needed.
+/// A rule that keeps the transitions safe. The model removes each to show that it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Safeguard {
+    /// A claim with a different fingerprint is a mismatch, unless the key is free or the claim
+    /// follows the key's redirect.
     MismatchFirst,
+    /// After an attempt that may have had an effect, the key is never free for another request.
     EffectsRemembered,
+    /// The request that takes a free key replaces the fingerprint, so the old request cannot run too.
     FingerprintReplaced,
+    /// An execution id claims once, so a late copy of its claim does nothing.
     ClaimsOnce,
+    /// The fence never restarts, so an operator's old view never matches by chance.
     FenceNeverRestarts,
+    /// An operator's change needs the revision that the operator saw, and not only the fence.
     RevisionCompared,
+    /// The strictest terms of all claims apply.
     StrictestTerms,
+    /// An outage of the store does not end leases.
     OutageIsNotALostLease,
+    /// The owner's lease is what the record says. An outage extends the lease only in the eyes of others.
     OwnLeaseByRecord,
+    /// The number of attempts is limited.
     AttemptsLimited,
+    /// A success after a lost lease counts if nothing else is running or known.
     LateSuccessKept,
+    /// A late answer, which comes after the timeout, decides the key as if it had come in time.
     LateAnswerDecides,
+    /// A late success also counts while a later attempt runs.
     LateSuccessOvertakes,
+    /// If a key is held only because its lease was lost, its owner can return.
     OwnerReturns,
+    /// Only a record at rest can be deleted, so that a fence never falls.
     DeletedAtRest,
+    /// A server replies without a write only if the store has just returned the record.
     RepliesAreCurrent,
+    /// After a write, the owner gets the lease that the record has left by the store's clock.
     LeaseOfRecord,
 }
 
@@ -95,7 +116,7 @@ pub(crate) enum Safeguard {
 pub struct Step {
     /// The record afterwards.
     pub record: Option<Record>,
-    /// Whether it differs from the one before, so that it has to be written.
+    /// Whether the record has changed, so that the server has to write it.
     pub changed: bool,
     /// The reply to the sender.
     pub reply: Reply,
@@ -106,35 +127,36 @@ pub struct Step {
 /// Applies `event` to `record`, which is `None` if it does not exist.
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
-    let expired = record.as_ref().and_then(|record| expired(record, env));
-    let record = record.filter(|_| expired.is_none());
+    let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
+    let live_record = if expiry_counts.is_some() { None } else { record };
     let mut step = match event {
-        Event::Filter { event: FilterEvent::Claim(claim), .. } => claim::claim(record, claim, env),
-        Event::Filter { event: FilterEvent::Renew(ticket), .. } => {
-            settle::renew(record, ticket, env)
-        }
-        Event::Filter { event: FilterEvent::Complete { ticket, outcome }, .. }
-            if ticket.is_late =>
-        {
-            late::complete(record, ticket, outcome, env)
-        }
-        Event::Filter { event: FilterEvent::Complete { ticket, outcome }, .. } => {
-            settle::complete(record, ticket, outcome, env)
-        }
-        Event::Filter { event: FilterEvent::Fail(fail), .. } if fail.timing == Timing::Late => {
-            late::fail(record, fail, env)
-        }
-        Event::Filter { event: FilterEvent::Fail(fail), .. } => settle::fail(record, fail, env),
-        Event::Operator { seen, event } => operator::apply(record, *seen, event, env),
+        Event::Filter { event, .. } => apply_filter_event(live_record, event, env),
+        Event::Operator { seen, event } => operator::apply(live_record, *seen, event, env),
     };
     if step.changed
         && let Some(record) = &mut step.record
     {
         record.raise_terms_for_older_servers();
     }
-    step.changed |= expired.is_some();
-    step.counts.add_all(&expired.unwrap_or_default());
+    if let Some(expiry_counts) = expiry_counts {
+        // The expired record leaves the store, even if the event itself has changed nothing.
+        step.changed = true;
+        step.counts.add_all(&expiry_counts);
+    }
     step
+}
+
+fn apply_filter_event(record: Option<Record>, event: &FilterEvent, env: &Env) -> Step {
+    match event {
+        FilterEvent::Claim(claim) => claim::claim(record, claim, env),
+        FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
+        FilterEvent::Complete { ticket, outcome } if ticket.is_late => {
+            late::complete(record, ticket, outcome, env)
+        }
+        FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
+        FilterEvent::Fail(fail) if fail.timing == Timing::Late => late::fail(record, fail, env),
+        FilterEvent::Fail(fail) => report::fail(record, fail, env),
+    }
 }
 
 /// Applies `event` to a name that holds `mark`. The mark stays unless the step has a record.
@@ -143,7 +165,7 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
         && mark.counts(&claim.subject.namespace, env.now)
     {
-        return claim::marked(&mark.kind, claim, env);
+        return claim::claim_marked_name(&mark.kind, claim, env);
     }
     apply(None, event, env)
 }
@@ -168,14 +190,16 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
 /// whose retention is over counts as absent.
 #[must_use]
 pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
-    record.has_expired(env.now, env.is_clock_in_doubt).then(|| {
-        let mut counts = Counts::default();
-        counts.add(Counter::ExpiredUnresolved, record.is_undecided().into());
-        counts
-    })
+    if !record.has_expired(env.now, env.is_clock_in_doubt) {
+        return None;
+    }
+    let mut counts = Counts::default();
+    counts.add(Counter::ExpiredUnresolved, record.is_undecided().into());
+    Some(counts)
 }
 
-/// How long the current lease has left, in µs. 0 if it is lost or missing.
+/// How long the current lease has left in the eyes of others, in µs: an outage extends the lease.
+/// 0 if the lease is lost or missing.
 fn lease_left_us(record: &Record, env: &Env) -> u64 {
     let resumed_at =
         if env.holds(Safeguard::OutageIsNotALostLease) { env.resumed_at } else { StoreTime(0) };

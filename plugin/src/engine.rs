@@ -6,9 +6,9 @@
 //! The stages of an execution (`execution::Stage`):
 //!
 //! ```text
-//!  claiming --Claimed--> executing --answer--> settling --acknowledged--> gone
+//!  claiming --Claimed--> executing --answer--> reporting --acknowledged--> gone
 //!     |  \                                        |
-//!     |   Refused: answered, gone                 patience over: answered `unstored`, goes on
+//!     |   NotClaimed: answered, gone              patience over: answered `unstored`, goes on
 //!     |
 //!     patience over: answered 503, abandoning --acknowledged--> gone
 //! ```
@@ -17,6 +17,15 @@
 //!
 //! Calls to the state carry many operations (**group commit**). The next ones gather while a call
 //! is under way.
+//!
+//! One request passes these files, after [`Engine::handle`] has taken it in:
+//!
+//! 1. `operation` says what the execution has to ask of the state: first a claim.
+//! 2. `lanes`, `pacing` and `batch` put that operation into a call. `failed_calls` repeats it if needed.
+//! 3. `replies` acts on the state's reply. If the claim is granted, `send` sends the request upstream.
+//!    If another execution is running, the request may go on in `waiting`.
+//! 4. `report` turns the upstream's response into a report, which goes to the state by steps 1 to 3.
+//! 5. `client` answers the client.
 //!
 //! The record's invariants need these rules:
 //!
@@ -29,248 +38,52 @@
 //! * An execution that ends without sending anything reports this until it is acknowledged.
 
 mod batch;
+mod client;
 pub mod clock;
+mod command;
 mod execution;
-mod held;
+mod failed_calls;
+mod input;
 mod lanes;
 mod large;
 mod listening;
+mod memory;
+mod operation;
 mod pacing;
-mod settle;
+mod replies;
+mod report;
+mod send;
 mod streaming;
-mod verdicts;
+mod tick;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::config::{AnswerWhen, Config, Execute, ExecuteTo, Rule};
+use latchkey_core::config::{Config, Execute, ExecuteTo};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::http::classify::challenge::is_challenge;
-use latchkey_core::http::classify::{Advice, Route, UpstreamResponse};
 use latchkey_core::network::RoundTrip;
 use latchkey_core::operation::Verdict;
-use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1 as wire;
 
 use crate::metric::{Metric, Unguarded};
-use crate::request::{Guarded, size_of};
+use crate::request::Guarded;
 use crate::responses::{self, HttpResponse};
-pub use held::{Held, Ledger};
+pub use command::{Call, Command, Forward};
+pub use input::{CallResult, Input};
+pub use memory::{Ledger, Usage};
 
 use clock::ClockEstimate;
-use execution::{Execution, Need, Op, Stage};
+use execution::{Execution, OperationState, Stage};
 use lanes::Batch;
 use listening::Allowance;
-use settle::HeldResponse;
 use waiting::Waits;
 
 /// How many times an execution asks before its client stops waiting for the state.
 pub const STATE_TRIES: u32 = 3;
 
-/// The longest time without a call to the state. Then the gateway sends a heartbeat.
-const HEARTBEAT_US: u64 = 10_000_000;
-
 /// A redirected request comes back in the same turn of the worker. If it is still missing after
 /// this time, an earlier filter has rejected it.
 const ADOPTION_US: u64 = 1_000_000;
-
-/// After a first greeting failed, the next goes out after this, in µs.
-const GREETING_AGAIN_US: u64 = 250_000;
-
-/// What happens to an engine.
-#[derive(Debug)]
-pub enum Input {
-    /// A stream submits a request and waits.
-    Submit {
-        /// The stream.
-        stream: u32,
-        /// The request.
-        request: Box<Guarded>,
-        /// The cluster that the route chose.
-        cluster: Option<String>,
-    },
-    /// A call to the state has ended.
-    StateAnswered {
-        /// The batch.
-        batch: u64,
-        /// The result.
-        answer: CallResult,
-    },
-    /// A call to the upstream has ended.
-    UpstreamAnswered {
-        /// The execution.
-        execution: u64,
-        /// The result.
-        answer: CallResult,
-    },
-    /// Envoy's router has the response to a forwarded request, or knows that none will come.
-    Responded {
-        /// The execution.
-        execution: u64,
-        /// The response, with the headers that say who answered.
-        answer: CallResult,
-        /// Whether the body is complete. If not, it was too large to hold.
-        whole: bool,
-        /// Whether it is held back until it is released or replaced.
-        held: bool,
-    },
-    /// The response that was just reported without its body streams, and may still end in time to
-    /// be stored. [`Input::StreamingEnded`] or [`Input::StreamingFailed`] follows.
-    Streaming {
-        /// The execution.
-        execution: u64,
-    },
-    /// A streamed response is whole. Its end is held back until it is released.
-    StreamingEnded {
-        /// The execution.
-        execution: u64,
-        /// The stream.
-        stream: u32,
-        /// The response, with the headers that say who answered.
-        answer: CallResult,
-    },
-    /// A streamed response has broken off, or is too large to store.
-    StreamingFailed {
-        /// The execution.
-        execution: u64,
-    },
-    /// A request was not forwarded, because its stream was gone.
-    NotForwarded {
-        /// The execution.
-        execution: u64,
-    },
-    /// A forwarded request continues as another stream (an internal redirect).
-    Redirected {
-        /// The execution.
-        execution: u64,
-    },
-    /// A new stream continues a redirected request.
-    Adopted {
-        /// The execution.
-        execution: u64,
-        /// The stream.
-        stream: u32,
-    },
-    /// A stream rejected its request before reading it, because the worker is full.
-    Overloaded,
-    /// A stream is gone; it cannot be answered any more.
-    StreamGone {
-        /// The stream.
-        stream: u32,
-    },
-    /// Time has passed.
-    Tick,
-}
-
-/// How a call-out ended.
-#[derive(Debug)]
-pub enum CallResult {
-    /// Envoy would not dispatch it: nothing was sent.
-    NotDispatched,
-    /// Envoy sent it. `status` is `None` if no response came.
-    Ended {
-        /// `:status`.
-        status: Option<u16>,
-        /// Names in lower case, without pseudo headers.
-        headers: Vec<(String, Vec<u8>)>,
-        /// The body.
-        body: Vec<u8>,
-    },
-}
-
-/// What an engine wants done.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Command {
-    /// Call the state endpoint.
-    CallState {
-        /// Identifies the reply.
-        batch: u64,
-        /// The request's body.
-        body: Vec<u8>,
-        /// In ms.
-        timeout_ms: u32,
-    },
-    /// Call the upstream.
-    CallUpstream {
-        /// Identifies the response.
-        execution: u64,
-        /// What to send where.
-        call: Call,
-    },
-    /// Answer a stream.
-    Answer {
-        /// The stream.
-        stream: u32,
-        /// The response.
-        answer: HttpResponse,
-        /// The attempt, if the request got a claim.
-        attempt: Option<u32>,
-    },
-    /// Give many streams the same response.
-    AnswerAll {
-        /// The streams.
-        streams: Vec<u32>,
-        /// The response.
-        answer: HttpResponse,
-    },
-    /// Let Envoy's router send a stream's request.
-    Forward {
-        /// The stream.
-        stream: u32,
-        /// Identifies the response.
-        execution: u64,
-        /// What to change before.
-        forward: Forward,
-    },
-    /// Release the response that a stream holds.
-    Release {
-        /// The stream.
-        stream: u32,
-        /// Whether it could not be stored in time.
-        unstored: bool,
-        /// Whether scripts of other origins may read our fields.
-        expose: bool,
-        /// Whether to ask client libraries not to retry.
-        no_retry: bool,
-    },
-    /// Let a stream's request pass unguarded.
-    Pass {
-        /// The stream.
-        stream: u32,
-        /// Whether Envoy may not retry it.
-        sent_once: bool,
-    },
-    /// Count something.
-    Count(Metric),
-    /// Log a warning.
-    Warn(String),
-}
-
-/// A call to the upstream.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Call {
-    /// Envoy's cluster.
-    pub cluster: String,
-    /// With pseudo headers.
-    pub headers: Vec<(String, String)>,
-    /// The body.
-    pub body: Vec<u8>,
-    /// In ms.
-    pub timeout_ms: u32,
-}
-
-/// What to change of a request before Envoy's router sends it.
-#[derive(Debug, PartialEq, Eq)]
-pub struct Forward {
-    /// Headers to take out.
-    pub remove: Vec<String>,
-    /// Headers to set.
-    pub set: Vec<(String, String)>,
-    /// The number of the execution.
-    pub attempt: u32,
-    /// The largest body of an answer that is held until it is stored, in bytes.
-    pub response_body_max_bytes: u32,
-}
 
 /// All executions of one worker under one configuration.
 #[derive(Debug)]
@@ -284,9 +97,9 @@ pub struct Engine {
     lanes: lanes::Lanes,
     round_trip: RoundTrip,
     waits: Waits,
-    held: Ledger,
+    memory: Ledger,
     allowance: Allowance,
-    held_ends: Vec<streaming::HeldEnd>,
+    paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
     last_warning_us: Option<u64>,
@@ -312,9 +125,9 @@ impl Engine {
             lanes: lanes::Lanes::default(),
             round_trip: RoundTrip::default(),
             waits: Waits::default(),
-            held: Ledger::default(),
+            memory: Ledger::default(),
             allowance: Allowance::default(),
-            held_ends: Vec::new(),
+            paused_ends: Vec::new(),
             next_id: 0,
             last_call_us: None,
             last_warning_us: None,
@@ -332,11 +145,11 @@ impl Engine {
     }
 
     /// Reports requests without a claim to the state, with the next call.
-    pub fn report(&mut self, unguarded: Unguarded) {
+    pub fn report_unguarded(&mut self, unguarded: Unguarded) {
         self.unreported = self.unreported.and(unguarded);
     }
 
-    /// Requests that are claimed, executed or settled now.
+    /// Requests that are claimed, executed or reported now.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
         self.executions.len().saturating_sub(self.executions_listening())
@@ -348,10 +161,10 @@ impl Engine {
         self.executions.get(&execution)?.stream
     }
 
-    /// What requests hold now.
+    /// The executions and the memory that requests use now.
     #[must_use]
-    pub fn held(&self) -> Held {
-        self.held.total()
+    pub fn usage(&self) -> Usage {
+        self.memory.total()
     }
 
     /// No new requests will come; greetings stop.
@@ -368,7 +181,7 @@ impl Engine {
     /// Whether an execution's claim surely holds at `now_us`, so that its request may be sent.
     #[must_use]
     pub fn has_claim(&self, execution: u64, now_us: u64) -> bool {
-        self.executions.get(&execution).is_some_and(|it| it.has_claim(now_us))
+        self.executions.get(&execution).is_some_and(|execution| execution.has_claim(now_us))
     }
 
     /// Takes in what happened at `now_us`, on a monotonic clock, and says what to do.
@@ -382,7 +195,8 @@ impl Engine {
         inputs: impl IntoIterator<Item = Input>,
         now_us: u64,
     ) -> Vec<Command> {
-        let (mut out, mut gone) = (Vec::new(), BTreeSet::new());
+        let mut out = Vec::new();
+        let mut gone_streams = BTreeSet::new();
         for input in inputs {
             match input {
                 Input::Submit { stream, request, cluster } => {
@@ -394,8 +208,8 @@ impl Engine {
                 Input::UpstreamAnswered { execution, answer } => {
                     self.call_ended(execution, answer, now_us, &mut out);
                 }
-                Input::Responded { execution, answer, whole, held } => {
-                    if !held {
+                Input::Responded { execution, answer, whole, is_paused } => {
+                    if !is_paused {
                         self.forget_stream(execution);
                     }
                     self.upstream_answered(execution, answer, whole, now_us, &mut out);
@@ -414,17 +228,18 @@ impl Engine {
                 Input::Adopted { execution, stream } => self.adopted(execution, stream),
                 Input::Overloaded => out.push(Command::Count(Metric::Overloads)),
                 Input::StreamGone { stream } => {
-                    gone.insert(stream);
+                    gone_streams.insert(stream);
                 }
                 Input::Tick => self.tick(now_us, &mut out),
             }
         }
-        self.streams_gone(&gone, now_us);
+        self.streams_gone(&gone_streams, now_us);
         self.flush(now_us, &mut out);
         self.release_ends(now_us, &mut out);
         out
     }
 
+    /// Starts an execution for `request`, if the worker has room.
     fn submit(
         &mut self,
         stream: u32,
@@ -435,7 +250,7 @@ impl Engine {
     ) {
         let bytes = request.bytes();
         let Some(rule) = self.config.rules.get(request.rule) else { return };
-        if !self.held.add(&request.claim.subject.client, bytes, &self.config.limits) {
+        if !self.memory.add(&request.claim.subject.client, bytes, &self.config.limits) {
             out.push(Command::Count(Metric::Overloads));
             let answer =
                 HttpResponse::problem(&responses::overloaded(rule.retry.backoff), &rule.responses);
@@ -448,14 +263,15 @@ impl Engine {
                 chosen.unwrap_or_default()
             }
         };
-        let joins = rule.on_conflict.wait_ms > 0 && self.joins(&request, now_us);
+        let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&request, now_us);
         let id = self.fresh_id();
         let give_up_us = now_us.saturating_add(self.patience_us());
         let execution = Execution::new(stream, request, bytes, cluster, give_up_us);
         self.executions.insert(id, execution);
-        if joins {
+        if joins_waiters {
+            // The execution sends no claim, because an equal request has just been told to wait.
             if let Some(execution) = self.executions.get_mut(&id) {
-                execution.op = Op::Idle;
+                execution.operation = OperationState::Idle;
             }
             let verdict = Verdict::InProgress { age_us: 0, lease_left_us: 0 };
             self.wait(id, verdict, now_us, out);
@@ -474,66 +290,26 @@ impl Engine {
         u64::from(self.config.state.timeout_ms).saturating_mul(1_000)
     }
 
-    fn upstream_answered(
-        &mut self,
-        id: u64,
-        answer: CallResult,
-        whole: bool,
-        now_us: u64,
-        out: &mut Vec<Command>,
-    ) {
-        let patience_us = self.patience_us();
-        let Some(held) = self.hold_response(id, &answer, whole, now_us) else { return };
-        let Some(execution) = self.executions.get_mut(&id) else { return };
-        // Only a request that was sent can have an outcome.
-        let Stage::Executing = execution.stage else { return };
-        let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        let answer_by_us = now_us.saturating_add(patience_us);
-        execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.settle(rule, answer, held, answer_by_us, out);
-        recount(&mut self.held, execution);
-        if let Op::Idle = execution.op {
-            self.enqueue(id, None, now_us);
-        }
-    }
-
-    /// How execution `id` can hold the upstream's `answer`.
-    fn hold_response(
-        &self,
-        id: u64,
-        answer: &CallResult,
-        whole: bool,
-        now_us: u64,
-    ) -> Option<HeldResponse> {
-        let execution = self.executions.get(&id)?;
-        let rule = self.config.rules.get(execution.rule)?;
-        let more = Held { executions: 0, bytes: answer.bytes() };
-        let room = self.held.has_room(execution.client(), more, &self.config.limits);
-        // If the claim is lost, another execution may own the key. Then the record decides.
-        let early = rule.store.answer == AnswerWhen::AtOnce && execution.has_claim(now_us);
-        Some(HeldResponse { whole, room, early, since: self.clock.at(now_us).map(StoreTime) })
-    }
-
-    /// One pass for all of them: thousands of clients can hang up at once.
+    /// Finds the executions of all `gone` streams in one pass: thousands of clients can hang up at once.
     fn streams_gone(&mut self, gone: &BTreeSet<u32>, now_us: u64) {
         if gone.is_empty() {
             return;
         }
-        let mut waited = Vec::new();
+        let mut waiters = Vec::new();
         for (id, execution) in &mut self.executions {
             if execution.stream.is_some_and(|stream| gone.contains(&stream)) {
                 execution.stream = None;
                 if let Stage::Waiting { .. } = execution.stage {
-                    waited.push(*id);
+                    waiters.push(*id);
                 }
             }
         }
-        for id in waited {
+        for id in waiters {
             self.waiter_gone(id, now_us);
         }
     }
 
-    /// Its client gets, or has got, its answer from elsewhere.
+    /// The engine will not answer the client of execution `id`: Envoy does, or the client is gone.
     fn forget_stream(&mut self, id: u64) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stream = None;
@@ -555,56 +331,14 @@ impl Engine {
         }
     }
 
-    fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        self.end_waits(now_us, out);
-        let (mut due, mut over, mut orphans) = (Vec::new(), Vec::new(), Vec::new());
-        let mut timed_out = Vec::new();
-        for (id, execution) in &mut self.executions {
-            if execution.listening.times_out(now_us) {
-                timed_out.push(*id);
-            }
-            if let Some(rule) = self.config.rules.get(execution.rule) {
-                execution.lose_patience(rule, now_us, out);
-            }
-            recount(&mut self.held, execution);
-            if let Stage::Gone = execution.stage {
-                over.push(*id);
-                continue;
-            }
-            if execution.adopt_by_us.is_some_and(|by_us| now_us >= by_us) {
-                execution.adopt_by_us = None;
-                orphans.push(*id);
-            }
-            match execution.op {
-                Op::Waiting { until_us, group } if now_us >= until_us => due.push((*id, group)),
-                Op::Idle if execution.needs(now_us) != Need::Nothing => due.push((*id, None)),
-                Op::Idle | Op::Queued | Op::Sent { .. } | Op::Waiting { .. } => {}
-            }
-        }
-        self.sort_slow_lanes(now_us);
-        for (id, group) in due {
-            self.enqueue(id, group, now_us);
-        }
-        for id in over {
-            self.drop_if_over(id);
-        }
-        for id in timed_out {
-            self.time_out(id, now_us, out);
-        }
-        for id in orphans {
-            let answer = CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-            self.upstream_answered(id, answer, true, now_us, out);
-        }
-    }
-
     /// Removes an execution that has nothing left to do.
     fn drop_if_over(&mut self, id: u64) {
-        let is_over = self.executions.get(&id).is_some_and(|it| matches!(it.stage, Stage::Gone));
-        if is_over
+        let Some(execution) = self.executions.get(&id) else { return };
+        if matches!(execution.stage, Stage::Gone)
             && !self.goes_on_listening(id)
             && let Some(execution) = self.executions.remove(&id)
         {
-            self.held.remove(execution.client(), execution.bytes);
+            self.memory.remove(execution.client(), execution.bytes);
         }
     }
 
@@ -617,64 +351,12 @@ impl Engine {
 
     /// Logs at most one warning per second.
     fn warn(&mut self, now_us: u64, message: &str, out: &mut Vec<Command>) {
-        let quiet = self.last_warning_us.is_some_and(|at| now_us.saturating_sub(at) < 1_000_000);
-        if !quiet {
+        let has_just_warned =
+            self.last_warning_us.is_some_and(|at| now_us.saturating_sub(at) < 1_000_000);
+        if !has_just_warned {
             self.last_warning_us = Some(now_us);
             out.push(Command::Warn(message.to_owned()));
         }
-    }
-}
-
-/// Brings the ledger up to date with what `execution` holds.
-fn recount(ledger: &mut Ledger, execution: &mut Execution) {
-    let now = execution.held();
-    ledger.change(execution.client(), execution.bytes, now);
-    execution.bytes = now;
-}
-
-// === impl CallResult ===
-
-impl CallResult {
-    /// Its memory, in bytes.
-    fn bytes(&self) -> u64 {
-        match self {
-            Self::NotDispatched => 0,
-            Self::Ended { headers, body, .. } => size_of(headers).saturating_add(body.len()) as u64,
-        }
-    }
-
-    /// The parts that tell what an answer means.
-    fn classified(&self) -> UpstreamResponse<'_> {
-        match self {
-            Self::NotDispatched => UpstreamResponse::default(),
-            Self::Ended { status, headers, body } => {
-                let first = |wanted: &str| {
-                    let found = headers.iter().find(|(name, _)| name == wanted);
-                    found.map(|(_, value)| value.as_slice())
-                };
-                UpstreamResponse {
-                    status: *status,
-                    details: first(latchkey_core::http::classify::DETAILS_HEADER),
-                    attempts: first(latchkey_core::http::classify::ATTEMPTS_HEADER),
-                    redirected: first(latchkey_core::http::classify::REDIRECTED_HEADER).is_some(),
-                    service_time: first(latchkey_core::http::classify::SERVICE_TIME_HEADER)
-                        .is_some(),
-                    outcome: first(latchkey_core::http::classify::OUTCOME_HEADER),
-                    is_challenge: *status == Some(402) && is_challenge(headers, body),
-                    advice: Advice::of(first),
-                    follows_unknown: false,
-                    body,
-                }
-            }
-        }
-    }
-}
-
-/// How a rule's calls reach the upstream.
-fn route(rule: &Rule) -> Route {
-    match &rule.execute {
-        Execute::Detached { to: ExecuteTo::Direct, .. } => Route::Direct,
-        Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => Route::Internal,
     }
 }
 

@@ -48,14 +48,14 @@ pub enum Metric {
     /// An unsafe request that no rule matches passed unguarded.
     Unmatched,
     /// The filter rejected a request before claiming its key.
-    Refused,
+    Rejected,
     /// A request passed under a rule that only observes.
     Observed,
     /// The server did not get a report of such a request.
     Unreported,
 }
 
-/// The gauge of requests that are claimed, executed or settled now.
+/// The gauge of requests that are claimed, executed or reported now.
 pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
 /// The gauge of requests that have timed out, and only wait for a late answer.
@@ -86,7 +86,7 @@ impl Metric {
         Self::Bypassed,
         Self::Unkeyed,
         Self::Unmatched,
-        Self::Refused,
+        Self::Rejected,
         Self::Observed,
         Self::Unreported,
     ];
@@ -117,7 +117,7 @@ impl Metric {
             Self::Bypassed => "latchkey_bypassed",
             Self::Unkeyed => "latchkey_unkeyed",
             Self::Unmatched => "latchkey_unmatched",
-            Self::Refused => "latchkey_refused",
+            Self::Rejected => "latchkey_refused",
             Self::Observed => "latchkey_observed",
             Self::Unreported => "latchkey_unreported",
         }

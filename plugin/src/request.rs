@@ -1,14 +1,14 @@
 //! Decides whether a request passes, is rejected or is guarded.
 
 mod client;
+mod description;
 mod digests;
-mod evidence;
 mod names;
 mod observe;
 pub(crate) mod value;
 
 pub use digests::Digests;
-pub use observe::refused;
+pub use observe::rejected;
 pub(crate) use observe::seen;
 
 use latchkey_core::config::{
@@ -18,14 +18,13 @@ use latchkey_core::config::{
 use latchkey_core::fingerprint::{Parts, Secret};
 use latchkey_core::http::classify::challenge::is_payment;
 use latchkey_core::http::problem::{Kind, Problem};
+use latchkey_core::http::syntax::connection_names;
 use latchkey_core::key;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::find_key;
-use latchkey_core::request::headers::{
-    connection_names, forwarded, is_lookalike, kept_attached, ours,
-};
+use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached, ours};
 use latchkey_core::request::redirect::Delivery;
 
 /// A request's headers, names in lower case as Envoy gives them.
@@ -66,7 +65,7 @@ pub enum Decision {
     /// Let it pass although it has a key, and say so on its answer.
     Bypass,
     /// Answer with this.
-    Refuse(Problem),
+    Reject(Problem),
     /// Buffer its body, then guard it.
     Guard(Box<Plan>),
     /// Let it pass unchanged, and report what the rule would have done.
@@ -148,7 +147,7 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
     let (Some(method), Some(path)) = (method, path) else {
         // Only CONNECT has no path. What cannot be read must not go unguarded.
         let connect = method == Some(b"CONNECT");
-        let decision = if connect { Decision::Pass } else { Decision::Refuse(unreadable()) };
+        let decision = if connect { Decision::Pass } else { Decision::Reject(unreadable()) };
         return Admission { rule: None, decision };
     };
     match rule(config, &headers, method, path, attributes) {
@@ -157,7 +156,7 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
             let decision = match rule.mode {
                 RuleMode::Enforce => key
                     .and_then(|key| decide(index, rule, key, headers, attributes))
-                    .unwrap_or_else(Decision::Refuse),
+                    .unwrap_or_else(Decision::Reject),
                 RuleMode::Observe => key
                     .and_then(|key| observe::decide(index, rule, key, headers, attributes))
                     .unwrap_or_else(Decision::ObserveRefused),
@@ -187,7 +186,7 @@ fn rule<'a>(
     let target = Target::new(methods.collect(), authority, path);
     let rule = match named {
         Some(name) => {
-            let rule = config.rule_named(&name).ok_or_else(|| Decision::Refuse(rule_unknown()))?;
+            let rule = config.rule_named(&name).ok_or_else(|| Decision::Reject(rule_unknown()))?;
             Some(rule).filter(|(_, rule)| rule.matches.has_method(&target))
         }
         None => config.rule_for(&target),
@@ -195,7 +194,7 @@ fn rule<'a>(
     rule.ok_or_else(|| match config.on_unmatched {
         _ if !target.is_unsafe() => Decision::Pass,
         OnUnmatched::Pass => Decision::Unmatched,
-        OnUnmatched::Reject => Decision::Refuse(unmatched()),
+        OnUnmatched::Reject => Decision::Reject(unmatched()),
     })
 }
 

@@ -4,12 +4,11 @@ use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{NoStore, ResponseRule, Rule, StoreRule};
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem, SHOULD_RETRY, should_retry};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter, upstream_us};
+use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::cors;
-use latchkey_core::request::headers::{
-    EXPOSE, answered, connection_names, is_media_type, is_valid, ours, stored,
-};
+use latchkey_core::request::headers::{EXPOSE, answered, ours, stored};
 use latchkey_core::time::StoreTime;
 
 use crate::metric::Metric;

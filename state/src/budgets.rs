@@ -255,7 +255,7 @@ impl Budgets {
             match verdict {
                 Ok(None) => granted.push((at, priced)),
                 Ok(Some(verdict)) => {
-                    denied.insert(priced.identity, (at, Ok(Reply::Refused(verdict))));
+                    denied.insert(priced.identity, (at, Ok(Reply::NotClaimed(verdict))));
                     refunds.extend(paid);
                 }
                 Err(error) => {
@@ -293,7 +293,7 @@ impl Budgets {
         };
         let without_unpaid = |answered| match answered {
             // The payment for this key was not used.
-            Ok(Reply::Unpaid(_)) => Ok(Reply::Refused(Verdict::RetryLater { after_us: 0 })),
+            Ok(Reply::Unpaid(_)) => Ok(Reply::NotClaimed(Verdict::RetryLater { after_us: 0 })),
             other => other,
         };
         places.zip(results.into_iter().map(without_unpaid)).collect()

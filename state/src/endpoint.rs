@@ -22,9 +22,10 @@ use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
+use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::TEXT_BYTES_MAX;
-use latchkey_core::wire::state_v1::{Gateway, Sighting};
+use latchkey_core::wire::state_v1::Gateway;
 use latchkey_core::wire::stream::{METHOD, SERVICE};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
@@ -309,7 +310,7 @@ impl Endpoint {
     }
 
     /// What `gateway` should remember about the store.
-    fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<Sighting> {
+    fn exchange_seen_stamp(&self, gateway: &Gateway, access: Option<&Access>) -> Option<SeenStamp> {
         let only = match access.filter(|it| it.is_limited()) {
             Some(access) => {
                 Some(access.allows(&gateway.namespace).then(|| gateway.namespace.clone())?)

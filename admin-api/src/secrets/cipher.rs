@@ -2,10 +2,9 @@
 
 use data_encoding::BASE64;
 use latchkey_api::problem::Code;
-use latchkey_core::fingerprint::{Fingerprint, Secret};
+use latchkey_core::fingerprint::Secret;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{Outcome, Response};
-use latchkey_core::seal::{Lock, Sealed};
+use latchkey_core::seal::BytesLock;
 use latchkey_state::Name;
 
 use super::GatewaySecrets;
@@ -16,7 +15,6 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) struct Cipher {
     secrets: Vec<Secret>,
     identity: Identity,
-    fingerprint: Fingerprint,
 }
 
 impl Cipher {
@@ -28,14 +26,13 @@ impl Cipher {
             )
         })?;
         let secrets = text.split_whitespace().map(|it| Secret::new(String::new(), it.as_bytes()));
-        let fingerprint = Fingerprint { version: 0, secret: String::new(), digest: [0; 32] };
-        Ok(Self { secrets: secrets.collect(), identity: Identity(name.0), fingerprint })
+        Ok(Self { secrets: secrets.collect(), identity: Identity(name.0) })
     }
 
     /// The same secrets for another entry, without reading their file again.
     pub(crate) fn for_entry(&self, name: Name) -> Self {
-        let (secrets, fingerprint) = (self.secrets.clone(), self.fingerprint.clone());
-        Self { secrets, identity: Identity(name.0), fingerprint }
+        let secrets = self.secrets.clone();
+        Self { secrets, identity: Identity(name.0) }
     }
 
     pub(crate) const fn has_secret(&self) -> bool {
@@ -43,26 +40,27 @@ impl Cipher {
     }
 
     /// Only a text of a token with the gateways' secret may record responses.
-    const fn lock(&self, is_signed: bool) -> Lock<'_> {
-        let key = if is_signed { "signed settlement" } else { "settlement" };
-        Lock { identity: &self.identity, key, fingerprint: &self.fingerprint }
+    const fn lock<'a>(&'a self, secret: &'a Secret, is_signed: bool) -> BytesLock<'a> {
+        let purpose = if is_signed { "signed settlement" } else { "settlement" };
+        BytesLock { identity: &self.identity, purpose, secret }
     }
 
+    /// Encrypts `text` with the first secret. `None` if there is no secret.
     pub(crate) fn seal(&self, text: &str, is_signed: bool) -> Option<String> {
-        let response = Response { status: 200, headers: Vec::new(), body: text.into() };
-        let sealed =
-            self.lock(is_signed).seal(&self.secrets, random(), Outcome::Response(response))?;
-        Some(BASE64.encode(&[&sealed.salt[..], &sealed.text].concat()))
+        let sealed = self.lock(self.secrets.first()?, is_signed).seal(random(), text.as_bytes())?;
+        Some(BASE64.encode(&sealed))
     }
 
+    /// Decrypts `text` with any secret, and says whether it was sealed as signed.
     pub(crate) fn open(&self, text: &str) -> Option<(Vec<u8>, bool)> {
-        let bytes = BASE64.decode(text.as_bytes()).ok()?;
-        let (salt, text) = bytes.split_first_chunk()?;
-        let sealed = Sealed { status: 200, salt: *salt, text: text.to_vec(), ..Sealed::default() };
-        let mut ways = self.secrets.chunks(1).flat_map(|secret| [(secret, true), (secret, false)]);
-        ways.find_map(|(secret, is_signed)| match self.lock(is_signed).open(secret, &sealed)? {
-            Outcome::Response(response) => Some((response.body, is_signed)),
-            Outcome::Tombstone { .. } => None,
-        })
+        let sealed = BASE64.decode(text.as_bytes()).ok()?;
+        for secret in &self.secrets {
+            for is_signed in [true, false] {
+                if let Some(bytes) = self.lock(secret, is_signed).open(&sealed) {
+                    return Some((bytes, is_signed));
+                }
+            }
+        }
+        None
     }
 }

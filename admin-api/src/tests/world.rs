@@ -255,7 +255,7 @@ impl World {
     pub(super) async fn complete(&self, name: &str) -> Ticket {
         let ticket = self.claim(name, OnAmbiguous::Hold).await;
         let event = FilterEvent::Complete { ticket: ticket.clone(), outcome: outcome(name) };
-        assert_eq!(self.filter(name, event).await, Reply::Settled);
+        assert_eq!(self.filter(name, event).await, Reply::Reported);
         ticket
     }
 

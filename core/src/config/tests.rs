@@ -1,8 +1,8 @@
 //! Valid configurations, and the errors for invalid ones.
 
+mod errors;
 mod profiles;
 mod properties;
-mod refusals;
 mod rules;
 mod shape;
 

@@ -10,7 +10,7 @@ fn served(mut stamp: Stamp, seconds: std::ops::Range<u64>) -> Stamp {
 }
 
 fn found(stamp: &Stamp, seen: &Stamp) -> Option<(Cause, StoreTime)> {
-    stamp.lacks(&seen.sighting()).map(|loss| (loss.cause, StoreTime(loss.from_us)))
+    stamp.lacks(&seen.as_seen()).map(|loss| (loss.cause, StoreTime(loss.from_us)))
 }
 
 #[test]

@@ -50,15 +50,6 @@ impl Mark {
 }
 
 impl Stored {
-    /// Whether it counts for a key in `namespace`. Otherwise the name is free.
-    #[must_use]
-    pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
-        match self {
-            Self::Record(record) => !record.has_expired(now, is_clock_in_doubt),
-            Self::Mark(mark) => mark.counts(namespace, now),
-        }
-    }
-
     /// The record, if it is one.
     #[must_use]
     pub fn record(self) -> Option<Record> {

@@ -7,16 +7,8 @@ use serde::Deserialize as _;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
-/// Why a body's field is not read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum FieldError {
-    /// The body is not what its content type says, or the field is no text.
-    #[error("the body is invalid, or the field is neither a string nor a number")]
-    Invalid,
-    /// Servers could read either of them.
-    #[error("the body has this field more than once. Send it once")]
-    Twice,
-}
+use crate::http::syntax::is_media_type;
+use crate::key::FieldError;
 
 /// What a body has at a path.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,7 +25,7 @@ pub(crate) enum Field {
 /// The fields at `paths` of a JSON or form body, and whether the body is valid. An invalid one has
 /// the fields that came before its mistake.
 pub(crate) fn read(content_type: &[u8], body: &[u8], paths: &[&[String]]) -> (Vec<Field>, bool) {
-    let is_form = super::headers::is_media_type(content_type, "application/x-www-form-urlencoded");
+    let is_form = is_media_type(content_type, "application/x-www-form-urlencoded");
     let mut fields = vec![Field::Missing; paths.len()];
     if is_form {
         form(body, paths, &mut fields);

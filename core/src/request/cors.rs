@@ -2,7 +2,8 @@
 //!
 //! The gateway has no policy of its own. It only repeats what the page was already allowed.
 
-use super::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN, EXPOSE, is_media_type};
+use super::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN, EXPOSE};
+use crate::http::syntax::is_media_type;
 
 type Request = [(Vec<u8>, Vec<u8>)];
 

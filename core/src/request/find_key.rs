@@ -3,11 +3,11 @@
 use sha2::{Digest as _, Sha256};
 
 use super::body_fields;
-use super::body_fields::{Field, FieldError};
+use super::body_fields::Field;
 use super::headers::ours;
 use crate::config::{KeyRule, Part};
 use crate::key::identity::framed_digest;
-use crate::key::{Key, KeyError, checked, parse, printable};
+use crate::key::{FieldError, Key, KeyError, checked, parse, printable};
 
 /// The longest label, in bytes.
 const LABEL_BYTES_MAX: usize = 128;

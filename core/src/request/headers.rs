@@ -135,23 +135,6 @@ const NOT_STORED: [&str; 30] = [
 const NOT_STORED_PREFIXES: [&str; 6] =
     ["access-control-", "ratelimit", "x-ratelimit", "x-b3-", "x-envoy-", "x-latchkey-"];
 
-/// Whether a response can have this header. Others could end its headers early, and forge what follows.
-#[must_use]
-pub fn is_valid(name: &str, value: &[u8]) -> bool {
-    let is_token = |byte: u8| {
-        byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"!#$%&'*+-.^_`|~".contains(&byte)
-    };
-    let is_text = |byte: u8| byte == b'\t' || byte >= b' ' && byte != 0x7f;
-    !name.is_empty() && name.bytes().all(is_token) && value.iter().copied().all(is_text)
-}
-
-/// Whether a `Content-Type` names this type, with any parameters.
-#[must_use]
-pub fn is_media_type(value: &[u8], media_type: &str) -> bool {
-    let essence = value.split(|byte| *byte == b';').next().unwrap_or_default();
-    essence.trim_ascii().eq_ignore_ascii_case(media_type.as_bytes())
-}
-
 /// Whether only Latchkey may set `name`, in lower case.
 #[must_use]
 pub fn is_ours(name: &str) -> bool {
@@ -330,19 +313,10 @@ pub fn stored(name: &str, set_cookie: bool) -> bool {
         || NOT_STORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)))
 }
 
-/// The fields that a Connection field's value names, in lower case.
-#[must_use]
-pub fn connection_names(value: &[u8]) -> Vec<String> {
-    value
-        .split(|byte| *byte == b',')
-        .map(|name| String::from_utf8_lossy(name.trim_ascii()).to_ascii_lowercase())
-        .filter(|name| !name.is_empty())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::syntax::connection_names;
 
     #[test]
     fn a_replay_keeps_headers_that_describe_the_result() {

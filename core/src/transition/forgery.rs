@@ -5,8 +5,13 @@
 //! wherever a retry of the stranger's request could run.
 
 use super::{Env, lease_left_us};
-use crate::operation::Ticket;
+use crate::operation::{Claim, Ticket};
 use crate::record::{Record, State};
+
+/// Whether the earlier attempts in `record` may be forgeries of the event in `claim`.
+pub(super) fn may_be_forgery_of(record: &Record, claim: &Claim) -> bool {
+    record.unresolved() && record.terms.allows_forged_events() && claim.terms.allows_forged_events()
+}
 
 /// Whether a delivery with another fingerprint may take the key of `record`.
 pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
@@ -18,7 +23,8 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     }
 }
 
-/// A late success proves which delivery was real. It gets the key back from a forgery that took it.
+/// A late success proves which delivery was real. That delivery gets the key back from a forgery
+/// that has taken the key.
 pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
     if record.unresolved() && record.terms.allows_forged_events() {
         record.candidate = ticket.candidate.clone();

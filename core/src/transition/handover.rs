@@ -1,4 +1,9 @@
 //! When a key passes to a different request: it is free, or the request follows its redirect.
+//!
+//! * `POST /payments` with the key `order-7` gets 401, which had no effect. The key is *free*, so the
+//!   client may correct its request and send it with `order-7` again.
+//! * `POST /payments` gets a 307 to `/v2/payments`. The first request becomes a [`Hop`] of the record,
+//!   and the key passes to `POST /v2/payments`.
 
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -10,47 +15,72 @@ const HOP_BYTES_MAX: usize = 32 * 1024;
 
 /// The record as if it waited for a retry of `claim`. `None` if the key stays with its request.
 pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
+    // Without a trail, nobody knows whether an earlier attempt has had an effect.
     let trail = record.trail.as_ref()?;
-    let has_claimed = record.execution == claim.execution || record.history.has(&claim.execution);
-    let may_pass = match &record.state {
-        _ if record.may_be_forgery_of(claim) => forgery::gives_way(record, env),
+    if !may_pass_on(record, trail, claim, env) || !may_take_key(record, claim) {
+        return None;
+    }
+    let candidate = candidate_with_same_secret(record, claim)?;
+    let mut handed_over = Record { subject: claim.subject.clone(), sent: 0, ..record.clone() };
+    if env.holds(Safeguard::FingerprintReplaced) {
+        handed_over.candidate = candidate.clone();
+    }
+    if let State::Completed { outcome: redirect, .. } = &record.state {
+        let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
+        handed_over.trail.as_mut()?.hops.push(hop);
+        // A handler can do its work before it redirects.
+        handed_over.note_effect();
+        handed_over.state = State::Retryable {
+            last_status: Some(redirect.status),
+            not_before: env.now,
+            unknown: false,
+            released: false,
+        };
+    }
+    Some(handed_over)
+}
+
+/// Whether the key's state lets the key pass to the request in `claim`.
+fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool {
+    if forgery::may_be_forgery_of(record, claim) {
+        return forgery::gives_way(record, env);
+    }
+    match &record.state {
         State::Retryable { unknown: false, .. } => {
             !record.may_have_acted() || !env.holds(Safeguard::EffectsRemembered)
         }
-        State::Completed { outcome, .. } => follows(outcome, trail, claim),
+        State::Completed { outcome, .. } => follows_redirect(outcome, trail, claim),
         State::Retryable { .. } | State::InProgress { .. } | State::Held { .. } => false,
-    };
-    if !may_pass || has_claimed || claim.waited || claim.is_of_older_filter() {
-        return None;
     }
-    // The upstream's derived key stays.
-    let has_secret = |it: &&Candidate| {
-        it.derived_key == record.candidate.derived_key
-            && it.fingerprint.secret == record.candidate.fingerprint.secret
-    };
-    let candidate = claim.candidates.iter().find(has_secret)?;
-    let mut next = Record { subject: claim.subject.clone(), sent: 0, ..record.clone() };
-    if env.holds(Safeguard::FingerprintReplaced) {
-        next.candidate = candidate.clone();
-    }
-    if let State::Completed { outcome, .. } = &record.state {
-        let hop = Hop { candidate: record.candidate.clone(), outcome: outcome.clone() };
-        next.trail.as_mut()?.hops.push(hop);
-        next.note_effect();
-        let (last_status, not_before) = (Some(outcome.status), env.now);
-        next.state = State::Retryable { last_status, not_before, unknown: false, released: false };
-    }
-    Some(next)
 }
 
-/// A redirect that leads back lets nothing run again.
-fn follows(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
+/// Whether `claim` is of a kind that can take a key from another request.
+fn may_take_key(record: &Record, claim: &Claim) -> bool {
+    let has_claimed_before =
+        record.execution == claim.execution || record.history.has(&claim.execution);
+    !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
+}
+
+/// The upstream must see the same derived key as before, and the derived key depends on the secret.
+fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&'a Candidate> {
+    let stored = &record.candidate;
+    claim.candidates.iter().find(|candidate| {
+        candidate.derived_key == stored.derived_key
+            && candidate.fingerprint.secret == stored.fingerprint.secret
+    })
+}
+
+/// Whether `outcome` is a redirect to the request in `claim`, and the key may follow that redirect.
+fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
     let Some(redirect) = &outcome.redirect else { return false };
-    let earlier = trail.hops.iter().filter_map(|hop| hop.outcome.redirect.as_ref());
-    claim.deliveries.contains(&redirect.to)
-        && earlier.chain([redirect]).all(|it| it.from != redirect.to)
-        && trail.hops.len() < HOPS_MAX
-        && outcome.text.len() <= HOP_BYTES_MAX
+    if !claim.deliveries.contains(&redirect.to) {
+        return false;
+    }
+    // If `/a` leads to `/b` and `/b` back to `/a`, then `/a` must not run again.
+    let earlier_redirects = trail.hops.iter().filter_map(|hop| hop.outcome.redirect.as_ref());
+    let leads_back = earlier_redirects.chain([redirect]).any(|taken| taken.from == redirect.to);
+    let has_room = trail.hops.len() < HOPS_MAX && outcome.text.len() <= HOP_BYTES_MAX;
+    !leads_back && has_room
 }
 
 impl Record {
@@ -65,36 +95,37 @@ impl Record {
         let (State::Completed { outcome, .. }, Some(trail)) = (&self.state, &self.trail) else {
             return false;
         };
-        follows(outcome, trail, claim) && claim.is_request_of(&self.candidate)
+        follows_redirect(outcome, trail, claim) && claim.is_request_of(&self.candidate)
     }
 
-    /// A fingerprint can leave out what a redirect changes, such as the host. Then the delivery
-    /// tells the hops apart.
+    /// Whether `claim` is another request than the record's, although it has the same fingerprint.
+    ///
+    /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`.
+    /// Both requests then have one fingerprint, and only their deliveries tell them apart.
     pub(super) fn is_at_other_hop(&self, claim: &Claim) -> bool {
-        let last = self.hops().last().and_then(|hop| hop.outcome.redirect.as_ref());
-        let is_behind = self.unresolved()
-            && self.redirect_of(&self.candidate.fingerprint).is_some()
-            && last.is_some_and(|it| !claim.deliveries.contains(&it.to));
-        is_behind || (self.leads_to(claim) && !claim.waited)
+        // The key is still at `a.example`, and the claim is for `b.example`.
+        let is_ahead = self.leads_to(claim) && !claim.waited;
+        is_ahead || self.has_moved_past(claim)
     }
 
-    pub(super) fn hops(&self) -> &[Hop] {
-        self.trail.as_ref().map_or(&[], |trail| &trail.hops)
+    /// In the example above: the key has passed to `b.example`, and `claim` is a retry at `a.example`.
+    fn has_moved_past(&self, claim: &Claim) -> bool {
+        let Some(last_hop) = self.hops().last() else { return false };
+        let Some(last_redirect) = &last_hop.outcome.redirect else { return false };
+        let shares_fingerprint_with_hop =
+            self.hops().iter().any(|hop| hop.candidate.fingerprint == self.candidate.fingerprint);
+        self.unresolved()
+            && shares_fingerprint_with_hop
+            && !claim.deliveries.contains(&last_redirect.to)
     }
 
-    /// Whether the last response asked for the next request, which then needs no budget. The limit
-    /// stops a client that never pays.
-    pub(super) fn invites(&self) -> bool {
+    /// Whether the last response asked for the next request: it was a redirect, or a demand for payment.
+    /// That request needs no budget. The limit on attempts stops a client that never pays.
+    pub(super) fn invites_next_request(&self) -> bool {
         let State::Retryable { last_status: Some(status), unknown: false, .. } = self.state else {
             return false;
         };
         matches!(status, 307 | 308 | 402) && self.attempt as usize <= HOPS_MAX
-    }
-
-    /// Whether an attempt may have had an effect, apart from what the state says.
-    pub(crate) fn may_have_acted(&self) -> bool {
-        self.trail.as_ref().is_none_or(|trail| trail.may_have_acted)
-            || self.history.iter().any(|past| past.suspected)
     }
 
     /// From now on, the key is never free.

@@ -1,15 +1,22 @@
-//! A key with several names has its record under one of them.
+//! Under which name a key has its record, if the key has several names.
 //!
-//! A claim first [`reserve`]s its other names, and then [`locate`]s the record by what all names hold.
-//! So a gateway that knows any one name finds either the record or a mark.
+//! A key's name is its [`Identity`]. When a rule changes how it names clients, the key `order-7` has
+//! the name `old` at gateways with the old configuration, and the name `new` at the others. Those
+//! also know `old`, as a *previous* name. If each name got a record, the payment would run twice.
+//!
+//! So a claim with previous names takes two steps before its transition:
+//!
+//! 1. [`reserve`] writes the mark "moved to `new`" under `old`, if `old` is free. A gateway that knows
+//!    only `old` then finds either the record or this mark, and does not run the request.
+//! 2. [`locate`] looks at what all names have now, and chooses the name for the record.
 
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
 use crate::key::identity::Identity;
-use crate::record::State;
 use crate::record::mark::{Mark, MarkKind, Stored};
+use crate::record::{REST_US, State};
 use crate::time::StoreTime;
 
-/// Retention begins when the execution ends.
+/// The longest execution. A mark must outlast its record, whose retention begins when the execution ends.
 const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 
 /// How long claims of strangers rely on a mark without writing it again. So a server may delete a mark
@@ -17,18 +24,32 @@ const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 const STRANGERS_SPARE_US: u64 = 1_000_000;
 
 /// See [`reserve_for_stranger`]. A claim is void before it has rested.
-pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + super::REST_US;
+pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
 
-/// Where a claim belongs.
+/// One name of a key, and what the store has under that name.
+#[derive(Clone, Copy, Debug)]
+pub struct NameInStore<'a> {
+    /// The name.
+    pub name: Identity,
+    /// The record or the mark. `None` if the name is free.
+    pub stored: Option<&'a Stored>,
+}
+
+/// Under which of its names a claim belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
-    /// Under its first name, with this [`Env::void_mark`](super::Env::void_mark).
-    Here(Option<Identity>),
-    /// Under the previous name with this index.
+    /// Under the claim's own name.
+    Here {
+        /// The claim ignores a mark that points to this name. See [`Env::void_mark`](super::Env::void_mark).
+        void_mark: Option<Identity>,
+    },
+    /// Under the name with this index in the claim's `previous`. The gateway has to claim again there.
     Previous(usize),
 }
 
-/// What to write under another name of the key at `home`, which holds `found`.
+/// The mark to write under a previous name, which has `found`. `home` is the claim's own name.
+///
+/// `None` if the previous name stays as it is: the name is in use, or its mark lasts long enough.
 #[must_use]
 pub fn reserve(
     found: Option<&Stored>,
@@ -36,14 +57,19 @@ pub fn reserve(
     ttl_us: u64,
     now: StoreTime,
 ) -> Option<Mark> {
-    let needed = now.plus(ttl_us).plus(EXECUTION_US);
-    let to = match found {
+    let needed_until = now.plus(ttl_us).plus(EXECUTION_US);
+    let target = match found {
         None => home,
-        Some(Stored::Mark(Mark { kind: MarkKind::Moved(to), until })) if *until < needed => *to,
-        Some(_) => return None,
+        // The mark keeps its target, because the record may be there already.
+        Some(Stored::Mark(Mark { kind: MarkKind::Moved(target), until }))
+            if *until < needed_until =>
+        {
+            *target
+        }
+        Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
     // Longer than needed, so that most retries write nothing.
-    Some(Mark { until: needed.plus(EXECUTION_US), kind: MarkKind::Moved(to) })
+    Some(Mark { until: needed_until.plus(EXECUTION_US), kind: MarkKind::Moved(target) })
 }
 
 /// Like [`reserve`], for a key that may be dropped early. Nearly every claim writes the mark again,
@@ -59,38 +85,129 @@ pub fn reserve_for_stranger(
     reserve(found, home, ttl_us, now).map(|mark| Mark { until, ..mark })
 }
 
-/// Chooses among a claim's names, its own first. All orders of the names lead to the same record.
+/// Chooses the name under which a claim belongs. `names` has the claim's own name first, and then
+/// its previous names.
+///
+/// The first of these rules that applies decides:
+///
+/// 1. **A name is in use**: it has a record, or the mark of an observed request. That name wins. If
+///    several names are in use, `Usage` says which one wins.
+/// 2. **The marks form a circle**: from every name, they lead to the same two names, which point at each
+///    other. The lower of these two names wins, and a claim there ignores the mark.
+/// 3. Otherwise the claim stays under **its own name**. If that name has a mark, the transition
+///    follows the mark or rejects the claim.
+///
+/// Rules 1 and 2 do not depend on the order of the names, so all gateways choose the same name.
+///
+/// # Example
+///
+/// A claim has the own name `new` and the previous name `old`, and `new` is the lower one.
+///
+/// | under `new` | under `old` | what has happened | rule | result |
+/// |---|---|---|---|---|
+/// | nothing | moved to `new` | The key is new, and this claim has reserved `old`. | 3 | `Here` |
+/// | a record | moved to `new` | This claim is a retry. | 1 | `Here` |
+/// | nothing | a record | An old gateway got the request first. | 1 | `Previous(0)` |
+/// | moved to `old` | moved to `new` | A gateway that prefers `old` has reserved `new` at the same time. | 2 | `Here`, ignoring the mark to `old` |
+///
+/// In the last row, the other gateway gets `Previous(0)`, and claims under `new` too. There, only
+/// one of the two claims is granted.
 #[must_use]
-pub fn locate(names: &[(Identity, Option<&Stored>)]) -> Home {
-    let used = names.iter().filter_map(|(name, found)| Some((rank((*found)?)?, *name))).min();
-    let moved = |from: Identity| match names.iter().find(|(name, _)| *name == from)?.1? {
-        Stored::Mark(Mark { kind: MarkKind::Moved(to), .. }) => Some(*to),
-        Stored::Mark(_) | Stored::Record(_) => None,
+pub fn locate(names: &[NameInStore<'_>]) -> Home {
+    let Some(winner) = name_in_use(names).or_else(|| winner_of_common_circle(names)) else {
+        return Home::Here { void_mark: None };
     };
-    // Gateways that prefer different names can mark each other's. Then the lower name counts.
-    let tie = |(name, _): &(Identity, _)| {
-        let one = names.iter().try_fold(*name, |name, _| moved(name))?;
-        moved(one).filter(|other| moved(*other) == Some(one)).map(|other| other.min(one))
-    };
-    let tied =
-        names.first().and_then(tie).filter(|it| names.iter().all(|name| tie(name) == Some(*it)));
-    let home = used.map(|(_, name)| name).or(tied);
-    let previous = names.iter().skip(1).position(|(name, _)| Some(*name) == home);
-    previous.map_or_else(|| Home::Here(home.and_then(moved)), Home::Previous)
+    let previous_names = names.iter().skip(1);
+    for (index, previous) in previous_names.enumerate() {
+        if previous.name == winner {
+            return Home::Previous(index);
+        }
+    }
+    // The claim's own name has won. It points to another name only if it has won a circle.
+    Home::Here { void_mark: follow_mark(names, winner) }
 }
 
-/// Several names are in use if `previous` came late. The one that lets no request run comes first.
-fn rank(found: &Stored) -> Option<u8> {
-    Some(match found {
-        Stored::Mark(Mark { kind: MarkKind::Moved(_), .. }) => return None,
-        Stored::Mark(Mark { kind: MarkKind::Observed { status: Some(_), .. }, .. }) => 1,
-        Stored::Mark(_) => 4,
-        Stored::Record(record) => match record.state {
-            State::Completed { .. } => 0,
-            State::Held { .. } => 2,
-            State::InProgress { .. } => 3,
-            State::Retryable { .. } if !record.hops().is_empty() => 3,
-            State::Retryable { .. } => 5,
-        },
-    })
+/// Rule 1: the name that is in use. Of two names with the same usage, the lower name wins.
+fn name_in_use(names: &[NameInStore<'_>]) -> Option<Identity> {
+    let mut best: Option<(Usage, Identity)> = None;
+    for entry in names {
+        let Some(usage) = entry.stored.and_then(Usage::of) else { continue };
+        let candidate = (usage, entry.name);
+        if best.is_none_or(|best| candidate < best) {
+            best = Some(candidate);
+        }
+    }
+    let (_usage, name) = best?;
+    Some(name)
+}
+
+/// Rule 2: the winner of the circle to which the marks of all names lead. `None` if one name leads
+/// elsewhere, because the record may be there.
+fn winner_of_common_circle(names: &[NameInStore<'_>]) -> Option<Identity> {
+    let (own, previous_names) = names.split_first()?;
+    let winner = winner_of_circle_from(names, own.name)?;
+    for previous in previous_names {
+        if winner_of_circle_from(names, previous.name) != Some(winner) {
+            return None;
+        }
+    }
+    Some(winner)
+}
+
+/// Follows the marks from `start`. If they lead to two names that point at each other, returns the
+/// lower name. `None` if the marks end, leave `names`, or form a longer circle.
+fn winner_of_circle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Identity> {
+    // A walk with as many steps as there are names has visited a name twice. So it ends in a circle.
+    let mut in_circle = start;
+    for _ in 0..names.len() {
+        in_circle = follow_mark(names, in_circle)?;
+    }
+    let partner = follow_mark(names, in_circle)?;
+    let partner_points_back = follow_mark(names, partner) == Some(in_circle);
+    partner_points_back.then_some(in_circle.min(partner))
+}
+
+/// The name to which the mark under `name` points. `None` if `name` has no such mark, or is not in `names`.
+fn follow_mark(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
+    let entry = names.iter().find(|entry| entry.name == name)?;
+    match entry.stored? {
+        Stored::Mark(Mark { kind: MarkKind::Moved(target), .. }) => Some(*target),
+        Stored::Mark(_) | Stored::Record(_) => None,
+    }
+}
+
+/// How a name is in use. **The order of the variants decides**: an earlier one wins.
+///
+/// Several names are in use if an operator added `previous` only after both names had got requests.
+/// If `old` is completed and `new` waits for a retry, the retry must get the replay from `old`. So a
+/// usage that lets no request run comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Usage {
+    Completed,
+    ObservedWithResult,
+    Held,
+    /// An execution is running, or the client is on its way through the key's redirects.
+    UnderWay,
+    ObservedWithoutResult,
+    WaitingForRetry,
+}
+
+impl Usage {
+    /// `None` for a mark that only points to another name.
+    fn of(stored: &Stored) -> Option<Self> {
+        match stored {
+            Stored::Mark(mark) => match mark.kind {
+                MarkKind::Moved(_) => None,
+                MarkKind::Observed { status: Some(_), .. } => Some(Self::ObservedWithResult),
+                MarkKind::Observed { status: None, .. } => Some(Self::ObservedWithoutResult),
+            },
+            Stored::Record(record) => Some(match record.state {
+                State::Completed { .. } => Self::Completed,
+                State::Held { .. } => Self::Held,
+                State::InProgress { .. } => Self::UnderWay,
+                State::Retryable { .. } if !record.hops().is_empty() => Self::UnderWay,
+                State::Retryable { .. } => Self::WaitingForRetry,
+            }),
+        }
+    }
 }

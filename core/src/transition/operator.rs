@@ -2,12 +2,8 @@
 
 use super::{Env, Safeguard, Step, lease_left_us};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
-use crate::record::{CompletedBy, Record, Sealed, State};
+use crate::record::{CompletedBy, REST_US, Record, Sealed, State};
 use crate::time::StoreTime;
-
-/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the
-/// key's next fence is above the last one.
-pub const REST_US: u64 = 5_000_000;
 
 pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, env: &Env) -> Step {
     let Some(record) = record else {
@@ -21,83 +17,87 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
     }
 }
 
-fn release(record: Record, seen: Seen, force: bool, env: &Env) -> Step {
-    let fits = fits(&record, seen, env);
-    let state = &record.state;
-    let (last_status, unknown) = match state {
-        State::Completed { .. } => return told(record, OperatorReply::AlreadyCompleted),
+/// Lets the next retry run. The key gets all its attempts back.
+fn release(mut record: Record, seen: Seen, force: bool, env: &Env) -> Step {
+    let is_as_seen = is_as_seen(&record, seen, env);
+    let (last_status, unknown) = match &record.state {
+        State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
         State::Retryable { released: true, .. } => {
-            return told(record, OperatorReply::AlreadyReleased);
+            return unchanged(record, OperatorReply::AlreadyReleased);
         }
-        _ if !fits => return told(record, OperatorReply::Changed),
+        _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
         State::InProgress { .. } if !force && lease_left_us(&record, env) > 0 => {
-            return told(record, OperatorReply::Live);
+            return unchanged(record, OperatorReply::Live);
         }
         State::InProgress { .. } => (None, true),
         State::Retryable { last_status, unknown, .. } => (*last_status, *unknown),
         State::Held { last_status, .. } => (*last_status, true),
     };
-    let mut record = record;
     record.sent = 0;
     let not_before = StoreTime(0);
     record.enter(State::Retryable { last_status, not_before, unknown, released: true }, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
 }
 
-fn resolve(record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &Env) -> Step {
-    let fits = fits(&record, seen, env);
+/// Stores the operator's `outcome` as the result of the key.
+fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &Env) -> Step {
+    let is_as_seen = is_as_seen(&record, seen, env);
     match &record.state {
-        State::Completed { .. } => return told(record, OperatorReply::AlreadyCompleted),
-        _ if !fits => return told(record, OperatorReply::Changed),
+        State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
+        _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
         State::InProgress { .. } if !force && lease_left_us(&record, env) > 0 => {
-            return told(record, OperatorReply::Live);
+            return unchanged(record, OperatorReply::Live);
         }
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
     }
-    let mut record = record;
     let outcome = outcome.clone();
     record.enter(State::Completed { outcome, by: CompletedBy::Operator }, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Resolved))
 }
 
+/// Deletes a key that is neither running nor held.
 fn forget(record: Record, seen: Seen, env: &Env) -> Step {
-    if !fits(&record, seen, env) {
-        return told(record, OperatorReply::Changed);
+    if !is_as_seen(&record, seen, env) {
+        return unchanged(record, OperatorReply::Changed);
     }
-    let rests = env.now.since(record.changed_at) >= REST_US || !env.holds(Safeguard::DeletedAtRest);
+    let is_at_rest =
+        env.now.since(record.changed_at) >= REST_US || !env.holds(Safeguard::DeletedAtRest);
     match &record.state {
-        State::Completed { .. } | State::Retryable { .. } if !rests => {
-            told(record, OperatorReply::TooSoon)
+        State::Completed { .. } | State::Retryable { .. } if !is_at_rest => {
+            unchanged(record, OperatorReply::TooSoon)
         }
         State::Completed { .. } | State::Retryable { .. } => {
             Step::changed(None, Reply::Operator(OperatorReply::Forgotten))
         }
-        State::InProgress { .. } | State::Held { .. } => told(record, OperatorReply::Refused),
+        State::InProgress { .. } | State::Held { .. } => {
+            unchanged(record, OperatorReply::WrongState)
+        }
     }
 }
 
-/// The revision stays, so that a proposal or a preview of the key's decision remains valid.
+/// Keeps an open key from expiring. The revision stays, so that a proposal or a preview of the key's decision remains valid.
 fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
     if !record.unresolved() {
-        return told(record, OperatorReply::AlreadyCompleted);
+        return unchanged(record, OperatorReply::AlreadyCompleted);
     }
-    if !fits(&record, seen, env) {
-        return told(record, OperatorReply::Changed);
+    if !is_as_seen(&record, seen, env) {
+        return unchanged(record, OperatorReply::Changed);
     }
     let until = env.now.plus(for_us);
     if until <= record.kept_until {
-        return told(record, OperatorReply::Kept);
+        return unchanged(record, OperatorReply::Kept);
     }
     record.kept_until = until;
     Step::changed(Some(record), Reply::Operator(OperatorReply::Kept))
 }
 
 /// Whether the record is still what the operator saw.
-fn fits(record: &Record, seen: Seen, env: &Env) -> bool {
-    let revision = record.revision == seen.revision || !env.holds(Safeguard::RevisionCompared);
-    record.fence == seen.fence && revision
+fn is_as_seen(record: &Record, seen: Seen, env: &Env) -> bool {
+    let is_same_revision =
+        record.revision == seen.revision || !env.holds(Safeguard::RevisionCompared);
+    record.fence == seen.fence && is_same_revision
 }
 
-fn told(record: Record, reply: OperatorReply) -> Step {
+fn unchanged(record: Record, reply: OperatorReply) -> Step {
     Step::unchanged(Some(record), Reply::Operator(reply))
 }

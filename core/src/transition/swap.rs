@@ -8,7 +8,7 @@ use crate::record::{Record, State};
 
 /// How a server knows the record that it gave to a transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Evidence {
+pub enum Certainty {
     /// The server remembered or guessed it.
     Assumed,
     /// The store returned it during this request.
@@ -28,10 +28,10 @@ pub enum Next {
 
 /// A server never replies from memory, because another server may have changed the record.
 #[must_use]
-pub fn next(changed: bool, evidence: Evidence, env: &Env) -> Next {
+pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
     if changed {
         Next::Write
-    } else if evidence == Evidence::Assumed && env.holds(Safeguard::RepliesAreCurrent) {
+    } else if certainty == Certainty::Assumed && env.holds(Safeguard::RepliesAreCurrent) {
         Next::Confirm
     } else {
         Next::Reply
@@ -48,11 +48,11 @@ pub fn grant_lease(reply: &mut Reply, written: &Record, env: &Env) {
     match reply {
         Reply::Claimed(claimed) => claimed.lease_left_us = left,
         Reply::Renewed { lease_left_us } => *lease_left_us = left,
-        Reply::Refused(_)
+        Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
-        | Reply::Settled
+        | Reply::Reported
         | Reply::Fenced(_)
         | Reply::Gone
         | Reply::Void

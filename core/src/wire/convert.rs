@@ -9,14 +9,14 @@ use crate::bounds::{
 };
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
+use crate::http::syntax::is_valid;
 use crate::key::identity::Identity;
 use crate::operation::{
     Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
     Verdict,
 };
-use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Subject, Terms};
-use crate::request::headers::is_valid;
-use crate::strangers::{KEYS_MAX_LIMIT, Strangers};
+use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms};
+use crate::strangers::KEYS_MAX_LIMIT;
 use crate::time::StoreTime;
 
 // === operations ===
@@ -418,7 +418,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             candidate: Some(encode_candidate(claimed.candidate)),
             terms: Some(encode_terms(claimed.terms)),
         }),
-        Reply::Refused(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
+        Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
             wire::result::Kind::Unreadable(wire::Unreadable {
                 why: "a gateway with another configuration has stored the key".to_owned(),
                 verdict: Some(encode_verdict(verdict)),
@@ -427,11 +427,11 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
         Reply::ClaimAgain(Detour::Name(at)) => wire::result::Kind::OtherName(at as u32),
         Reply::ClaimAgain(Detour::FirstFraming) => wire::result::Kind::FirstFraming(true),
         Reply::ClaimAgain(Detour::Host(host)) => wire::result::Kind::OtherHost(host),
-        Reply::Refused(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
+        Reply::NotClaimed(verdict) => wire::result::Kind::Refused(encode_verdict(verdict)),
         Reply::Renewed { lease_left_us } => {
             wire::result::Kind::Renewed(wire::Renewed { lease_left_us })
         }
-        Reply::Settled => wire::result::Kind::Settled(wire::Settled {}),
+        Reply::Reported => wire::result::Kind::Settled(wire::Settled {}),
         Reply::Fenced(verdict) => wire::result::Kind::Fenced(encode_verdict(verdict)),
         Reply::Gone => wire::result::Kind::Gone(wire::Gone {}),
         Reply::Void => wire::result::Kind::Void(wire::Void {}),
@@ -466,16 +466,16 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::FirstFraming(_) => Reply::ClaimAgain(Detour::FirstFraming),
         wire::result::Kind::OtherName(at) => Reply::ClaimAgain(Detour::Name(at as usize)),
         wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),
-        wire::result::Kind::Refused(verdict) => Reply::Refused(decode_verdict(verdict)?),
+        wire::result::Kind::Refused(verdict) => Reply::NotClaimed(decode_verdict(verdict)?),
         wire::result::Kind::Renewed(renewed) => {
             Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
         }
-        wire::result::Kind::Settled(_) => Reply::Settled,
+        wire::result::Kind::Settled(_) => Reply::Reported,
         wire::result::Kind::Fenced(verdict) => Reply::Fenced(decode_verdict(verdict)?),
         wire::result::Kind::Gone(_) => Reply::Gone,
         wire::result::Kind::Void(_) => Reply::Void,
         wire::result::Kind::Unreadable(it) => match it.verdict.map(decode_verdict) {
-            Some(Ok(verdict)) => Reply::Refused(verdict),
+            Some(Ok(verdict)) => Reply::NotClaimed(verdict),
             Some(Err(_)) | None => return Ok(OperationResult::Unreadable(it.why)),
         },
         wire::result::Kind::Alone(wire::Alone { unpaid: true }) => Reply::Unpaid(Budget::default()),

@@ -7,9 +7,9 @@ use super::seal::Lock;
 use super::stored::check_record;
 use super::{record_v1, state_v1};
 use crate::fingerprint::Secret;
+use crate::http::syntax::is_valid;
 use crate::key::identity::Identity;
 use crate::record::{Outcome, Record, Sealed, State};
-use crate::request::headers::is_valid;
 use crate::time::StoreTime;
 
 /// A record of the first release.

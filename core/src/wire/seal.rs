@@ -13,8 +13,8 @@ use super::convert::{decode_outcome, encode_outcome};
 use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
 use crate::key::identity::Identity;
-use crate::record::Outcome;
 pub use crate::record::Sealed;
+use crate::record::{Outcome, Response};
 
 /// What an outcome belongs to. It opens only with all of it.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +63,52 @@ impl Lock<'_> {
             &status.to_be_bytes(),
         ]);
         Some(ChaCha20Poly1305::new(&key.into()))
+    }
+}
+
+/// What plain bytes belong to, such as an operator's proposal. They open only with all of it.
+#[derive(Clone, Copy, Debug)]
+pub struct BytesLock<'a> {
+    /// The name of the store's entry. The bytes do not open under another name.
+    pub identity: &'a Identity,
+    /// What the bytes are for. They do not open for another purpose.
+    pub purpose: &'a str,
+    /// The deployment's secret.
+    pub secret: &'a Secret,
+}
+
+/// Released stores have plain bytes as the body of a response with this status.
+const BYTES_STATUS: u16 = 200;
+
+impl BytesLock<'_> {
+    /// Returns `salt`, followed by the encrypted `bytes`. The `salt` must be new.
+    #[must_use]
+    pub fn seal(self, salt: [u8; 16], bytes: &[u8]) -> Option<Vec<u8>> {
+        let fingerprint = self.fingerprint();
+        let lock = Lock { identity: self.identity, key: self.purpose, fingerprint: &fingerprint };
+        let response = Response { status: BYTES_STATUS, headers: Vec::new(), body: bytes.to_vec() };
+        let sealed =
+            lock.seal(std::slice::from_ref(self.secret), salt, Outcome::Response(response))?;
+        Some([salt.as_slice(), &sealed.text].concat())
+    }
+
+    /// Decrypts what [`Self::seal`] has returned. `None` if it belongs to something else or was changed.
+    #[must_use]
+    pub fn open(self, sealed_bytes: &[u8]) -> Option<Vec<u8>> {
+        let (salt, text) = sealed_bytes.split_first_chunk()?;
+        let sealed =
+            Sealed { status: BYTES_STATUS, salt: *salt, text: text.to_vec(), ..Sealed::default() };
+        let fingerprint = self.fingerprint();
+        let lock = Lock { identity: self.identity, key: self.purpose, fingerprint: &fingerprint };
+        match lock.open(std::slice::from_ref(self.secret), &sealed)? {
+            Outcome::Response(response) => Some(response.body),
+            Outcome::Tombstone { .. } => None,
+        }
+    }
+
+    /// Plain bytes belong to no request. Requests' fingerprints have versions from 1.
+    fn fingerprint(self) -> Fingerprint {
+        Fingerprint { version: 0, secret: self.secret.id().to_owned(), digest: [0; 32] }
     }
 }
 

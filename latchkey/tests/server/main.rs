@@ -94,8 +94,10 @@ fn what_was_acknowledged_survives_the_server_being_killed() {
     server.kill();
     let server = home.serve(&[], &[]);
     let refused = result(&server.batch(&[], &claim(2)));
-    let in_progress =
-        matches!(refused, wire::OperationResult::Reply(Reply::Refused(Verdict::InProgress { .. })));
+    let in_progress = matches!(
+        refused,
+        wire::OperationResult::Reply(Reply::NotClaimed(Verdict::InProgress { .. }))
+    );
     assert!(in_progress, "{refused:?}");
 }
 

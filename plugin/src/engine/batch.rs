@@ -1,18 +1,20 @@
 //! Calls to the state: puts operations into them, and reads the replies.
 
-use latchkey_core::http::classify::{Origin, Route, origin};
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::{
-    Message, NOT_APPLIED_HEADER, RawReply, encode_operation, read_reply, read_result,
-    state_v1 as wire,
-};
+use latchkey_core::wire::{Message, RawReply, encode_operation, read_result, state_v1 as wire};
 
-use super::execution::{Need, Op, Stage};
-use super::lanes::{Batch, Lane, Ready};
+use super::execution::OperationState;
+use super::failed_calls::read_answer;
+use super::lanes::{Batch, Lane};
 use super::pacing::Gathering;
-use super::{CallResult, Command, Engine, GREETING_AGAIN_US, HEARTBEAT_US};
-use crate::metric::Metric;
+use super::{CallResult, Command, Engine};
+
+/// The longest time without a call to the state. Then the gateway sends a heartbeat.
+const HEARTBEAT_US: u64 = 10_000_000;
+
+/// After a first greeting failed, the next goes out after this, in µs.
+const GREETING_AGAIN_US: u64 = 250_000;
 
 /// The most operations in one call: a reply to as many claims, each with a small response, stays
 /// far below its cap.
@@ -22,24 +24,6 @@ const OPERATIONS_MAX: usize = 256;
 /// largest kind it stays below the server's cap of 4 MiB.
 const BATCH_BYTES_MAX: usize = 900_000;
 
-/// The longest pause after [`Lost::Refused`] while a client waits, in µs. By default that allows about
-/// 15 tries, and costs servers 10 connections a second for each worker if all have lost their store.
-const REFUSED_PAUSE_MAX_US: u64 = 100_000;
-
-/// What is known of a call whose operations were not answered.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Lost {
-    /// It did not reach the state: a copy may go out at once.
-    NeverSent,
-    /// A server without a store has refused it: a copy may go out at once. A proxy on the way may have
-    /// retried the call, so an earlier copy can have reached another server.
-    Refused,
-    /// It came too late. The network may have delivered it twice, and the first copy in time.
-    Void,
-    /// It may have reached the state, or may still reach it.
-    Unknown,
-}
-
 impl Engine {
     /// Sends what is ready, as far as calls are free.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
@@ -48,74 +32,85 @@ impl Engine {
             return;
         }
         for lane in Lane::ALL {
-            let mut free = self.free_calls(lane, now_us);
+            let mut free_calls = self.free_calls(lane, now_us);
             // What did not fit into one call goes out with the next.
-            while free > 0 && !self.lanes.of(lane).is_empty() {
+            while free_calls > 0 && !self.lanes.of(lane).is_empty() {
                 let (batch, operations) = self.gather(lane, now_us);
                 if !operations.is_empty() {
                     self.call(batch, operations, out);
-                    free = free.saturating_sub(1);
+                    free_calls = free_calls.saturating_sub(1);
                 }
             }
         }
     }
 
-    /// A retry needs three round trips to the store.
-    fn timeout_ms(&self, lane: Lane) -> u32 {
-        self.config.state.timeout_ms.saturating_mul(if lane == Lane::Retries { 2 } else { 1 })
+    /// A retry needs three round trips to the store, so its lane gets twice the time.
+    fn call_timeout_ms(&self, lane: Lane) -> u32 {
+        let factor = if lane == Lane::Retries { 2 } else { 1 };
+        self.config.state.timeout_ms.saturating_mul(factor)
+    }
+
+    fn call_timeout_us(&self, lane: Lane) -> u64 {
+        u64::from(self.call_timeout_ms(lane)).saturating_mul(1_000)
     }
 
     /// An empty call. It announces this gateway and fetches the store's time.
     fn greet(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        let known = self.clock.at(now_us).is_some();
+        let is_clock_known = self.clock.at(now_us).is_some();
         // A draining engine greets only if requests still wait to claim.
-        let over = self.draining && (known || self.executions.is_empty());
-        if !self.batches.is_empty() || over {
+        let needs_no_greeting = self.draining && (is_clock_known || self.executions.is_empty());
+        if !self.batches.is_empty() || needs_no_greeting {
             return;
         }
-        let pause_us = if known { HEARTBEAT_US } else { GREETING_AGAIN_US };
-        let due = self.last_call_us.is_none_or(|at| now_us.saturating_sub(at) >= pause_us);
-        if due {
+        let pause_us = if is_clock_known { HEARTBEAT_US } else { GREETING_AGAIN_US };
+        let is_due = self.last_call_us.is_none_or(|at| now_us.saturating_sub(at) >= pause_us);
+        if is_due {
             self.call(Batch::new(Lane::Usual, now_us), Vec::new(), out);
         }
     }
 
+    /// Takes the operations for one call from the front of `lane`. All of them belong to one group.
     fn gather(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
-        let timeout_us = u64::from(self.timeout_ms(lane)).saturating_mul(1_000);
-        let void_after = StoreTime(self.clock.at(now_us).unwrap_or(0).saturating_add(timeout_us));
-        let (mut executions, mut operations, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
-        let most = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
-        let joined = self.lanes.joined;
-        let group_of = |ready: &Ready| ready.group.map(|it| it.max(joined));
-        let group = self.lanes.of(lane).front().and_then(group_of);
-        while executions.len() < most
-            && bytes <= BATCH_BYTES_MAX
-            && let Some(ready) = self.lanes.of(lane).pop_front_if(|it| group_of(it) == group)
-        {
-            let Some(execution) = self.executions.get_mut(&ready.execution) else { continue };
-            if execution.op != Op::Queued {
-                continue;
-            }
-            let need = execution.needs(now_us);
-            // It was in line to renew its lease when its outcome came.
-            if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
-                self.enqueue(ready.execution, None, now_us);
-                continue;
-            }
-            let Some(event) = execution.event(need, &self.secrets, now_us) else {
-                execution.op = Op::Idle;
-                continue;
-            };
-            let event = Event::Filter { void_after, event };
-            let operation = Operation { identity: execution.identity, event };
-            let Some(message) = encode_operation(operation) else { continue };
-            execution.op = Op::Sent { need, at_us: now_us };
-            execution.void_us = now_us.saturating_add(timeout_us);
-            bytes = bytes.saturating_add(message.encoded_len());
-            executions.push(ready.execution);
-            operations.push(message);
+        let operations_max = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
+        let group = self.lanes.first_group(lane);
+        let mut batch = Batch { group, ..Batch::new(lane, now_us) };
+        let mut operations = Vec::new();
+        let mut bytes = 0_usize;
+        while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
+            let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
+            let Some(operation) = self.take_operation(id, lane, now_us) else { continue };
+            bytes = bytes.saturating_add(operation.encoded_len());
+            batch.executions.push(id);
+            operations.push(operation);
         }
-        (Batch { executions, group, ..Batch::new(lane, now_us) }, operations)
+        (batch, operations)
+    }
+
+    /// The operation of execution `id`, which from now on counts as sent. `None` if the execution
+    /// has nothing to ask in `lane` any more.
+    fn take_operation(&mut self, id: u64, lane: Lane, now_us: u64) -> Option<wire::Operation> {
+        let timeout_us = self.call_timeout_us(lane);
+        let execution = self.executions.get_mut(&id)?;
+        if execution.operation != OperationState::Queued {
+            return None;
+        }
+        let need = execution.needs(now_us);
+        // The execution was in line to renew its lease when its large outcome came.
+        if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
+            self.enqueue(id, None, now_us);
+            return None;
+        }
+        let Some(event) = execution.event(need, &self.secrets, now_us) else {
+            execution.operation = OperationState::Idle;
+            return None;
+        };
+        let store_now_us = self.clock.at(now_us).unwrap_or(0);
+        let void_after = StoreTime(store_now_us.saturating_add(timeout_us));
+        let event = Event::Filter { void_after, event };
+        let message = encode_operation(Operation { identity: execution.identity, event })?;
+        execution.operation = OperationState::Sent { need, at_us: now_us };
+        execution.void_us = now_us.saturating_add(timeout_us);
+        Some(message)
     }
 
     fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
@@ -130,7 +125,11 @@ impl Engine {
         };
         let body = wire::BatchRequest { gateway: Some(gateway), operations }.encode_to_vec();
         let id = self.fresh_id();
-        out.push(Command::CallState { batch: id, body, timeout_ms: self.timeout_ms(batch.lane) });
+        out.push(Command::CallState {
+            batch: id,
+            body,
+            timeout_ms: self.call_timeout_ms(batch.lane),
+        });
         self.last_call_us = Some(batch.sent_us);
         self.batches.insert(id, Batch { reported, ..batch });
     }
@@ -145,129 +144,37 @@ impl Engine {
     ) {
         let Some(batch) = self.batches.remove(&batch) else { return };
         self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
-        match read(answer) {
-            Ok(reply) => {
-                let timeout_us = u64::from(self.timeout_ms(batch.lane)).saturating_mul(1_000);
-                self.clock.observe(reply.now_us, now_us, timeout_us);
-                if batch.lane == Lane::Usual {
-                    self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
-                }
-                if batch.group.is_some() {
-                    self.lanes.joined = self.fresh_id();
-                }
-                self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
-                let mut results = reply.results.into_iter();
-                for id in batch.executions {
-                    let answer = results.next().map(|result| read_result(&result));
-                    match answer {
-                        Some(Ok(answer)) => self.operation_answered(id, answer, now_us, out),
-                        Some(Err(_)) | None => {
-                            self.failed(id, now_us);
-                        }
-                    }
-                    self.drop_if_over(id);
-                }
+        match read_answer(answer) {
+            Ok(reply) => self.batch_replied(batch, reply, now_us, out),
+            Err(error) => self.batch_failed(batch, &error, now_us, out),
+        }
+    }
+
+    /// `reply` has one result for each execution of `batch`, in the same order.
+    fn batch_replied(
+        &mut self,
+        batch: Batch,
+        reply: RawReply,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let timeout_us = self.call_timeout_us(batch.lane);
+        self.clock.observe(reply.now_us, now_us, timeout_us);
+        if batch.lane == Lane::Usual {
+            self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
+        }
+        if batch.group.is_some() {
+            // A repeated call has got through, so the other groups need no calls of their own any more.
+            self.lanes.joined_up_to = self.fresh_id();
+        }
+        self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
+        let mut results = reply.results.into_iter();
+        for id in batch.executions {
+            match results.next().map(|result| read_result(&result)) {
+                Some(Ok(result)) => self.operation_answered(id, result, now_us, out),
+                Some(Err(_)) | None => self.retry_unanswered(id, now_us),
             }
-            Err((lost, why)) => {
-                // Report them again: counting them twice is better than losing them.
-                self.unreported = self.unreported.and(batch.reported);
-                out.push(Command::Count(Metric::StateCallsFailed));
-                self.warn(now_us, &format!("a call to the state failed: {why}"), out);
-                // It is tried again in halves; one that was alone stays alone.
-                let (first, second) = match lost {
-                    Lost::NeverSent | Lost::Refused | Lost::Void => (None, None),
-                    Lost::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
-                };
-                let half = batch.executions.len() / 2;
-                for (at, id) in batch.executions.into_iter().enumerate() {
-                    let group = if at < half { first } else { second };
-                    self.again(id, lost, group, now_us);
-                    self.drop_if_over(id);
-                }
-            }
+            self.drop_if_over(id);
         }
     }
-
-    /// An operation got no reply. A copy goes out when no earlier one can take effect.
-    fn again(&mut self, id: u64, lost: Lost, group: Option<u64>, now_us: u64) {
-        let Some(execution) = self.executions.get_mut(&id) else { return };
-        let was_large =
-            matches!(execution.op, Op::Sent { need: Need::Settle, .. }) && execution.is_large();
-        if was_large && lost != Lost::NeverSent {
-            self.lanes.narrow_until_us = execution.gives_way(now_us);
-        }
-        if matches!(execution.op, Op::Sent { need: Need::Claim, .. }) && lost != Lost::NeverSent {
-            execution.claim_may_have_landed = true;
-        }
-        if execution.has_nothing_to_say() {
-            execution.stage = Stage::Gone;
-            return;
-        }
-        execution.tries = execution.tries.saturating_add(1);
-        let paused_us = now_us.saturating_add(execution.pause_us());
-        let until_us = match lost {
-            // Each copy may meet another server, and a client that waits has little time.
-            Lost::Refused if execution.stream.is_some() => {
-                paused_us.min(now_us.saturating_add(REFUSED_PAUSE_MAX_US))
-            }
-            Lost::NeverSent | Lost::Refused | Lost::Void => paused_us,
-            Lost::Unknown => paused_us.max(execution.void_us),
-        };
-        execution.op = Op::Waiting { until_us, group };
-    }
-
-    /// The operation came too late and did nothing. The pause avoids a busy loop if the store's
-    /// clock never agrees.
-    pub(super) fn voided(&mut self, id: u64, now_us: u64) {
-        self.again(id, Lost::Void, None, now_us);
-    }
-
-    /// The store failed. A copy goes out after a pause.
-    pub(super) fn failed(&mut self, id: u64, now_us: u64) {
-        self.again(id, Lost::Unknown, None, now_us);
-    }
-}
-
-fn read(answer: CallResult) -> Result<RawReply, (Lost, String)> {
-    let lost = match origin(Route::Direct, &answer.classified()) {
-        Origin::NeverSent => Lost::NeverSent,
-        Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => Lost::Unknown,
-    };
-    match answer {
-        CallResult::NotDispatched => Err((
-            Lost::NeverSent,
-            "Envoy rejected the call. Check that `state.cluster` exists".to_owned(),
-        )),
-        CallResult::Ended { status: Some(200), body, .. } => {
-            read_reply(&body).map_err(|error| (Lost::Unknown, format!("invalid response: {error}")))
-        }
-        CallResult::Ended { status: Some(401), .. } => {
-            Err((lost, "the server rejected the token. Check `state.token_env`".to_owned()))
-        }
-        CallResult::Ended { status: Some(404), .. } => Err((
-            Lost::NeverSent,
-            "status 404. Upgrade the server first, and check `state.cluster`".to_owned(),
-        )),
-        CallResult::Ended { status: Some(504), .. } => Err((
-            lost,
-            "status 504, no answer within `state.timeout_ms`. Long or slow links need more"
-                .to_owned(),
-        )),
-        CallResult::Ended { status: Some(status), headers, body } => {
-            let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
-            let lost = if is_not_applied { Lost::Refused } else { lost };
-            Err((lost, format!("status {status}{}", reason(&body).unwrap_or_default())))
-        }
-        CallResult::Ended { status: None, .. } => Err((lost, "no answer".to_owned())),
-    }
-}
-
-/// Why the server or Envoy failed. The status is 503 for a full disk, a dead store and a dead server alike.
-fn reason(body: &[u8]) -> Option<String> {
-    const BYTES_MAX: usize = 1024;
-    let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));
-    // The server sends a problem, which may be cut off here. Envoy sends plain text.
-    let detail = body.split(r#""detail":""#).nth(1).and_then(|it| it.split(r#"",""#).next());
-    let text = detail.map_or(&*body, |it| it.trim_end_matches(['"', '}']));
-    (!text.is_empty()).then(|| format!(": {}", text.replace(char::is_control, " ")))
 }

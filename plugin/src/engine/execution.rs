@@ -1,50 +1,32 @@
-//! One execution: its stage and its operation under way.
+//! One execution: its stage, its lease and its memory.
+//!
+//! Other files of the engine add what an execution does at each stage.
 
-use latchkey_core::config::Rule;
-use latchkey_core::fingerprint::{Fingerprint, Secret};
-use latchkey_core::http::retry_after::RetryAfter;
-use latchkey_core::key;
+use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::{
-    Claim, Claimed, Fail, FailKind, FilterEvent, Ticket, Timing, Verdict,
-};
-use latchkey_core::record::{Outcome, Redirect, Sealed};
+use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
+use latchkey_core::record::{Outcome, Redirect};
 use latchkey_core::request::redirect::Delivery;
-use latchkey_core::seal::Lock;
 
-use super::listening::Listening;
-use super::{Command, STATE_TRIES};
-use crate::metric::Metric;
-use crate::request::{Digests, Guarded, Send, size_of, strips_retries};
-use crate::responses::{self, HttpResponse};
+use super::memory::Ledger;
+use crate::request::{Digests, Guarded, Send, size_of};
+use crate::responses::HttpResponse;
 
-/// The longest pause before an operation is retried. It is a quarter of the shortest lease, so that
-/// an owner renews in time when the state comes back.
-const PAUSE_MAX_US: u64 = 1_000_000;
-
-/// The same for an execution that has sent nothing, if its lease is long enough.
-const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
-
-/// The first pause, in µs; it doubles with each try.
-const PAUSE_MIN_US: u64 = 25_000;
-
-/// Gives a streamed response another salt than the tombstones of its execution.
-const STREAMED_SALT_MASK: u8 = 0x55;
-
-/// From claim to settlement.
+/// One request, from its claim to the report of its outcome.
 #[derive(Debug)]
 pub(super) struct Execution {
     /// The stream that waits for the response, if any.
     pub(super) stream: Option<u32>,
+    /// The index of the rule in the configuration.
     pub(super) rule: usize,
     pub(super) identity: Identity,
     pub(super) stage: Stage,
-    pub(super) op: Op,
+    pub(super) operation: OperationState,
     /// How often the current operation got no reply.
     pub(super) tries: u32,
     /// Whether a claim went out and its result is unknown.
     pub(super) claim_may_have_landed: bool,
-    /// Bytes held for it, as counted.
+    /// The execution's memory as the ledger has it, in bytes.
     pub(super) bytes: u64,
     /// Whether scripts of other origins may read its response.
     pub(super) cross_origin: bool,
@@ -55,11 +37,13 @@ pub(super) struct Execution {
     pub(super) delivery: Delivery,
     /// Where its outcome sends the client.
     pub(super) redirect: Option<Box<Redirect>>,
+    /// Whether the request carries a payment, as in x402. Then a 402 is no challenge.
     pub(super) has_payment: bool,
-    /// What it asks of the state.
+    /// The claim that the execution sends to the state.
     pub(super) claim: Claim,
     /// The client in its first claim, if the claim has changed since.
     pub(super) first_client: Option<String>,
+    /// `None` until the state has granted the claim.
     ticket: Option<Ticket>,
     /// Until when the lease surely holds, on our clock.
     lease_until_us: u64,
@@ -104,10 +88,10 @@ pub(super) enum Stage {
     /// The upstream has the request.
     Executing,
     /// The outcome is known, and the state has to store it.
-    Settling {
-        settlement: Settlement,
+    Reporting {
+        report: Report,
         /// The response, until the client gets it.
-        answer: Option<Fresh>,
+        answer: Option<FreshResponse>,
         /// When the client stops waiting for the state.
         answer_by_us: u64,
     },
@@ -131,44 +115,35 @@ pub(super) struct Request {
 
 /// How an execution ended, for the state.
 #[derive(Debug)]
-pub(super) enum Settlement {
+pub(super) enum Report {
     Complete(Outcome),
     Fail { kind: FailKind, status: Option<u16>, retry_after_us: u64, has_timed_out: bool },
 }
 
 /// The answer to the client that caused the execution.
 #[derive(Debug)]
-pub(super) enum Fresh {
-    /// A response from the filter. If the outcome has the body, this has no second copy.
-    Tell { answer: HttpResponse, body_is_outcomes: bool },
-    /// What Envoy holds back.
-    Release {
+pub(super) enum FreshResponse {
+    /// A response that the filter sends. With `is_body_in_outcome`, the body of `answer` is empty until the
+    /// client is answered, so that the body is in memory only once.
+    FromFilter { answer: HttpResponse, is_body_in_outcome: bool },
+    /// The upstream's response, which is paused in Envoy until the engine releases it.
+    PausedInEnvoy {
         /// Whether libraries would retry although the outcome is final.
         no_retry: bool,
     },
 }
 
-/// Whether an outcome is stored when its client gets it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stored {
-    Yes,
-    /// The rule does not wait for it.
-    Later,
-    /// It should be stored by now. The response says that it is not.
-    NotInTime,
-}
-
 /// The operation that an execution has under way: one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Op {
+pub(super) enum OperationState {
     /// None.
     Idle,
-    /// To go out with the next batch; which one is decided then.
+    /// The execution waits in a lane. What it asks is decided when the call goes out.
     Queued,
     /// Under way since `at_us`.
     Sent { need: Need, at_us: u64 },
-    /// It got no reply. Retry after `until_us`, when no copy can take effect any more.
-    Waiting { until_us: u64, group: Option<u64> },
+    /// The operation goes out again at `until_us`. It got no reply, or it is the claim of a waiting duplicate.
+    Paused { until_us: u64, group: Option<u64> },
 }
 
 /// What an execution has to ask of the state.
@@ -176,14 +151,33 @@ pub(super) enum Op {
 pub(super) enum Need {
     Claim,
     Renew,
-    Settle,
+    /// Store how the execution has ended.
+    Report,
+    /// Take back a claim whose request was never sent.
     Abandon,
     Nothing,
 }
 
-// === impl Settlement ===
+/// What an execution's call does about the rule's timeout. Times are on our clock.
+#[derive(Debug)]
+pub(super) enum Listening {
+    /// Envoy ends the call at the timeout, or the call has ended in time.
+    No,
+    /// The call has the long timeout, and the rule's timeout has not passed yet.
+    BeforeTimeout { timeout_at_us: u64, until_us: u64 },
+    /// The rule's timeout has passed, and the call is still open.
+    AfterTimeout { until_us: u64 },
+    /// The status is reported, and the body still [streams](super::streaming).
+    Streaming,
+    /// The late answer has come, and waits until the state has acknowledged the timeout.
+    Answered(Box<Report>),
+    /// The execution reports the late answer.
+    ReportingLate,
+}
 
-impl Settlement {
+// === impl Report ===
+
+impl Report {
     pub(super) const fn is_unknown(&self) -> bool {
         matches!(self, Self::Fail { kind: FailKind::Ambiguous, .. })
     }
@@ -226,7 +220,7 @@ impl Execution {
             rule,
             identity,
             stage: Stage::Claiming { give_up_us, request },
-            op: Op::Queued,
+            operation: OperationState::Queued,
             tries: 0,
             claim_may_have_landed: false,
             bytes,
@@ -254,23 +248,28 @@ impl Execution {
         self.first_client.as_ref().unwrap_or(&self.claim.subject.client)
     }
 
-    /// Its memory, in bytes.
-    pub(super) fn held(&self) -> u64 {
+    /// Brings `ledger` up to date with the memory that the execution uses now.
+    pub(super) fn recount(&mut self, ledger: &mut Ledger) {
+        let bytes_now = self.bytes_in_use();
+        ledger.change(self.client(), self.bytes, bytes_now);
+        self.bytes = bytes_now;
+    }
+
+    fn bytes_in_use(&self) -> u64 {
         match &self.stage {
-            // Only ever dropped whole.
+            // The request keeps the size with which it was admitted, until it is sent.
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
-            Stage::Settling { settlement, answer, .. } => {
-                // While it reports a timeout, the late answer can already be there.
-                let late_bytes =
-                    if let Listening::Answered(late) = &self.listening { late.bytes() } else { 0 };
-                let stored = settlement.bytes().saturating_add(late_bytes);
-                let answer_bytes = match answer {
-                    Some(Fresh::Tell { answer, .. }) => {
-                        size_of(&answer.headers).saturating_add(answer.body.len())
-                    }
-                    Some(Fresh::Release { .. }) | None => 0,
-                };
-                stored.saturating_add(answer_bytes) as u64
+            Stage::Reporting { report, answer, .. } => {
+                let mut bytes = report.bytes();
+                // While the execution reports its timeout, the late answer can already be there.
+                if let Listening::Answered(late_report) = &self.listening {
+                    bytes = bytes.saturating_add(late_report.bytes());
+                }
+                if let Some(FreshResponse::FromFilter { answer, .. }) = answer {
+                    bytes = bytes.saturating_add(size_of(&answer.headers));
+                    bytes = bytes.saturating_add(answer.body.len());
+                }
+                bytes as u64
             }
             Stage::Executing | Stage::Listening | Stage::Abandoning | Stage::Gone => 0,
         }
@@ -281,103 +280,21 @@ impl Execution {
         self.stream.is_none() && self.tries > 0
     }
 
-    /// What to ask now.
-    pub(super) fn needs(&self, now_us: u64) -> Need {
-        match &self.stage {
-            Stage::Claiming { .. } | Stage::Waiting { leads: true, .. } => Need::Claim,
-            Stage::Waiting { leads: false, .. } => Need::Nothing,
-            Stage::Executing if now_us >= self.renew_at_us => Need::Renew,
-            Stage::Executing | Stage::Listening => Need::Nothing,
-            // Keep the lease even while the state does not accept the outcome.
-            Stage::Settling { .. }
-                if (self.tries >= STATE_TRIES || self.is_large() || self.is_left_over())
-                    && now_us >= self.renew_at_us =>
-            {
-                Need::Renew
-            }
-            Stage::Settling { .. } if now_us < self.failures.pause_until_us => Need::Nothing,
-            Stage::Settling { .. } => Need::Settle,
-            Stage::Abandoning => Need::Abandon,
-            Stage::Gone => Need::Nothing,
-        }
-    }
-
-    /// The operation for `need`.
-    pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
-        match need {
-            Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
-            Need::Renew => self.ticket.clone().map(FilterEvent::Renew),
-            Need::Settle => self.settlement(secrets, now_us),
-            Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
-            Need::Nothing => None,
-        }
-    }
-
-    fn settlement(&self, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
-        let Stage::Settling { settlement, .. } = &self.stage else { return None };
-        match settlement {
-            Settlement::Complete(outcome) => {
-                let ticket = Ticket { is_late: self.is_late(), ..self.ticket.clone()? };
-                let lock = Lock {
-                    identity: &self.identity,
-                    key: &ticket.subject.key,
-                    fingerprint: &ticket.candidate.fingerprint,
-                };
-                // A salt is used for one outcome only, and the status alone is another.
-                let is_second = self.failures.are_too_many() && !self.is_large();
-                let mask = match outcome {
-                    Outcome::Response(_) if self.has_streamed => STREAMED_SALT_MASK,
-                    Outcome::Response(_) | Outcome::Tombstone { .. } if is_second => u8::MAX,
-                    Outcome::Response(_) | Outcome::Tombstone { .. } => 0,
-                };
-                let salt = self.claim.execution.0.map(|byte| byte ^ mask);
-                let outcome = lock.seal(secrets, salt, outcome.clone())?;
-                let outcome = Sealed { redirect: self.redirect.clone(), ..outcome };
-                Some(FilterEvent::Complete { ticket, outcome })
-            }
-            Settlement::Fail { kind, status, retry_after_us, has_timed_out } => {
-                let mut timing = self.listening.timing(now_us);
-                if *has_timed_out && timing == Timing::InTime {
-                    timing = Timing::HungUp;
-                }
-                Some(FilterEvent::Fail(Fail {
-                    timing,
-                    ..self.fail(*kind, *status, *retry_after_us)
-                }))
-            }
-        }
-    }
-
-    fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
-        let ticket = self.ticket.as_ref();
-        // A forgery must not make the real event wait. Its own sender still gets `Retry-After`.
-        let retry_after_us =
-            if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
-        Fail {
-            execution: self.claim.execution,
-            fence: ticket.map(|ticket| ticket.fence),
-            fingerprint: ticket.map(|ticket| ticket.candidate.fingerprint.clone()),
-            kind,
-            status,
-            retry_after_us,
-            subject: self.claim.subject.clone(),
-            timing: Timing::InTime,
-        }
-    }
-
     /// The state granted the claim that went out at `sent_us`.
     pub(super) fn granted(&mut self, claimed: Claimed, sent_us: u64) {
         self.claim_may_have_landed = true;
-        self.lease(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
+        self.set_lease(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
         self.ticket = Some(self.claim.ticket(claimed));
     }
 
     /// The lease was renewed by a request sent at `sent_us`.
     pub(super) fn renewed(&mut self, lease_left_us: u64, sent_us: u64) {
-        self.lease(lease_left_us, lease_left_us, sent_us);
+        self.set_lease(lease_left_us, lease_left_us, sent_us);
     }
 
-    fn lease(&mut self, left_us: u64, whole_us: u64, sent_us: u64) {
+    /// The lease counts from when its operation was sent, because the store may have applied it at once.
+    /// The renewal is due after a third of a whole lease.
+    fn set_lease(&mut self, left_us: u64, whole_us: u64, sent_us: u64) {
         self.lease_until_us = sent_us.saturating_add(left_us);
         self.renew_at_us = sent_us.saturating_add(left_us.min(whole_us / 3));
     }
@@ -388,8 +305,8 @@ impl Execution {
         self.renew_at_us = u64::MAX;
     }
 
-    /// Whether it ended without sending anything and no claim of it can be anywhere.
-    pub(super) fn has_nothing_to_say(&self) -> bool {
+    /// Whether the execution has ended without sending anything, and the state cannot have its claim.
+    pub(super) fn has_nothing_to_report(&self) -> bool {
         matches!(self.stage, Stage::Abandoning)
             && self.ticket.is_none()
             && !self.claim_may_have_landed
@@ -398,11 +315,11 @@ impl Execution {
     /// Whether the claim still allows sending. If the grant came too late, the execution claims
     /// again. A renewal could restore a deleted record with an outdated fence.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
-        let good = self.has_claim(now_us);
-        if !good {
+        let has_claim = self.has_claim(now_us);
+        if !has_claim {
             self.ticket = None;
         }
-        good
+        has_claim
     }
 
     /// Whether its claim surely holds.
@@ -415,149 +332,23 @@ impl Execution {
         self.claim.candidates.first().map(|candidate| &candidate.fingerprint)
     }
 
-    /// A number that is unique to this execution, for jitter.
-    pub(super) fn lot(&self) -> u64 {
-        let mut lot = [0; 8];
-        for (to, from) in lot.iter_mut().zip(self.claim.execution.0) {
-            *to = from;
-        }
-        u64::from_be_bytes(lot)
+    /// A number that differs between executions, to spread their pauses.
+    pub(super) fn jitter_seed(&self) -> u64 {
+        let first_bytes = self.claim.execution.0.first_chunk().copied();
+        u64::from_be_bytes(first_bytes.unwrap_or_default())
     }
 
-    /// What the claim gave.
+    /// What the state has granted.
     pub(super) fn ticket(&self) -> Option<&Ticket> {
         self.ticket.as_ref()
-    }
-
-    /// Answers the client, if it still waits.
-    pub(super) fn tell(&mut self, answer: HttpResponse, out: &mut Vec<Command>) {
-        if let Some(stream) = self.stream.take() {
-            let answer = if self.cross_origin { answer.exposed() } else { answer };
-            let attempt = self.ticket().map(|ticket| ticket.attempt);
-            out.push(Command::Answer { stream, answer, attempt });
-        }
-    }
-
-    /// Answers with the record's verdict, and ends. It counts only if a client gets it.
-    pub(super) fn tell_verdict(
-        &mut self,
-        verdict: Verdict<Outcome>,
-        rule: &Rule,
-        out: &mut Vec<Command>,
-    ) {
-        let (answer, metric) = HttpResponse::verdict(verdict, rule);
-        if self.stream.is_some() {
-            out.push(Command::Count(metric));
-        }
-        self.tell(answer, out);
-        self.stage = Stage::Gone;
-    }
-
-    /// The state says that this execution has claimed and ended. The grant was lost, so the
-    /// execution reports that it sent nothing.
-    pub(super) fn tell_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
-        self.tell_verdict(Verdict::Spent, rule, out);
-        self.stage = Stage::Abandoning;
-        self.claim_may_have_landed = true;
-    }
-
-    /// The client stops waiting for the state after a while. The execution keeps trying.
-    pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
-        match &mut self.stage {
-            Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
-                let is_template = key::template(&self.claim.subject.key).is_some();
-                self.give_up(rule, rule.passes_without_state() && !is_template, out);
-            }
-            Stage::Settling { answer_by_us, .. } if now_us >= *answer_by_us => {
-                self.tell_fresh(Stored::NotInTime, out);
-            }
-            Stage::Claiming { .. }
-            | Stage::Waiting { .. }
-            | Stage::Executing
-            | Stage::Settling { .. }
-            | Stage::Listening
-            | Stage::Abandoning
-            | Stage::Gone => {}
-        }
-    }
-
-    /// No claim came in time, so nothing is sent under the key. With `pass`, the request continues
-    /// unguarded.
-    pub(super) fn give_up(&mut self, rule: &Rule, pass: bool, out: &mut Vec<Command>) {
-        out.push(Command::Count(Metric::StateFailures));
-        if pass {
-            if let Some(stream) = self.stream.take() {
-                out.push(Command::Count(Metric::Bypassed));
-                out.push(Command::Pass { stream, sent_once: strips_retries(rule) });
-            }
-        } else {
-            self.tell(
-                HttpResponse::problem(
-                    &responses::state_unavailable(rule.retry.backoff),
-                    &rule.responses,
-                ),
-                out,
-            );
-        }
-        self.abandon();
     }
 
     /// Ends without sending anything, and reports that if the state may have a claim.
     pub(super) fn abandon(&mut self) {
         self.stage = Stage::Abandoning;
         self.tries = 0;
-        if self.has_nothing_to_say() && !matches!(self.op, Op::Sent { .. }) {
+        if self.has_nothing_to_report() && !matches!(self.operation, OperationState::Sent { .. }) {
             self.stage = Stage::Gone;
         }
-    }
-
-    /// Gives the client its own outcome, unless it already has it.
-    pub(super) fn tell_fresh(&mut self, stored: Stored, out: &mut Vec<Command>) {
-        let Stage::Settling { settlement, answer, answer_by_us } = &mut self.stage else { return };
-        let unstored = stored == Stored::NotInTime;
-        // Counted once, also if the client has its response already.
-        if unstored && std::mem::replace(answer_by_us, u64::MAX) != u64::MAX {
-            out.push(Command::Count(Metric::Unstored));
-        }
-        let Some(fresh) = answer.take() else { return };
-        match fresh {
-            Fresh::Tell { mut answer, body_is_outcomes } => {
-                if body_is_outcomes
-                    && let Settlement::Complete(Outcome::Response(response)) = settlement
-                {
-                    // After this the body is needed only if it has still to be stored.
-                    answer.body = if stored == Stored::Yes {
-                        std::mem::take(&mut response.body)
-                    } else {
-                        response.body.clone()
-                    };
-                }
-                let answer = if unstored { answer.unstored() } else { answer };
-                self.tell(answer, out);
-            }
-            Fresh::Release { no_retry } => {
-                if let Some(stream) = self.stream.take() {
-                    let expose = self.cross_origin;
-                    out.push(Command::Release { stream, unstored, expose, no_retry });
-                }
-            }
-        }
-    }
-
-    /// How long a client should wait before the next attempt.
-    pub(super) fn next_attempt(&self, rule: &Rule) -> RetryAfter {
-        rule.retry.backoff.after(self.ticket().map_or(1, |ticket| ticket.attempt))
-    }
-
-    /// How long to pause after the present number of tries.
-    pub(super) fn pause_us(&self) -> u64 {
-        let doublings = self.tries.min(10);
-        let has_time = matches!(self.stage, Stage::Abandoning);
-        let longest = if has_time {
-            (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
-        } else {
-            PAUSE_MAX_US
-        };
-        PAUSE_MIN_US.saturating_mul(1 << doublings).min(longest)
     }
 }

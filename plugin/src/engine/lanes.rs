@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::Engine;
-use super::execution::{Execution, Need, Op};
+use super::execution::{Execution, Need, OperationState};
 use crate::metric::Unguarded;
 
 /// Which operations share calls.
@@ -27,6 +27,13 @@ pub(super) struct Ready {
     pub(super) group: Option<u64>,
 }
 
+impl Ready {
+    /// The operation's group, if all groups up to `joined_up_to` count as that one.
+    fn joined_group(&self, joined_up_to: u64) -> Option<u64> {
+        self.group.map(|group| group.max(joined_up_to))
+    }
+}
+
 /// A call that is under way.
 #[derive(Debug)]
 pub(super) struct Batch {
@@ -34,6 +41,7 @@ pub(super) struct Batch {
     pub(super) sent_us: u64,
     pub(super) lane: Lane,
     pub(super) group: Option<u64>,
+    /// The counts of requests without a claim that the call carries.
     pub(super) reported: Unguarded,
 }
 
@@ -49,8 +57,9 @@ pub(super) struct Lanes {
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
     leftovers: VecDeque<Ready>,
-    /// Groups up to this one go out together again. After an outage, each operation would need its own call.
-    pub(super) joined: u64,
+    /// The groups with ids up to this one count as one group. An outage halves the groups until each
+    /// operation is alone, and without this each would need its own call afterwards.
+    pub(super) joined_up_to: u64,
     /// Until when large outcomes go out one at a time, since one has failed.
     pub(super) narrow_until_us: u64,
 }
@@ -61,9 +70,9 @@ impl Lane {
     pub(super) fn of(execution: &Execution, need: Need) -> Self {
         match need {
             Need::Claim if execution.is_unpaid => Self::Retries,
-            Need::Settle if execution.is_large() => Self::Large,
-            Need::Settle | Need::Abandon if execution.is_left_over() => Self::Leftovers,
-            Need::Claim | Need::Renew | Need::Settle | Need::Abandon | Need::Nothing => Self::Usual,
+            Need::Report if execution.is_large() => Self::Large,
+            Need::Report | Need::Abandon if execution.is_left_over() => Self::Leftovers,
+            Need::Claim | Need::Renew | Need::Report | Need::Abandon | Need::Nothing => Self::Usual,
         }
     }
 }
@@ -78,8 +87,24 @@ impl Lanes {
         }
     }
 
+    /// The group of the first operation in `lane`. `None` if it has no group, or the lane is empty.
+    pub(super) fn first_group(&mut self, lane: Lane) -> Option<u64> {
+        let joined_up_to = self.joined_up_to;
+        self.of(lane).front()?.joined_group(joined_up_to)
+    }
+
+    /// Takes the first execution out of `lane`, if its operation belongs to `group`.
+    pub(super) fn pop_if_in_group(&mut self, lane: Lane, group: Option<u64>) -> Option<u64> {
+        let joined_up_to = self.joined_up_to;
+        let ready =
+            self.of(lane).pop_front_if(|ready| ready.joined_group(joined_up_to) == group)?;
+        Some(ready.execution)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
-        [&self.usual, &self.retries, &self.large, &self.leftovers].iter().all(|it| it.is_empty())
+        [&self.usual, &self.retries, &self.large, &self.leftovers]
+            .iter()
+            .all(|lane| lane.is_empty())
     }
 }
 
@@ -87,17 +112,22 @@ impl Engine {
     /// The execution's next operation goes out as soon as its lane is free.
     pub(super) fn enqueue(&mut self, id: u64, group: Option<u64>, now_us: u64) {
         if let Some(execution) = self.executions.get_mut(&id) {
-            execution.op = Op::Queued;
+            execution.operation = OperationState::Queued;
             let lane = Lane::of(execution, execution.needs(now_us));
             self.lanes.of(lane).push_back(Ready { execution: id, group });
         }
     }
 
-    /// A lease can be due while its outcome waits in a slow lane.
+    /// Puts each execution of the slow lanes in line again. If its lease became due while its outcome
+    /// waited there, it moves to the usual lane for the renewal.
     pub(super) fn sort_slow_lanes(&mut self, now_us: u64) {
         for lane in [Lane::Retries, Lane::Large, Lane::Leftovers] {
             for Ready { execution, group } in std::mem::take(self.lanes.of(lane)) {
-                if self.executions.get(&execution).is_some_and(|it| it.op == Op::Queued) {
+                if self
+                    .executions
+                    .get(&execution)
+                    .is_some_and(|it| it.operation == OperationState::Queued)
+                {
                     self.enqueue(execution, group, now_us);
                 }
             }

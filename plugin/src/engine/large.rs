@@ -7,7 +7,8 @@
 use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
 
-use super::execution::{Execution, Failures, Op, Settlement, Stage, Stored};
+use super::client::Stored;
+use super::execution::{Execution, Failures, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::responses;
 
@@ -26,12 +27,13 @@ impl Failures {
 
 impl Execution {
     pub(super) fn is_large(&self) -> bool {
-        let Stage::Settling { settlement, .. } = &self.stage else { return false };
-        matches!(settlement, Settlement::Complete(Outcome::Response(it)) if it.body.len() > LARGE_BYTES)
+        let Stage::Reporting { report, .. } = &self.stage else { return false };
+        matches!(report, Report::Complete(Outcome::Response(response)) if response.body.len() > LARGE_BYTES)
     }
 
-    /// Its outcome did not get through. Returns until when the link counts as narrow.
-    pub(super) fn gives_way(&mut self, now_us: u64) -> u64 {
+    /// The large outcome did not get through, so the execution pauses and renews its lease.
+    /// Returns until when the network counts as narrow.
+    pub(super) fn note_large_failure(&mut self, now_us: u64) -> u64 {
         let Failures { count, pause_until_us } = &mut self.failures;
         *pause_until_us = now_us.saturating_add(PAUSES_US.get(*count).copied().unwrap_or(0));
         *count = count.saturating_add(1);
@@ -41,14 +43,16 @@ impl Execution {
 }
 
 impl Engine {
-    /// A renewal was answered, so the state is there.
-    pub(super) fn drop_body_at_last(&mut self, id: u64, out: &mut Vec<Command>) {
-        let is_due = |it: &&mut Execution| it.failures.are_too_many() && it.op == Op::Idle;
-        let Some(execution) = self.executions.get_mut(&id).filter(is_due) else { return };
+    /// Call this when a renewal was answered. The state can be reached then, so the size of the outcome
+    /// is why its report fails.
+    pub(super) fn drop_body_if_too_many_failures(&mut self, id: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        if !execution.failures.are_too_many() || execution.operation != OperationState::Idle {
+            return;
+        }
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.tell_fresh(Stored::NotInTime, out);
-        if let Stage::Settling { settlement: Settlement::Complete(outcome), .. } =
-            &mut execution.stage
+        execution.answer_with_fresh_response(Stored::NotInTime, out);
+        if let Stage::Reporting { report: Report::Complete(outcome), .. } = &mut execution.stage
             && let Outcome::Response(response) = outcome
         {
             out.push(Command::Warn(format!(

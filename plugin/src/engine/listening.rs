@@ -4,7 +4,7 @@
 //! call gets the long timeout when it is sent, and the engine itself watches the rule's timeout:
 //!
 //! ```text
-//!  executing --timeout--> settling --acknowledged--> listening --answer--> settling --> gone
+//!  executing --timeout--> reporting --acknowledged--> listening --answer--> reporting --> gone
 //!                         (unknown; the client is answered)                (the late answer)
 //! ```
 //!
@@ -16,26 +16,9 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Timing;
 
-use super::execution::{Execution, Op, Settlement, Stage};
-use super::{CallResult, Command, Engine, recount};
+use super::execution::{Execution, Listening, OperationState, Report, Stage};
+use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
-
-/// What an execution's call does about the rule's timeout. Times are on our clock.
-#[derive(Debug)]
-pub(super) enum Listening {
-    /// Envoy ends the call at the timeout, or the call has ended in time.
-    No,
-    /// The call has the long timeout, and the rule's timeout has not passed yet.
-    BeforeTimeout { timeout_at_us: u64, until_us: u64 },
-    /// The rule's timeout has passed, and the call is still open.
-    AfterTimeout { until_us: u64 },
-    /// The status is reported, and the body still [streams](super::streaming).
-    Streaming,
-    /// The late answer has come, and waits until the state has acknowledged the timeout.
-    Answered(Box<Settlement>),
-    /// The execution reports the late answer.
-    Reporting,
-}
 
 /// The calls that count towards `limits.listening_max`.
 #[derive(Debug, Default)]
@@ -71,7 +54,7 @@ impl Listening {
             Self::AfterTimeout { until_us } if *until_us > now_us => {
                 Timing::TimedOut { listens_us: until_us.saturating_sub(now_us) }
             }
-            Self::Reporting => Timing::Late,
+            Self::ReportingLate => Timing::Late,
             Self::No
             | Self::BeforeTimeout { .. }
             | Self::AfterTimeout { .. }
@@ -132,35 +115,35 @@ impl Engine {
                 self.upstream_answered(id, answer, true, now_us, out);
             }
             Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
-            Listening::Streaming | Listening::Answered(_) | Listening::Reporting => {}
+            Listening::Streaming | Listening::Answered(_) | Listening::ReportingLate => {}
         }
     }
 
     fn answered_late(&mut self, id: u64, answer: CallResult, now_us: u64, out: &mut Vec<Command>) {
-        let Some(held) = self.hold_response(id, &answer, true, now_us) else { return };
+        let Some(arrival) = self.arrival(id, &answer, true, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        // The client has got the timeout instead.
-        let (settlement, _response) = execution.judge(rule, answer, held);
-        if !settlement.is_unknown() {
+        // Only the state gets this answer. The client has got the timeout instead.
+        let report = execution.interpret(rule, answer, arrival).report;
+        if !report.is_unknown() {
             out.push(Command::Count(Metric::LateAnswers));
         }
-        self.report_again(id, settlement, now_us);
+        self.report_again(id, report, now_us);
     }
 
-    /// Reports `settlement` as soon as the state has acknowledged the execution's first report.
-    pub(super) fn report_again(&mut self, id: u64, settlement: Settlement, now_us: u64) {
+    /// Reports `report` as soon as the state has acknowledged the execution's first report.
+    pub(super) fn report_again(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
-            self.held.add_regardless(execution.client(), 0);
-            execution.report_late(settlement);
-            recount(&mut self.held, execution);
+            self.memory.add_regardless(execution.client(), 0);
+            execution.report_late(report);
+            execution.recount(&mut self.memory);
             self.enqueue(id, None, now_us);
         } else {
-            execution.listening = Listening::Answered(Box::new(settlement));
-            recount(&mut self.held, execution);
+            execution.listening = Listening::Answered(Box::new(report));
+            execution.recount(&mut self.memory);
         }
     }
 
@@ -181,33 +164,33 @@ impl Engine {
             open @ (Listening::AfterTimeout { .. } | Listening::Streaming) => {
                 execution.listening = open;
                 execution.stage = Stage::Listening;
-                execution.op = Op::Idle;
+                execution.operation = OperationState::Idle;
                 let bytes = std::mem::take(&mut execution.bytes);
-                self.held.remove(execution.client(), bytes);
+                self.memory.remove(execution.client(), bytes);
                 self.allowance.only_listening = self.allowance.only_listening.saturating_add(1);
                 true
             }
-            Listening::Answered(settlement) => {
+            Listening::Answered(report) => {
                 // The next tick sends it.
-                execution.report_late(*settlement);
-                recount(&mut self.held, execution);
+                execution.report_late(*report);
+                execution.recount(&mut self.memory);
                 true
             }
-            Listening::No | Listening::BeforeTimeout { .. } | Listening::Reporting => false,
+            Listening::No | Listening::BeforeTimeout { .. } | Listening::ReportingLate => false,
         }
     }
 }
 
 impl Execution {
-    /// Whether it reports a late answer.
+    /// Whether the execution reports a late answer.
     pub(super) const fn is_late(&self) -> bool {
-        matches!(self.listening, Listening::Reporting)
+        matches!(self.listening, Listening::ReportingLate)
     }
 
-    fn report_late(&mut self, settlement: Settlement) {
-        self.listening = Listening::Reporting;
-        self.stage = Stage::Settling { settlement, answer: None, answer_by_us: u64::MAX };
-        self.op = Op::Idle;
+    fn report_late(&mut self, report: Report) {
+        self.listening = Listening::ReportingLate;
+        self.stage = Stage::Reporting { report, answer: None, answer_by_us: u64::MAX };
+        self.operation = OperationState::Idle;
         self.tries = 0;
         // Its lease ended with the report of the timeout.
         self.stop_renewing();

@@ -4,10 +4,10 @@
 use super::Engine;
 use super::lanes::{Batch, Lane};
 
-/// How many calls of a lane are under way on a short link. More would only make batches smaller.
+/// How many calls of a lane are under way on a short network path. More would only make batches smaller.
 const CALLS: usize = 2;
 
-/// The extra calls per round trip on a long link. An operation then waits for a sixteenth of it.
+/// The extra calls per round trip on a long network path. An operation then waits for a sixteenth of it.
 const CALLS_PER_ROUND_TRIP: u64 = 8;
 
 /// With this many operations waiting, a second call goes out next to the first.
@@ -16,8 +16,8 @@ const SECOND_CALL_OPERATIONS: usize = 48;
 /// A second call also goes out at the first event or tick after this, in µs.
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
-/// A call with this many operations means that the worker is busy. A lower number saves calls under a benchmark's
-/// load, but would delay real clients, which do not ask again at once.
+/// A call with this many operations means that the worker is busy. A lower number would delay
+/// clients in quiet times, when no further operations come.
 const BUSY_OPERATIONS: usize = 8;
 
 /// In a busy time the next call waits for more operations for this long, in µs.
@@ -33,12 +33,12 @@ pub(super) struct Gathering {
 }
 
 impl Gathering {
-    /// After a call that answered so many operations, while others were waiting.
+    /// How to gather after a call with `answered` operations, while `waiting` others are ready.
     pub(super) fn after(answered: usize, waiting: usize, now_us: u64) -> Self {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
-        // Not all will ask again.
+        // Expect three quarters of them, because not every client sends another request.
         let operations = answered.saturating_add(waiting).saturating_mul(3) / 4;
         let operations = operations.min(SECOND_CALL_OPERATIONS);
         Self { until_us: now_us.saturating_add(GATHER_US), operations }
@@ -51,37 +51,64 @@ impl Engine {
         self.has_state_stream = is_open;
     }
 
-    /// A second call next to the first is for many operations, or for when the first takes long. No client
-    /// waits for a call that only stores what its clients have. On a stream, calls are cheap enough to wait
-    /// only in busy times.
+    /// How many more calls `lane` may start now.
     pub(super) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
         let ready = self.lanes.of(lane).len();
-        let apart_us = (self.round_trip.us() / CALLS_PER_ROUND_TRIP).max(SECOND_CALL_AFTER_US);
-        let calls = || self.batches.values().filter(|batch| batch.lane == lane);
-        let has_client = |id: &u64| self.executions.get(id).is_some_and(|it| it.stream.is_some());
-        let holds_up = |batch: &Batch| {
-            let is_busy = batch.executions.len().saturating_add(ready) >= BUSY_OPERATIONS;
-            (is_busy || !self.has_state_stream)
-                && now_us.saturating_sub(batch.sent_us) < apart_us
-                && batch.executions.iter().any(has_client)
-        };
-        let waits = || ready < SECOND_CALL_OPERATIONS && calls().any(holds_up);
-        if ready == 0 || lane == Lane::Usual && self.is_gathering(now_us) || waits() {
+        if ready == 0 || (lane == Lane::Usual && self.is_gathering(now_us)) {
             return 0;
         }
-        // Twice as many, for calls that take two round trips.
-        let more =
-            (self.round_trip.us().checked_div(apart_us).unwrap_or(0) as usize).saturating_mul(2);
-        let is_single = lane == Lane::Leftovers || self.is_narrow(lane, now_us);
-        let most = if is_single { 1 } else { CALLS.saturating_add(more) };
-        most.saturating_sub(calls().count())
+        let mut calls_under_way = 0_usize;
+        for batch in self.batches.values() {
+            if batch.lane != lane {
+                continue;
+            }
+            if self.should_wait_for(batch, ready, now_us) {
+                return 0;
+            }
+            calls_under_way = calls_under_way.saturating_add(1);
+        }
+        self.calls_max(lane, now_us).saturating_sub(calls_under_way)
     }
 
+    /// Whether `ready` operations wait until the call with `batch` has ended, so that more can join them.
+    fn should_wait_for(&self, batch: &Batch, ready: usize, now_us: u64) -> bool {
+        let are_enough_for_a_call = ready >= SECOND_CALL_OPERATIONS;
+        let takes_long = now_us.saturating_sub(batch.sent_us) >= self.call_spacing_us();
+        if are_enough_for_a_call || takes_long {
+            return false;
+        }
+        // On a stream, calls are cheap enough to wait only in busy times.
+        let is_busy = batch.executions.len().saturating_add(ready) >= BUSY_OPERATIONS;
+        if self.has_state_stream && !is_busy {
+            return false;
+        }
+        // No client waits behind a call that only stores responses which their clients already have.
+        let mut executions = batch.executions.iter().filter_map(|id| self.executions.get(id));
+        executions.any(|execution| execution.stream.is_some())
+    }
+
+    /// For how long a call keeps the next call of its lane waiting, in µs.
+    fn call_spacing_us(&self) -> u64 {
+        (self.round_trip.us() / CALLS_PER_ROUND_TRIP).max(SECOND_CALL_AFTER_US)
+    }
+
+    /// How many calls of `lane` may be under way at one time.
+    fn calls_max(&self, lane: Lane, now_us: u64) -> usize {
+        if lane == Lane::Leftovers || self.is_narrow(lane, now_us) {
+            return 1;
+        }
+        let calls_per_round_trip =
+            self.round_trip.us().checked_div(self.call_spacing_us()).unwrap_or(0);
+        // Twice as many, for calls that take two round trips.
+        CALLS.saturating_add((calls_per_round_trip as usize).saturating_mul(2))
+    }
+
+    /// Whether large outcomes go out one at a time, because one has just failed.
     pub(super) fn is_narrow(&self, lane: Lane, now_us: u64) -> bool {
         lane == Lane::Large && now_us < self.lanes.narrow_until_us
     }
 
-    /// Whether operations wait for their call on a long link. Then the next answer may come too late.
+    /// Whether operations wait for their call on a long network path. Then the next answer may come too late.
     #[must_use]
     pub fn is_spacing(&self) -> bool {
         self.round_trip.us() >= SECOND_CALL_AFTER_US && !self.lanes.usual.is_empty()

@@ -6,13 +6,12 @@
 
 use latchkey_core::record::Outcome;
 
-use super::execution::{Settlement, Stage};
-use super::listening::Listening;
+use super::execution::{Listening, Report, Stage};
 use super::{CallResult, Command, Engine};
 
 /// The end of a response waits until it is stored, so that an immediate retry gets a replay.
 #[derive(Debug)]
-pub(super) struct HeldEnd {
+pub(super) struct PausedEnd {
     execution: u64,
     stream: u32,
     /// When the client stops waiting for the state, on our clock.
@@ -23,7 +22,7 @@ impl Engine {
     /// Keeps execution `id` until its response has ended, if that is final.
     pub(super) fn streaming(&mut self, id: u64) {
         if let Some(execution) = self.executions.get_mut(&id)
-            && let Stage::Settling { settlement: Settlement::Complete(_), .. } = execution.stage
+            && let Stage::Reporting { report: Report::Complete(_), .. } = execution.stage
             && execution.redirect.is_none()
         {
             execution.listening = Listening::Streaming;
@@ -31,7 +30,7 @@ impl Engine {
         }
     }
 
-    /// The response is whole, and `stream` holds back its end.
+    /// The response is whole, and `stream` has paused its end.
     pub(super) fn streaming_ended(
         &mut self,
         id: u64,
@@ -41,13 +40,13 @@ impl Engine {
     ) {
         let mut release_by_us = now_us;
         match self.storable(id, answer, now_us) {
-            Some(settlement) => {
+            Some(report) => {
                 release_by_us = now_us.saturating_add(self.patience_us());
-                self.report_again(id, settlement, now_us);
+                self.report_again(id, report, now_us);
             }
             None => self.streaming_failed(id),
         }
-        self.held_ends.push(HeldEnd { execution: id, stream, release_by_us });
+        self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });
     }
 
     /// The tombstone stays.
@@ -59,7 +58,7 @@ impl Engine {
 
     /// Lets the responses end that are stored, or have waited long enough.
     pub(super) fn release_ends(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        self.held_ends.retain(|&HeldEnd { execution, stream, release_by_us }| {
+        self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
             let waits = self.executions.contains_key(&execution) && now_us < release_by_us;
             if !waits {
                 out.push(Command::Release {
@@ -74,15 +73,20 @@ impl Engine {
     }
 
     fn is_streaming(&self, id: u64) -> bool {
-        self.executions.get(&id).is_some_and(|it| matches!(it.listening, Listening::Streaming))
+        self.executions
+            .get(&id)
+            .is_some_and(|execution| matches!(execution.listening, Listening::Streaming))
     }
 
     /// What replaces the tombstone. `None` if the rule or the worker's limits allow no more than that.
-    fn storable(&self, id: u64, answer: CallResult, now_us: u64) -> Option<Settlement> {
-        let execution = self.executions.get(&id).filter(|_| self.is_streaming(id))?;
+    fn storable(&self, id: u64, answer: CallResult, now_us: u64) -> Option<Report> {
+        if !self.is_streaming(id) {
+            return None;
+        }
+        let execution = self.executions.get(&id)?;
         let rule = self.config.rules.get(execution.rule)?;
-        let held = self.hold_response(id, &answer, true, now_us)?;
-        let (settlement, _response) = execution.judge(rule, answer, held);
-        matches!(settlement, Settlement::Complete(Outcome::Response(_))).then_some(settlement)
+        let arrival = self.arrival(id, &answer, true, now_us)?;
+        let report = execution.interpret(rule, answer, arrival).report;
+        matches!(report, Report::Complete(Outcome::Response(_))).then_some(report)
     }
 }

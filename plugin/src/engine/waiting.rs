@@ -26,7 +26,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
 
-use super::execution::{Execution, Fresh, Op, Settlement, Stage};
+use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
@@ -50,7 +50,7 @@ pub(super) struct Waits {
 struct Wait {
     rule: usize,
     fingerprint: Fingerprint,
-    /// The leader first.
+    /// The waiting executions, the leader first.
     members: VecDeque<u64>,
     /// How often its leaders have asked without getting an outcome.
     tries: u32,
@@ -58,14 +58,23 @@ struct Wait {
     seen_us: u64,
 }
 
+impl Wait {
+    /// Whether `execution` may wait in this line. Only events that anyone can forge may have another fingerprint.
+    fn accepts(&self, execution: &Execution) -> bool {
+        let is_same_request = execution.fingerprint() == Some(&self.fingerprint);
+        self.rule == execution.rule
+            && (is_same_request || execution.claim.terms.allows_forged_events())
+    }
+}
+
 impl Engine {
     /// Whether a new request can wait without asking first, because equal requests have just asked.
     /// A retry after a failure must not join waiters that have not seen the failure yet.
-    pub(super) fn joins(&self, request: &Guarded, now_us: u64) -> bool {
-        let print = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
+    pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
+        let fingerprint = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
         self.waits.by_key.get(&request.identity).is_some_and(|wait| {
             wait.rule == request.rule
-                && Some(&wait.fingerprint) == print
+                && Some(&wait.fingerprint) == fingerprint
                 && now_us.saturating_sub(wait.seen_us) < PAUSE_MIN_US
         })
     }
@@ -87,20 +96,18 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let full = self.waits.waiters >= self.config.limits.waiters_max as usize;
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         if let Stage::Waiting { .. } = execution.stage {
-            return self.pause(id, now_us);
+            // The leader has asked again, and the key is still running.
+            return self.pause_leader(id, now_us);
         }
-        let mismatched = self.waits.by_key.get(&execution.identity).is_some_and(|wait| {
-            let may_differ = execution.claim.terms.allows_forged_events();
-            wait.rule != execution.rule
-                || !may_differ && Some(&wait.fingerprint) != execution.fingerprint()
-        });
-        let print = execution.fingerprint().cloned();
-        let (false, false, Some(fingerprint)) = (full, mismatched, print) else {
-            return execution.tell_verdict(verdict, rule, out);
+        let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
+        let others = self.waits.by_key.get(&execution.identity);
+        let fits_others = others.is_none_or(|wait| wait.accepts(execution));
+        let fingerprint = match execution.fingerprint() {
+            Some(fingerprint) if has_room && fits_others => fingerprint.clone(),
+            Some(_) | None => return execution.answer_with_verdict(verdict, rule, out),
         };
         execution.begin_waiting(now_us.saturating_add(u64::from(rule.on_conflict.wait_ms) * 1_000));
         out.push(Command::Count(Metric::Waits));
@@ -110,51 +117,52 @@ impl Engine {
         wait.members.push_back(id);
         self.waits.waiters = self.waits.waiters.saturating_add(1);
         if wait.members.len() == 1 {
-            self.lead(id, now_us);
+            self.make_leader(id, now_us);
         }
     }
 
-    fn lead(&mut self, id: u64, now_us: u64) {
+    fn make_leader(&mut self, id: u64, now_us: u64) {
         if let Some(execution) = self.executions.get_mut(&id)
             && let Stage::Waiting { leads, .. } = &mut execution.stage
         {
             *leads = true;
-            self.pause(id, now_us);
+            self.pause_leader(id, now_us);
         }
     }
 
     /// The leader asks again after a growing pause, with jitter.
-    fn pause(&mut self, id: u64, now_us: u64) {
+    fn pause_leader(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(wait) = self.waits.by_key.get_mut(&execution.identity) else { return };
-        let whole = PAUSE_MIN_US.saturating_mul(1 << wait.tries.min(10)).min(PAUSE_MAX_US);
+        let pause_max_us = PAUSE_MIN_US.saturating_mul(1 << wait.tries.min(10)).min(PAUSE_MAX_US);
         wait.tries = wait.tries.saturating_add(1);
-        let half = whole / 2;
-        let spread = execution.lot().checked_rem(half.max(1)).unwrap_or(0);
-        let until_us = now_us.saturating_add(half).saturating_add(spread);
-        execution.op = Op::Waiting { until_us, group: None };
+        // The pause is between half of that and all of it.
+        let half_us = pause_max_us / 2;
+        let jitter_us = execution.jitter_seed().checked_rem(half_us.max(1)).unwrap_or(0);
+        let until_us = now_us.saturating_add(half_us).saturating_add(jitter_us);
+        execution.operation = OperationState::Paused { until_us, group: None };
     }
 
     /// Removes a waiter. If it was the leader, the next one leads.
-    pub(super) fn leave(&mut self, id: u64, now_us: u64) {
+    pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
         let identity = execution.identity;
         let Some(wait) = self.waits.by_key.get_mut(&identity) else { return };
-        let Some(at) = wait.members.iter().position(|member| *member == id) else { return };
-        wait.members.remove(at);
+        let Some(position) = wait.members.iter().position(|member| *member == id) else { return };
+        wait.members.remove(position);
         self.waits.waiters = self.waits.waiters.saturating_sub(1);
         match wait.members.front().copied() {
             None => {
                 self.waits.by_key.remove(&identity);
             }
-            Some(next) if at == 0 => self.lead(next, now_us),
+            Some(next) if position == 0 => self.make_leader(next, now_us),
             Some(_) => {}
         }
     }
 
     /// An event stops waiting and claims like a new request, because a forgery has changed the record.
     pub(super) fn claim_anew(&mut self, id: u64, now_us: u64) {
-        self.leave(id, now_us);
+        self.remove_waiter(id, now_us);
         let Some(execution) = self.executions.get_mut(&id) else { return };
         execution.stage = match std::mem::replace(&mut execution.stage, Stage::Gone) {
             Stage::Waiting { until_us, request, .. } => {
@@ -162,7 +170,7 @@ impl Engine {
             }
             stage @ (Stage::Claiming { .. }
             | Stage::Executing
-            | Stage::Settling { .. }
+            | Stage::Reporting { .. }
             | Stage::Listening
             | Stage::Abandoning
             | Stage::Gone) => stage,
@@ -171,7 +179,7 @@ impl Engine {
 
     /// The client of a waiter has gone.
     pub(super) fn waiter_gone(&mut self, id: u64, now_us: u64) {
-        self.leave(id, now_us);
+        self.remove_waiter(id, now_us);
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.stop_waiting();
         }
@@ -180,56 +188,50 @@ impl Engine {
 
     /// Waiters that time out get the response for a request in progress.
     pub(super) fn end_waits(&mut self, now_us: u64, out: &mut Vec<Command>) {
-        let due = |execution: &Execution| match execution.stage {
-            Stage::Waiting { until_us, .. } => now_us >= until_us,
-            Stage::Claiming { .. }
-            | Stage::Executing
-            | Stage::Settling { .. }
-            | Stage::Listening
-            | Stage::Abandoning
-            | Stage::Gone => false,
-        };
         if self.waits.by_key.is_empty() {
             return;
         }
-        let over: Vec<_> =
-            self.executions.iter().filter(|(_, it)| due(it)).map(|(id, _)| *id).collect();
-        for id in over {
+        let mut timed_out = Vec::new();
+        for (&id, execution) in &self.executions {
+            if let Stage::Waiting { until_us, .. } = execution.stage
+                && now_us >= until_us
+            {
+                timed_out.push(id);
+            }
+        }
+        for id in timed_out {
             if let Some(execution) = self.executions.get_mut(&id)
                 && let Some(rule) = self.config.rules.get(execution.rule)
             {
                 out.push(Command::Count(Metric::Conflicts));
-                execution.tell(
-                    HttpResponse::problem(&responses::in_progress(rule), &rule.responses),
-                    out,
-                );
+                let problem = responses::in_progress(rule);
+                execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
             }
             self.waiter_gone(id, now_us);
         }
     }
 
-    /// An execution of this worker has settled. The waiters of its key get its response.
-    pub(super) fn wake(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
-        let Some(execution) = self.executions.get(&id) else { return };
-        let Some(wait) = self.waits.by_key.get(&execution.identity) else { return };
-        let Some(leader) = wait.members.front().copied() else { return };
-        let same = execution.ticket().zip(self.executions.get(&leader));
-        let same = same.is_some_and(|(ticket, it)| it.claim.is_request_of(&ticket.candidate));
-        let rule = self.config.rules.get(execution.rule);
-        match rule.filter(|_| same).and_then(|rule| execution.answer_for_waiters(rule)) {
-            Some((answer, metric)) => self.answer_all(leader, answer, metric, now_us, out),
-            None => {
-                if let Some(execution) = self.executions.get(&leader)
-                    && let Op::Waiting { .. } = execution.op
-                {
-                    self.enqueue(leader, None, now_us);
-                }
-            }
+    /// The state has answered the report of execution `id`. The waiters of its key get its response.
+    /// If they cannot, their leader asks the state at once.
+    pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        let Some(finished) = self.executions.get(&id) else { return };
+        let Some(wait) = self.waits.by_key.get(&finished.identity) else { return };
+        let Some(leader_id) = wait.members.front().copied() else { return };
+        let Some(leader) = self.executions.get(&leader_id) else { return };
+        let is_same_request =
+            finished.ticket().is_some_and(|ticket| leader.claim.is_request_of(&ticket.candidate));
+        if is_same_request
+            && let Some(rule) = self.config.rules.get(finished.rule)
+            && let Some((answer, metric)) = finished.answer_for_waiters(rule)
+        {
+            self.answer_waiters(leader_id, answer, metric, now_us, out);
+        } else if let OperationState::Paused { .. } = leader.operation {
+            self.enqueue(leader_id, None, now_us);
         }
     }
 
     /// Answers `leader` and its waiters with the record's verdict.
-    pub(super) fn tell_all(
+    pub(super) fn answer_waiters_with_verdict(
         &mut self,
         leader: u64,
         verdict: Verdict<Outcome>,
@@ -239,30 +241,33 @@ impl Engine {
         let Some(execution) = self.executions.get(&leader) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         let (answer, metric) = HttpResponse::verdict(verdict, rule);
-        self.answer_all(leader, answer, metric, now_us, out);
+        self.answer_waiters(leader, answer, metric, now_us, out);
     }
 
-    fn answer_all(
+    /// Gives `answer` to the leader and to all waiters with the leader's fingerprint. The others go on waiting.
+    fn answer_waiters(
         &mut self,
-        leader: u64,
+        leader_id: u64,
         answer: HttpResponse,
         metric: Metric,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let Some(execution) = self.executions.get(&leader) else { return };
-        let identity = execution.identity;
+        let Some(leader) = self.executions.get(&leader_id) else { return };
+        let identity = leader.identity;
         let Some(mut wait) = self.waits.by_key.remove(&identity) else { return };
-        let is_same_request = |id: &u64| {
-            let member = self.executions.get(id);
-            member.is_none_or(|member| member.fingerprint() == execution.fingerprint())
-        };
-        let (answered, others): (VecDeque<u64>, _) =
-            wait.members.iter().copied().partition(is_same_request);
-        wait.members = others;
+        let mut answered = Vec::new();
+        for id in std::mem::take(&mut wait.members) {
+            let member = self.executions.get(&id);
+            if member.is_none_or(|member| member.fingerprint() == leader.fingerprint()) {
+                answered.push(id);
+            } else {
+                wait.members.push_back(id);
+            }
+        }
         if let Some(next) = wait.members.front().copied() {
             self.waits.by_key.insert(identity, wait);
-            self.lead(next, now_us);
+            self.make_leader(next, now_us);
         }
         let mut streams = Vec::new();
         self.waits.waiters = self.waits.waiters.saturating_sub(answered.len());
@@ -287,37 +292,38 @@ impl Execution {
             Stage::Claiming { request, .. } => Stage::Waiting { until_us, request, leads: false },
             Stage::Waiting { .. }
             | Stage::Executing
-            | Stage::Settling { .. }
+            | Stage::Reporting { .. }
             | Stage::Listening
             | Stage::Abandoning
             | Stage::Gone => stage,
         };
         self.tries = 0;
+        // An event may run after the failure that it has waited for, which may be a forgery's.
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
     /// Ends without sending anything. If a claim may still arrive, the report of the end waits for
     /// it.
     fn stop_waiting(&mut self) {
-        if let Op::Sent { .. } = self.op {
+        if let OperationState::Sent { .. } = self.operation {
             self.claim_may_have_landed = true;
         }
         self.abandon();
     }
 
-    /// The response for duplicates that waited for this execution. `None` if it is gone or Envoy
-    /// holds it. Then the record decides.
+    /// The response for duplicates that waited for this execution. `None` if the response is gone, or is
+    /// paused in Envoy. Then the record decides.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
-        let Stage::Settling { settlement, answer, .. } = &self.stage else { return None };
-        match (settlement, answer) {
-            (Settlement::Complete(outcome), _) => {
+        let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
+        match (report, answer) {
+            (Report::Complete(outcome), _) => {
                 Some(HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule))
             }
-            (Settlement::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
-            (Settlement::Fail { .. }, Some(Fresh::Tell { answer, .. })) => {
+            (Report::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
+            (Report::Fail { .. }, Some(FreshResponse::FromFilter { answer, .. })) => {
                 Some((answer.clone().shared(rule), Metric::RetryLater))
             }
-            (Settlement::Fail { .. }, Some(Fresh::Release { .. }) | None) => None,
+            (Report::Fail { .. }, Some(FreshResponse::PausedInEnvoy { .. }) | None) => None,
         }
     }
 }

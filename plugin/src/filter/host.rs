@@ -94,7 +94,7 @@ pub trait Host {
     fn answer(&self, answer: &HttpResponse) -> bool;
     /// Lets the effective stream's request go on.
     fn resume_request(&self);
-    /// Lets the effective stream's response go on. Only while one is held: Envoy 1.40 crashes
+    /// Lets the effective stream's response go on. Only while one is paused: Envoy 1.40 crashes
     /// otherwise.
     fn resume_response(&self);
     /// Dispatches a call-out for the context whose callback runs, and gives its token.

@@ -2,7 +2,7 @@
 //!
 //! A stream adds an input and wakes the root context through a shared queue. The queue's name is
 //! unique to this VM, because the host gives all messages to the VM that registered a name last.
-//! One wake-up empties the mailbox. Sending the claim in the request's own turn saves less than 3 %.
+//! One wake-up empties the mailbox.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

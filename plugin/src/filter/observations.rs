@@ -23,7 +23,7 @@ const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 #[derive(Default)]
 pub(super) struct Observations {
     waiting: RefCell<Vec<Observation>>,
-    refusals: RefCell<Vec<Observation>>,
+    refused_events: RefCell<Vec<Observation>>,
     last_call_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Observations {
 #[derive(Clone, Copy)]
 pub(super) struct Taken {
     observations: usize,
-    refusals: usize,
+    refused_events: usize,
 }
 
 /// A body that passes. Its memory counts until it is dropped.
@@ -52,40 +52,45 @@ impl Observations {
         }
     }
 
-    pub(super) fn refuse(&self, metrics: &Metrics, refusal: Observation) {
-        match self.refusals.try_borrow_mut() {
-            Ok(mut refusals) if refusals.len() < WAITING_MAX => refusals.push(refusal),
+    pub(super) fn refuse(&self, metrics: &Metrics, event: Observation) {
+        match self.refused_events.try_borrow_mut() {
+            Ok(mut refused_events) if refused_events.len() < WAITING_MAX => {
+                refused_events.push(event)
+            }
             Ok(_) | Err(_) => metrics.count(Metric::Unreported),
         }
     }
 
     /// The next call. `None` if it is not time.
     pub(super) fn take(&self, now_us: u64, namespace: &str) -> Option<(Taken, Vec<u8>)> {
-        let (mut waiting, refusals) =
-            (self.waiting.try_borrow_mut().ok()?, self.refusals.try_borrow().ok()?);
+        let (mut waiting, refused_events) =
+            (self.waiting.try_borrow_mut().ok()?, self.refused_events.try_borrow().ok()?);
         let gathers = now_us.saturating_sub(self.last_call_us.get()) < GATHER_US;
-        if waiting.is_empty() && refusals.is_empty() || gathers && waiting.len() < CALL_MAX {
+        if waiting.is_empty() && refused_events.is_empty() || gathers && waiting.len() < CALL_MAX {
             return None;
         }
         self.last_call_us.set(now_us);
         let count = waiting.len().min(CALL_MAX);
         let mut observations: Vec<_> = waiting.drain(..count).collect();
-        let mut refusals: Vec<_> = refusals.iter().take(CALL_MAX).cloned().collect();
-        for observation in observations.iter_mut().chain(&mut refusals) {
+        let mut refused_events: Vec<_> = refused_events.iter().take(CALL_MAX).cloned().collect();
+        for observation in observations.iter_mut().chain(&mut refused_events) {
             observation.ago_us = now_us.saturating_sub(observation.ago_us);
         }
-        let taken = Taken { observations: count, refusals: refusals.len() };
-        let message =
-            wire::Observations { namespace: namespace.to_owned(), observations, refusals };
+        let taken = Taken { observations: count, refused_events: refused_events.len() };
+        let message = wire::Observations {
+            namespace: namespace.to_owned(),
+            observations,
+            refusals: refused_events,
+        };
         Some((taken, message.encode_to_vec()))
     }
 
-    /// The call has ended. Refusals are sent until they arrive, because an outage can be their cause.
+    /// The call has ended. Refused events are sent until they arrive, because an outage can be their cause.
     pub(super) fn ended(&self, metrics: &Metrics, taken: Taken, arrived: bool, is_draining: bool) {
-        let done = if arrived || is_draining { taken.refusals } else { 0 };
-        if let Ok(mut refusals) = self.refusals.try_borrow_mut() {
-            let done = done.min(refusals.len());
-            refusals.drain(..done);
+        let done = if arrived || is_draining { taken.refused_events } else { 0 };
+        if let Ok(mut refused_events) = self.refused_events.try_borrow_mut() {
+            let done = done.min(refused_events.len());
+            refused_events.drain(..done);
         }
         if !arrived {
             metrics.add(Metric::Unreported, taken.observations.saturating_add(done));
@@ -93,7 +98,7 @@ impl Observations {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        [&self.waiting, &self.refusals]
+        [&self.waiting, &self.refused_events]
             .iter()
             .all(|it| it.try_borrow().is_ok_and(|it| it.is_empty()))
     }

@@ -45,7 +45,7 @@ const TICK_MS: u32 = 50;
 /// How often it does while operations wait for more.
 const GATHERING_TICK_MS: u32 = 1;
 
-/// The same while operations wait for their call on a long link.
+/// The same while operations wait for their call on a long network path.
 const SPACING_TICK_MS: u32 = 5;
 
 /// A secret shorter than this can be guessed.
@@ -172,7 +172,7 @@ impl Root {
         Stream::new(id, Rc::clone(&self.host), shared)
     }
 
-    /// Requests that are claimed, executed or settled now.
+    /// Requests that are claimed, executed or reported now.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
         self.running.as_ref().map_or(0, |running| running.engine.executions_in_flight())
@@ -230,19 +230,19 @@ impl Running {
     /// Gives the engine the mailbox and then `inputs`, so that its count of memory is complete.
     fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
-        self.engine.report(self.shared.metrics.take_unguarded());
+        self.engine.report_unguarded(self.shared.metrics.take_unguarded());
         self.engine.set_state_stream(self.state_streams.is_in_use(now_us));
         let mail = self.shared.mailbox.take().into_iter();
         let mut commands = self.engine.handle_all(mail.chain(inputs), now_us);
         let mut acts_left = ACTS_PER_TURN;
         loop {
             let others = self.backlog.take_from(commands);
-            let mut refused: Vec<_> = others.into_iter().filter_map(|it| self.run(it)).collect();
-            refused.extend(self.work_off(&mut acts_left, now_us));
-            if refused.is_empty() {
+            let mut rejected: Vec<_> = others.into_iter().filter_map(|it| self.run(it)).collect();
+            rejected.extend(self.work_off(&mut acts_left, now_us));
+            if rejected.is_empty() {
                 break;
             }
-            commands = self.engine.handle_all(refused, now_us);
+            commands = self.engine.handle_all(rejected, now_us);
         }
         if !self.backlog.is_empty() {
             self.shared.mailbox.wake(self.host.as_ref());
@@ -255,7 +255,7 @@ impl Running {
         if self.long_calls.is_far_from(self.engine.long_calls()) {
             self.share_long_calls();
         }
-        self.shared.set_held(self.engine.held());
+        self.shared.set_usage(self.engine.usage());
         let in_flight = self.engine.executions_in_flight();
         self.shared.metrics.executions(in_flight, self.engine.executions_listening());
         if self.owes_done && self.is_idle() {
@@ -336,12 +336,12 @@ impl Running {
             answer.mark_first();
         }
         answer.draw(self.shared.lot());
-        self.on_stream(stream, &[RequestState::Waiting, RequestState::Held], |host| {
+        self.on_stream(stream, &[RequestState::Waiting, RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
-            let is_held = self.shared.forget(stream) == Some(RequestState::Held);
+            let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);
             self.shared.keep_type(stream, answer);
             log::answered(host, answer.outcome, attempt);
-            if is_held { reply::replace(host, answer) } else { reply::send(host, answer) }
+            if is_paused { reply::replace(host, answer) } else { reply::send(host, answer) }
         });
     }
 
@@ -372,7 +372,7 @@ impl Running {
             self.shared.forget(stream);
             host.resume_response();
         });
-        self.on_stream(stream, &[RequestState::Held], |host| {
+        self.on_stream(stream, &[RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
             self.shared.forget(stream);
             log::executed(host);
@@ -402,7 +402,7 @@ impl Running {
         for (stream, rule) in &withheld {
             let Some(rule) = self.shared.config.rules.get(*rule) else { continue };
             if self.host.set_effective_context(*stream) {
-                self.shared.metrics.count(Metric::Refused);
+                self.shared.metrics.count(Metric::Rejected);
                 let problem = request::body_unavailable();
                 let mut answer = HttpResponse::problem(&problem, &rule.responses).exposed();
                 log::answered(self.host.as_ref(), answer.outcome, None);

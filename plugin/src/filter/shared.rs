@@ -16,7 +16,7 @@ use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::observations::Observations;
 use super::timings::Timings;
-use crate::engine::{Held, Ledger};
+use crate::engine::{Ledger, Usage};
 use crate::responses::HttpResponse;
 
 /// The filter state that tells a redirected request from a new one.
@@ -33,9 +33,9 @@ pub(super) enum RequestState {
     Waiting,
     /// Envoy's router has sent it.
     Sent(Sent),
-    /// Its response is held until the outcome is stored.
-    Held,
-    /// Its response has streamed, and only the end is held back.
+    /// Its response is paused until the outcome is stored.
+    ResponsePaused,
+    /// Its response has streamed, and only the end is paused.
     Ending,
     /// It passed without protection.
     Unguarded,
@@ -46,7 +46,7 @@ pub(super) enum RequestState {
 pub(super) struct Sent {
     /// For which execution.
     pub(super) execution: u64,
-    /// The largest answer that is held.
+    /// The largest answer that is buffered.
     pub(super) response_body_max_bytes: usize,
 }
 
@@ -70,8 +70,8 @@ pub(super) struct Shared {
     requests: RefCell<BTreeMap<u32, RequestState>>,
     /// The content types of answers that Envoy gets wrong, by stream.
     types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
-    /// What the engine held when it last looked, and what was submitted since.
-    held: RefCell<Ledger>,
+    /// What the engine used when it last looked, and what was submitted since.
+    memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.
     lot: Cell<u64>,
     /// The id of the next execution.
@@ -94,7 +94,7 @@ impl Shared {
         let attaches = config.rules.iter().any(|rule| rule.execute == Execute::Attached);
         let mailbox = Mailbox::default();
         mailbox.set_queue(queue);
-        let (requests, types, held) = Default::default();
+        let (requests, types, memory) = Default::default();
         let metrics = Metrics::define(host);
         // Each worker begins elsewhere.
         let (seed, _) = u128::from_be_bytes(worker).overflowing_shr(u64::BITS);
@@ -114,7 +114,7 @@ impl Shared {
             worker,
             requests,
             types,
-            held,
+            memory,
             lot,
             execution: Cell::new(u128::from_be_bytes(first_execution)),
         }
@@ -161,13 +161,13 @@ impl Shared {
     /// comes before copying the body, so that many large ones cannot fill the VM before the engine
     /// counts them.
     pub(super) fn make_room(&self, client: &str, size: usize) -> bool {
-        let held = self.held.try_borrow_mut();
-        held.is_ok_and(|mut held| held.add(client, size as u64, &self.config.limits))
+        let memory = self.memory.try_borrow_mut();
+        memory.is_ok_and(|mut memory| memory.add(client, size as u64, &self.config.limits))
     }
 
-    pub(super) fn set_held(&self, held: Held) {
-        if let Ok(mut ledger) = self.held.try_borrow_mut() {
-            *ledger = Ledger::of(held);
+    pub(super) fn set_usage(&self, usage: Usage) {
+        if let Ok(mut ledger) = self.memory.try_borrow_mut() {
+            *ledger = Ledger::of(usage);
         }
     }
 
@@ -209,7 +209,7 @@ pub(super) fn send_once(host: &dyn Host) {
     host.set_header(Map::RequestHeaders, SENT_ONCE.0, SENT_ONCE.1.as_bytes());
 }
 
-/// Marks the upstream's answer, which Envoy holds, as the outcome of this very request.
+/// Marks the upstream's answer, which is paused in Envoy, as the outcome of this very request.
 pub(super) fn mark_fresh(host: &dyn Host, config: &Config, unstored: bool, expose: bool) {
     if config.mark_first_responses {
         host.set_header(Map::ResponseHeaders, ours::REPLAYED, b"false");

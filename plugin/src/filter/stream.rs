@@ -50,8 +50,8 @@ enum StreamState {
     Responding { sent: Sent, answer: Response },
     /// The response goes to the client as it comes, and the filter keeps a copy.
     Copying { sent: Sent, answer: Response, body: Copied },
-    /// The filter holds the response until the root releases or replaces it.
-    Held,
+    /// The filter pauses the response until the root releases or replaces it.
+    ResponsePaused,
     /// The client has a response. The status is set if the stream sent it, and not the root.
     Answered(Option<u16>),
 }
@@ -102,7 +102,7 @@ impl Stream {
     /// The request's headers are here.
     pub fn request_headers(&mut self, end_of_stream: bool) -> Turn {
         let Some(shared) = self.shared.clone() else {
-            return self.refuse(&responses::overloaded(Backoff::default()), None);
+            return self.reject(&responses::overloaded(Backoff::default()), None);
         };
         if let Some(sent) = self.redirected(&shared) {
             shared.set_request_state(self.id, RequestState::Sent(sent));
@@ -143,8 +143,8 @@ impl Stream {
                 shared.metrics.count(Metric::Bypassed);
                 self.pass_unguarded(rule, StreamState::Bypassed, "bypassed")
             }
-            (Decision::Refuse(_), None) if !shared.guards => self.pass(),
-            (Decision::Refuse(problem), rule) => self.refuse(&problem, rule),
+            (Decision::Reject(_), None) if !shared.guards => self.pass(),
+            (Decision::Reject(problem), rule) => self.reject(&problem, rule),
             (Decision::Observe(plan), _) => self.observe(plan, end_of_stream),
             (Decision::ObserveRefused(problem), rule) => {
                 if let Some(rule) = rule {
@@ -153,7 +153,7 @@ impl Stream {
                 self.pass()
             }
             (Decision::Guard(_), None) => {
-                self.refuse(&responses::overloaded(Backoff::default()), None)
+                self.reject(&responses::overloaded(Backoff::default()), None)
             }
             (Decision::Guard(plan), Some(rule)) => self.guard(plan, rule, end_of_stream),
         }
@@ -172,7 +172,7 @@ impl Stream {
         let bodies = self.shared.as_ref().map(|shared| &shared.bodies);
         let expect = |bodies: &Bodies| bodies.expect(self.host.as_ref(), self.id, plan.rule());
         if !end_of_stream && bodies.is_some_and(expect) {
-            return self.refuse(&request::body_unavailable(), Some(rule));
+            return self.reject(&request::body_unavailable(), Some(rule));
         }
         if self.has_origin && rule.execute == Execute::Attached {
             reply::keep_reader(self.host.as_ref());
@@ -233,7 +233,7 @@ impl Stream {
                 let rule = shared.config.rules.get(plan.rule());
                 match rule {
                     Some(rule) if size > rule.request_body_max_bytes as usize => {
-                        self.refuse_body(&request::too_large(rule), rule, size)
+                        self.reject_body(&request::too_large(rule), rule, size)
                     }
                     _ if end_of_stream => self.submit(),
                     _ if shared.arriving.add(plan.client(), size, &shared.config.limits) => {
@@ -243,7 +243,7 @@ impl Stream {
                     _ => {
                         shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
                         let backoff = rule.map(|it| it.retry.backoff).unwrap_or_default();
-                        self.refuse(&responses::overloaded(backoff), rule)
+                        self.reject(&responses::overloaded(backoff), rule)
                     }
                 }
             }
@@ -254,7 +254,7 @@ impl Stream {
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
                 | StreamState::Copying { .. }
-                | StreamState::Held
+                | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 Some(_) | None,
             ) => Turn::Pause,
@@ -289,16 +289,16 @@ impl Stream {
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
                 | StreamState::Copying { .. }
-                | StreamState::Held
+                | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 Some(_) | None,
             ) => Turn::Pause,
         }
     }
 
-    fn refuse(&mut self, problem: &Problem, rule: Option<&Rule>) -> Turn {
+    fn reject(&mut self, problem: &Problem, rule: Option<&Rule>) -> Turn {
         if let Some(shared) = &self.shared {
-            shared.metrics.count(Metric::Refused);
+            shared.metrics.count(Metric::Rejected);
         }
         let usual = ResponseRule::default();
         let like = rule.map_or(&usual, |rule| &rule.responses);
@@ -310,10 +310,10 @@ impl Stream {
         Turn::Pause
     }
 
-    /// Refuses a request of which `size` bytes of body are here.
-    fn refuse_body(&mut self, problem: &Problem, rule: &Rule, size: usize) -> Turn {
+    /// Rejects a request of which `size` bytes of body are here.
+    fn reject_body(&mut self, problem: &Problem, rule: &Rule, size: usize) -> Turn {
         self.search_event(rule, size);
-        self.refuse(problem, Some(rule))
+        self.reject(problem, Some(rule))
     }
 
     /// The request is whole: submit it.
@@ -325,17 +325,17 @@ impl Stream {
             return Turn::Pause;
         };
         let Some(rule) = shared.config.rules.get(plan.rule()) else {
-            return self.refuse(&responses::overloaded(Backoff::default()), None);
+            return self.reject(&responses::overloaded(Backoff::default()), None);
         };
         let overloaded = responses::overloaded(rule.retry.backoff);
         if !shared.make_room(plan.client(), size) {
             shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
-            return self.refuse(&overloaded, Some(rule));
+            return self.reject(&overloaded, Some(rule));
         }
         let body = if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
         if body.len() != size {
             // A part of the body would be another request.
-            return self.refuse(&overloaded, Some(rule));
+            return self.reject(&overloaded, Some(rule));
         }
         let execution = shared.new_execution();
         let guarded =
@@ -355,7 +355,7 @@ impl Stream {
                 shared.metrics.count(Metric::Unkeyed);
                 self.pass_unguarded(Some(rule), StreamState::Passed, "unkeyed")
             }
-            Err(problem) => self.refuse_body(&problem, rule, size),
+            Err(problem) => self.reject_body(&problem, rule, size),
         }
     }
 
@@ -365,9 +365,10 @@ impl Stream {
             match shared.request_state(self.id) {
                 Some(RequestState::Sent(sent)) => return self.respond(sent, end_of_stream),
                 Some(RequestState::Unguarded) => self.state = StreamState::Bypassed,
-                Some(RequestState::Waiting | RequestState::Held | RequestState::Ending) | None => {
-                    self.mend_type(&shared)
-                }
+                Some(
+                    RequestState::Waiting | RequestState::ResponsePaused | RequestState::Ending,
+                )
+                | None => self.mend_type(&shared),
             }
         }
         if self.has_origin
@@ -397,7 +398,7 @@ impl Stream {
         }
     }
 
-    /// Handles the response to a forwarded request. If it is too large to hold or has no end, it
+    /// Handles the response to a forwarded request. If it is too large to buffer or has no end, it
     /// goes to the client while its outcome is stored.
     fn respond(&mut self, sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
@@ -415,7 +416,7 @@ impl Stream {
         if streams && !end_of_stream {
             self.stream_through()
         } else if end_of_stream {
-            self.hold()
+            self.pause_response()
         } else {
             Turn::Pause
         }
@@ -451,13 +452,13 @@ impl Stream {
                 if size > sent.response_body_max_bytes {
                     self.stream_through()
                 } else if end_of_stream {
-                    self.hold()
+                    self.pause_response()
                 } else {
                     Turn::Pause
                 }
             }
             (StreamState::Copying { .. }, _) => self.copy(size, end_of_stream),
-            (StreamState::Held, _) => self.held(),
+            (StreamState::ResponsePaused, _) => self.stay_paused(),
             (
                 StreamState::New
                 | StreamState::Passed
@@ -476,9 +477,9 @@ impl Stream {
     /// The response's trailers are here. They end the body without another body callback.
     pub fn response_trailers(&mut self) -> Turn {
         match self.state {
-            StreamState::Responding { .. } => self.hold(),
+            StreamState::Responding { .. } => self.pause_response(),
             StreamState::Copying { .. } => self.copy(0, true),
-            StreamState::Held => self.held(),
+            StreamState::ResponsePaused => self.stay_paused(),
             StreamState::New
             | StreamState::Passed
             | StreamState::Bypassed
@@ -490,11 +491,11 @@ impl Stream {
         }
     }
 
-    /// Pauses while the response is still held.
-    fn held(&mut self) -> Turn {
+    /// Keeps the response paused until the root has released it.
+    fn stay_paused(&mut self) -> Turn {
         let request_state = self.shared.as_ref().and_then(|shared| shared.request_state(self.id));
         match request_state {
-            Some(RequestState::Held | RequestState::Ending) => Turn::Pause,
+            Some(RequestState::ResponsePaused | RequestState::Ending) => Turn::Pause,
             Some(RequestState::Waiting | RequestState::Sent(_) | RequestState::Unguarded)
             | None => {
                 self.state = StreamState::Passed;
@@ -503,9 +504,9 @@ impl Stream {
         }
     }
 
-    /// The answer is whole: it is held until its outcome is stored.
-    fn hold(&mut self) -> Turn {
-        let state = std::mem::replace(&mut self.state, StreamState::Held);
+    /// The answer is whole: it is paused until its outcome is stored.
+    fn pause_response(&mut self) -> Turn {
+        let state = std::mem::replace(&mut self.state, StreamState::ResponsePaused);
         let (StreamState::Responding { sent, answer }, Some(shared)) = (state, &self.shared) else {
             return Turn::Pause;
         };
@@ -514,10 +515,10 @@ impl Stream {
         let body =
             if size == 0 { Vec::new() } else { self.host.buffer(Buffer::ResponseBody, size) };
         let whole = body.len() == size;
-        shared.set_request_state(self.id, RequestState::Held);
+        shared.set_request_state(self.id, RequestState::ResponsePaused);
         shared.timings.next(self.host.as_ref(), self.id);
         let answer = CallResult::Ended { status, headers, body };
-        let input = Input::Responded { execution, answer, whole, held: true };
+        let input = Input::Responded { execution, answer, whole, is_paused: true };
         shared.mailbox.put(self.host.as_ref(), input);
         Turn::Pause
     }
@@ -535,7 +536,7 @@ impl Stream {
         mark_fresh(self.host.as_ref(), &shared.config, true, true);
         let Response { status, headers, .. } = answer;
         let answer = CallResult::Ended { status, headers, body: Vec::new() };
-        let input = Input::Responded { execution, answer, whole: false, held: false };
+        let input = Input::Responded { execution, answer, whole: false, is_paused: false };
         shared.mailbox.put(self.host.as_ref(), input);
         Turn::Continue
     }
@@ -561,7 +562,7 @@ impl Stream {
                 let Response { status, headers, .. } = answer;
                 let status = status.filter(|_| known);
                 let answer = CallResult::Ended { status, headers, body: Vec::new() };
-                Input::Responded { execution, answer, whole: false, held: false }
+                Input::Responded { execution, answer, whole: false, is_paused: false }
             }
             (StreamState::Copying { sent, .. }, _) => {
                 Input::StreamingFailed { execution: sent.execution }
@@ -572,11 +573,11 @@ impl Stream {
                 } else {
                     let answer =
                         CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
-                    Input::Responded { execution, answer, whole: true, held: false }
+                    Input::Responded { execution, answer, whole: true, is_paused: false }
                 }
             }
             (StreamState::Submitted, Some(RequestState::Waiting))
-            | (StreamState::Held, Some(RequestState::Held)) => {
+            | (StreamState::ResponsePaused, Some(RequestState::ResponsePaused)) => {
                 Input::StreamGone { stream: self.id }
             }
             (
@@ -587,7 +588,7 @@ impl Stream {
                 | StreamState::Observed { .. }
                 | StreamState::Buffering { .. }
                 | StreamState::Submitted
-                | StreamState::Held
+                | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 _,
             ) => return,

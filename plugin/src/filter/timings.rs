@@ -1,6 +1,4 @@
 //! Where a request's time went, for access logs and traces. Envoy makes no spans for a filter's calls.
-//!
-//! There is no switch, because a filter without any filter state saves less than 3 % of a request's time.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -7,7 +7,7 @@ use latchkey_core::record::Subject;
 use latchkey_core::request::find_key;
 use latchkey_core::wire::PREVIOUS_MAX;
 
-use super::{Plan, evidence, key_invalid, key_missing};
+use super::{Plan, description, key_invalid, key_missing};
 
 /// The longest name in DNS, with a port.
 const HOST_BYTES_MAX: usize = 260;
@@ -53,8 +53,8 @@ impl Plan {
                 key: key.key.as_str().to_owned(),
                 scope: key.scope(self.scope(scope).as_deref()),
                 host: self.unusual_host(),
-                request: evidence::request(rule, &self.headers, &key.other_parts),
-                request_id: evidence::request_id(rule, &self.headers),
+                request: description::request(rule, &self.headers, &key.other_parts),
+                request_id: description::request_id(rule, &self.headers),
                 label: label.clone(),
                 client,
             };

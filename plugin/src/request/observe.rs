@@ -9,7 +9,7 @@ use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{
-    Attributes, Decision, Headers, Plan, client, evidence, is_guardable, key_missing, plan, text,
+    Attributes, Decision, Headers, Plan, client, description, is_guardable, key_missing, plan, text,
 };
 
 /// What to do under a rule that only observes. Returns the problem that the client would have got.
@@ -36,7 +36,7 @@ pub(super) fn decide(
 
 /// What is reported of a request that `rule` would have rejected.
 #[must_use]
-pub fn refused(
+pub fn rejected(
     rule: &Rule,
     problem: &Problem,
     headers: Headers,
@@ -56,8 +56,8 @@ pub(crate) fn seen(rule: &Rule, headers: Headers, attributes: &dyn Attributes) -
 fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
     Observation {
         rule: rule.name.clone(),
-        request: evidence::request(rule, headers, ""),
-        request_id: evidence::request_id(rule, headers),
+        request: description::request(rule, headers, ""),
+        request_id: description::request_id(rule, headers),
         ttl_us: rule.terms.ttl_us,
         ..Observation::default()
     }
@@ -131,7 +131,7 @@ mod tests {
         let sent = Headers(headers.0.clone());
         let decision = admit(&config, headers, &()).decision;
         if let Decision::ObserveRefused(problem) = &decision {
-            return refused(rule, problem, sent, &());
+            return rejected(rule, problem, sent, &());
         }
         let Decision::Observe(plan) = decision else { panic!("not observed: {decision:?}") };
         plan.observe(&config, rule, &Secret::new("1".to_owned(), b"secret"), body)

@@ -72,7 +72,7 @@ fn admitted_with(
         | Decision::Observe(_)
         | Decision::ObserveRefused(_) => Ok(false),
         Decision::Guard(_) => Ok(true),
-        Decision::Refuse(problem) => Err((problem.status, problem.kind)),
+        Decision::Reject(problem) => Err((problem.status, problem.kind)),
     }
 }
 

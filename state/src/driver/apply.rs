@@ -193,7 +193,7 @@ fn redirect_claims(
     for (place, operation) in operations.into_iter().enumerate() {
         match homes.by_place.get(&place) {
             None => remaining.push(BatchOperation { place, operation, void_mark: None }),
-            Some(&Ok(Home::Here(void_mark))) => {
+            Some(&Ok(Home::Here { void_mark })) => {
                 remaining.push(BatchOperation { place, operation, void_mark });
             }
             Some(&Ok(Home::Previous(index))) => {

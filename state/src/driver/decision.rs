@@ -157,5 +157,5 @@ pub(super) fn grants_claim(replies: &[Reply]) -> bool {
 }
 
 const fn is_replay(reply: &Reply) -> bool {
-    matches!(reply, Reply::Refused(Verdict::Completed(_)))
+    matches!(reply, Reply::NotClaimed(Verdict::Completed(_)))
 }

@@ -16,7 +16,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
 use latchkey_core::record::mark::{Mark, MarkKind, Stored};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::{Home, locate, reserve, reserve_for_stranger};
+use latchkey_core::transition::names::{Home, NameInStore, locate, reserve, reserve_for_stranger};
 
 use super::Driver;
 use super::marks::Marked;
@@ -113,7 +113,7 @@ impl Driver {
                 None => return Err(busy()),
             };
             let stored = self.unless_expired(marked.current(), &subject.namespace, marked.now);
-            contents.push((name, stored));
+            contents.push(NameInStore { name, stored });
         }
         Ok(locate(&contents))
     }

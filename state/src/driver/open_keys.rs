@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::record::retention::Waiting;
+use latchkey_core::retention::Waiting;
 
 use super::Driver;
 use crate::{Name, StoreError};

@@ -80,7 +80,7 @@ impl Written {
         // A record is open again when the client follows its redirect, and that is no loss.
         let stays_completed =
             matches!(&record.state, State::Completed { outcome, .. } if outcome.redirect.is_none());
-        let is_final = stays_completed && replies.contains(&Reply::Settled);
+        let is_final = stays_completed && replies.contains(&Reply::Reported);
         if !is_final && !grants_claim(replies) {
             return None;
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use latchkey_core::data_loss::{Cause, Loss, Sighting, Stamp};
+use latchkey_core::data_loss::{Cause, Loss, SeenStamp, Stamp};
 use latchkey_core::time::StoreTime;
 
 use super::recent::UNSTAMPED_MAX;
@@ -35,7 +35,7 @@ pub(super) enum Inspection {
 /// The stamp that a gateway remembers.
 #[derive(Clone, Debug, PartialEq)]
 struct GatewayReport {
-    seen: Sighting,
+    seen: SeenStamp,
     /// The gateway's namespace, if it has rights for some namespaces only.
     only_namespace: Option<String>,
 }
@@ -58,7 +58,7 @@ impl GatewayReport {
 struct Comparison<'a> {
     inspection: Inspection,
     /// The stamp that this server saw last. `None` at the server's start.
-    last_seen: Option<Sighting>,
+    last_seen: Option<SeenStamp>,
     reports: &'a [GatewayReport],
     /// When this server wrote a record that the part no longer has.
     lost_write_at: Option<StoreTime>,
@@ -134,9 +134,9 @@ impl Driver {
     /// `None`, the gateway keeps its own, because this server has not compared that with the store yet.
     pub fn exchange_seen_stamp(
         &self,
-        seen: Option<Sighting>,
+        seen: Option<SeenStamp>,
         only_namespace: Option<String>,
-    ) -> Option<Sighting> {
+    ) -> Option<SeenStamp> {
         let mut known = self.stamps.known();
         let Known { last, reports, .. } = &mut *known;
         let stamp = last.get(&0);
@@ -150,7 +150,7 @@ impl Driver {
                 return None;
             }
         }
-        stamp.map(Stamp::sighting)
+        stamp.map(Stamp::as_seen)
     }
 
     /// The open loss at the last check. Does not call the store.
@@ -244,7 +244,7 @@ impl Driver {
         for part in parts {
             comparisons.push(Comparison {
                 inspection,
-                last_seen: known.last.get(part).map(Stamp::sighting),
+                last_seen: known.last.get(part).map(Stamp::as_seen),
                 // Gateways only see the stamp of the first part.
                 reports: if *part == 0 { reports } else { &[] },
                 lost_write_at: None,

@@ -1,6 +1,6 @@
 //! Drops expired entries to free their space. They already count as absent.
 
-use latchkey_core::record::retention::Waiting;
+use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
 
 use super::Driver;

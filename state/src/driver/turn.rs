@@ -13,7 +13,7 @@ use latchkey_core::record::mark::{Mark, Stored};
 use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
-use latchkey_core::transition::swap::{self, Evidence, Next};
+use latchkey_core::transition::swap::{self, Certainty, Next};
 use latchkey_core::wire::encode_record;
 
 use super::Driver;
@@ -112,16 +112,17 @@ impl<'o> Turn<'o> {
             return None;
         }
         let ask_for_record = Write::check(self.name, None);
-        let (content, moment, evidence) = match std::mem::replace(&mut self.basis, Basis::Unknown) {
+        let (content, moment, certainty) = match std::mem::replace(&mut self.basis, Basis::Unknown)
+        {
             Basis::Unknown => return Some(ask_for_record),
             Basis::Assumed(content) => {
-                (content, driver.clocks.estimate(&self.name), Evidence::Assumed)
+                (content, driver.clocks.estimate(&self.name), Certainty::Assumed)
             }
-            Basis::Confirmed(content, moment) => (content, moment, Evidence::Confirmed),
+            Basis::Confirmed(content, moment) => (content, moment, Certainty::Confirmed),
         };
         let expected = content.version();
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
-        if expiry.is_some() && evidence == Evidence::Assumed {
+        if expiry.is_some() && certainty == Certainty::Assumed {
             // Another server may have decided the key since this one saw it. The note would then be wrong.
             return Some(ask_for_record);
         }
@@ -132,7 +133,7 @@ impl<'o> Turn<'o> {
         self.incidents = incidents;
         self.news = news;
 
-        match swap::next(has_changed, evidence, &moment.into()) {
+        match swap::next(has_changed, certainty, &moment.into()) {
             Next::Write => {
                 let change = self.prepare_change(record, expiry, &driver.bookkeeping);
                 let void_after = self.void_after(moment);

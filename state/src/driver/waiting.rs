@@ -10,7 +10,7 @@
 use std::collections::HashMap;
 
 use latchkey_core::record::Record;
-use latchkey_core::record::retention::Waiting;
+use latchkey_core::retention::Waiting;
 
 use super::Driver;
 use crate::formats::records::{read_record, unlisted_version};

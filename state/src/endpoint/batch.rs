@@ -1,11 +1,12 @@
 //! From a request's bytes to operations, and from results to a reply's bytes.
 
 use axum::body::Bytes;
+use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, Gateway, Operation as OperationMessage, Result as ResultMessage,
-    Sighting, Unreadable, result,
+    Unreadable, result,
 };
 use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply};
 
@@ -100,7 +101,7 @@ impl Pending {
     pub(super) fn encode(
         self,
         applied: Applied,
-        sighting: Option<Sighting>,
+        sighting: Option<SeenStamp>,
         meters: &Meters,
     ) -> (Vec<u8>, Vec<Note>) {
         let count = self.0.len();

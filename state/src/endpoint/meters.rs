@@ -191,7 +191,7 @@ impl ResultKind {
     pub(super) fn of(reply: &Reply) -> Self {
         match reply {
             Reply::Claimed(_) => Self::Claimed,
-            Reply::Refused(verdict) => match verdict {
+            Reply::NotClaimed(verdict) => match verdict {
                 Verdict::InProgress { .. } => Self::InProgress,
                 Verdict::Completed(_) | Verdict::Observed { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
@@ -204,7 +204,7 @@ impl ResultKind {
             },
             Reply::Renewed { .. } => Self::Renewed,
             Reply::ClaimAgain(_) | Reply::Unpaid(_) => Self::ClaimAgain,
-            Reply::Settled => Self::Settled,
+            Reply::Reported => Self::Settled,
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,
             Reply::Void => Self::Void,

@@ -66,7 +66,7 @@ impl Bench {
         let claimed = driver.apply(vec![claim(nth, nth)]).await.unwrap().results.remove(0);
         let Ok(Reply::Claimed(claimed)) = claimed else { panic!("{claimed:?}") };
         let done = driver.apply(vec![complete(nth, claimed.fence, bytes)]).await.unwrap();
-        assert_eq!(done.results, [Ok(Reply::Settled)]);
+        assert_eq!(done.results, [Ok(Reply::Reported)]);
     }
 }
 
@@ -184,7 +184,7 @@ fn complete(key: u8, fence: Fence, bytes: usize) -> Operation {
 
 /// The length of a replayed outcome, or `None` if the result is not a replay.
 fn body_bytes(answer: &OperationResult) -> Option<usize> {
-    if let OperationResult::Reply(Reply::Refused(Verdict::Completed(outcome))) = answer {
+    if let OperationResult::Reply(Reply::NotClaimed(Verdict::Completed(outcome))) = answer {
         Some(outcome.text.len())
     } else {
         None
@@ -199,7 +199,7 @@ async fn a_claim_executes_once_and_its_outcome_is_replayed() {
         panic!("{claimed:?}")
     };
     let done = bench.answers(&[complete(1, claimed.fence, 10)]).await;
-    assert_eq!(done, [OperationResult::Reply(Reply::Settled)]);
+    assert_eq!(done, [OperationResult::Reply(Reply::Reported)]);
     let again = bench.answers(&[claim(1, 2), claim(2, 3)]).await;
     assert_eq!(body_bytes(&again[0]), Some(10));
     assert!(matches!(again[1], OperationResult::Reply(Reply::Claimed(_))), "results are in order");

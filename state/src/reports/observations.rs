@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::observe::{Comparison, PastRun, by_content, compare, kept_us, mark};
+use latchkey_core::observe::{
+    Comparison, PastRun, by_content, compare, kept_us, mark, observed_runs_max,
+};
 use latchkey_core::record::Record;
 use latchkey_core::record::mark::Stored;
-use latchkey_core::strangers::observed_runs_max;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observation;
 use sha2::{Digest as _, Sha256};

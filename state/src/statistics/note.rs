@@ -4,8 +4,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
-use latchkey_core::record::Subject;
-use latchkey_core::strangers::Strangers;
+use latchkey_core::record::{Strangers, Subject};
 
 use super::{Names, Statistic};
 
@@ -89,19 +88,19 @@ impl CountedOperation {
     fn counts_as(&self, reply: &Reply) -> Option<Statistic> {
         match (self, reply) {
             (Self::Claim(_), Reply::Claimed(claimed)) => granted(claimed),
-            (Self::Claim(_), Reply::Refused(verdict)) => refused(verdict),
-            (Self::Complete(..), Reply::Settled) => Some(Statistic::Completions),
-            (Self::Fail(..), Reply::Settled) => Some(Statistic::Failures),
+            (Self::Claim(_), Reply::NotClaimed(verdict)) => refused(verdict),
+            (Self::Complete(..), Reply::Reported) => Some(Statistic::Completions),
+            (Self::Fail(..), Reply::Reported) => Some(Statistic::Failures),
             (Self::Complete(..) | Self::Fail(..), Reply::Fenced(_)) => Some(Statistic::Fenced),
             (
                 Self::Claim(_) | Self::Complete(..) | Self::Fail(..) | Self::Other,
                 Reply::Claimed(_)
-                | Reply::Refused(_)
+                | Reply::NotClaimed(_)
                 | Reply::Unpaid(_)
                 | Reply::Suspended
                 | Reply::ClaimAgain(_)
                 | Reply::Renewed { .. }
-                | Reply::Settled
+                | Reply::Reported
                 | Reply::Fenced(_)
                 | Reply::Gone
                 | Reply::Void

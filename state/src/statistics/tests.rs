@@ -146,7 +146,7 @@ fn note(operation: &Operation, reply: &Reply) -> Note {
 
 /// Notes a claim of each client at `at_s`, which is a replay.
 fn replay(statistics: &Statistics, at_s: u64, clients: &[(&str, &str)]) {
-    let replayed = Reply::Refused(Verdict::Completed(outcome()));
+    let replayed = Reply::NotClaimed(Verdict::Completed(outcome()));
     let notes: Vec<_> =
         clients.iter().map(|(rule, client)| note(&claim(rule, client), &replayed)).collect();
     statistics.note(StoreTime(at_s * 1_000_000 + 1), Duration::ZERO, &notes);
@@ -154,7 +154,7 @@ fn replay(statistics: &Statistics, at_s: u64, clients: &[(&str, &str)]) {
 
 #[test]
 fn each_reply_counts_under_one_name() {
-    let refused = |verdict| Reply::Refused(verdict);
+    let refused = |verdict| Reply::NotClaimed(verdict);
     let denied = Denied { quota: 1, after_us: 1 };
     let over = Verdict::OverBudget { scope: Scope::Rule, denied, window_s: 10 };
     let claims = [
@@ -176,7 +176,7 @@ fn each_reply_counts_under_one_name() {
         assert_eq!(note(&claim("r", "c"), &reply).what, what, "{reply:?}");
     }
     for (reply, done, failed) in [
-        (Reply::Settled, Some(Statistic::Completions), Some(Statistic::Failures)),
+        (Reply::Reported, Some(Statistic::Completions), Some(Statistic::Failures)),
         (fenced.clone(), Some(Statistic::Fenced), Some(Statistic::Fenced)),
         (Reply::Gone, None, None),
         (Reply::Void, None, None),
@@ -192,7 +192,7 @@ fn each_reply_counts_under_one_name() {
 fn an_unsent_reply_counts_only_if_it_grants_a_claim() {
     let again = |reply| note(&claim("r", "c"), &reply).unanswered().what;
     assert_eq!(again(claimed(1, false)), Some(Statistic::FirstExecutions));
-    assert_eq!(again(Reply::Refused(Verdict::Completed(outcome()))), None);
+    assert_eq!(again(Reply::NotClaimed(Verdict::Completed(outcome()))), None);
 }
 
 #[tokio::test]
@@ -200,9 +200,9 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     let notes = [
         note(&claim("r", "a"), &claimed(1, false)),
-        note(&claim("r", "a"), &Reply::Refused(Verdict::Mismatch)),
-        note(&complete("r", "b"), &Reply::Settled),
-        note(&fail(), &Reply::Settled),
+        note(&claim("r", "a"), &Reply::NotClaimed(Verdict::Mismatch)),
+        note(&complete("r", "b"), &Reply::Reported),
+        note(&fail(), &Reply::Reported),
         note(
             &operation(FilterEvent::Renew(ticket("r", "a"))),
             &Reply::Renewed { lease_left_us: 1 },

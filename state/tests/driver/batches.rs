@@ -28,10 +28,10 @@ async fn answers_come_in_the_order_of_their_operations() {
         completions.push(completing(scattered(*key), &ticket, response(*key)));
     }
     for result in world.driver().apply(completions).await.unwrap().results {
-        assert_eq!(result, Ok(Reply::Settled));
+        assert_eq!(result, Ok(Reply::Reported));
     }
     for (key, result) in keys.iter().zip(world.driver().apply(claims).await.unwrap().results) {
-        assert_eq!(result, Ok(Reply::Refused(Verdict::Completed(response(*key)))));
+        assert_eq!(result, Ok(Reply::NotClaimed(Verdict::Completed(response(*key)))));
     }
 }
 
@@ -50,14 +50,14 @@ async fn operations_on_one_key_apply_in_their_order() {
     let mut next = || results.next().unwrap().unwrap();
     let Reply::Claimed(first) = next() else { panic!("the first claims key one") };
     assert!(matches!(next(), Reply::Claimed(_)));
-    assert_eq!(next(), Reply::Refused(in_progress(0, LEASE_US)));
-    assert_eq!(next(), Reply::Refused(in_progress(0, LEASE_US)));
+    assert_eq!(next(), Reply::NotClaimed(in_progress(0, LEASE_US)));
+    assert_eq!(next(), Reply::NotClaimed(in_progress(0, LEASE_US)));
     let again = latchkey_core::operation::Claimed { repeated: true, ..first.clone() };
     assert_eq!(next(), Reply::Claimed(again), "the first again");
 
     let ticket = claim(1).ticket(first);
     let batch = vec![completing(one, &ticket, response(1)), claiming(one, claim(5))];
     let results = world.driver().apply(batch).await.unwrap().results;
-    let replay = Reply::Refused(Verdict::Completed(response(1)));
-    assert_eq!(results, [Ok(Reply::Settled), Ok(replay)]);
+    let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
+    assert_eq!(results, [Ok(Reply::Reported), Ok(replay)]);
 }

@@ -109,21 +109,21 @@ async fn execute_and_fail(budgets: &Budgets, key: u8, claim: Claim) {
     let fail = fail(&claim.ticket(claimed), FailKind::Retryable);
     let event = in_time(latchkey_core::operation::FilterEvent::Fail(fail));
     let settled = apply(budgets, vec![Operation { identity: identity(key), event }]).await;
-    assert_eq!(settled, [Reply::Settled]);
+    assert_eq!(settled, [Reply::Reported]);
 }
 
 fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
     match reply {
-        Reply::Refused(Verdict::OverBudget { scope, denied, window_s }) => {
+        Reply::NotClaimed(Verdict::OverBudget { scope, denied, window_s }) => {
             Some((*scope, *denied, *window_s))
         }
         Reply::Claimed(_)
-        | Reply::Refused(_)
+        | Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
-        | Reply::Settled
+        | Reply::Reported
         | Reply::Fenced(_)
         | Reply::Gone
         | Reply::Void
@@ -215,7 +215,7 @@ async fn retries_of_one_key_in_one_batch_pay_once() {
     let retries = (2..=40).map(|n| claiming(identity(1), priced(n, LIMITS, LIMITS))).collect();
     let replies = apply(&budgets, retries).await;
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
-    let running = |reply: &&Reply| matches!(reply, Reply::Refused(Verdict::InProgress { .. }));
+    let running = |reply: &&Reply| matches!(reply, Reply::NotClaimed(Verdict::InProgress { .. }));
     assert_eq!((claimed, replies.iter().filter(running).count()), (1, 38), "{replies:?}");
     assert_eq!(left(&accounts_of(&world), LIMITS).await, 9);
 }

@@ -54,7 +54,7 @@ async fn a_live_claim_is_repeated_for_its_owner_and_rejected_for_others() {
     let again = world.win(1, 1).await;
     assert_eq!(again, ticket);
     let left = LEASE_US - 4 * SECOND_US;
-    assert_eq!(world.claim(1, 2).await, Reply::Refused(in_progress(4 * SECOND_US, left)));
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(4 * SECOND_US, left)));
     assert_eq!(world.record(1).await.unwrap().revision, 1);
 }
 
@@ -67,7 +67,7 @@ async fn a_lost_claim_is_restarted_for_its_owner() {
     let Reply::Claimed(again) = world.claim(1, 1).await else { panic!("not claimed") };
     assert_eq!((again.fence, again.attempt), (ticket.fence, 1));
     assert_eq!(again.lease_left_us, LEASE_US);
-    let refused = Reply::Refused(in_progress(LEASE_US, LEASE_US));
+    let refused = Reply::NotClaimed(in_progress(LEASE_US, LEASE_US));
     assert_eq!(world.claim(1, 2).await, refused);
 }
 
@@ -76,7 +76,7 @@ async fn a_lost_claim_is_taken_over_under_reexecute() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(LEASE_US - 1).await;
-    assert_eq!(world.claim(1, 2).await, Reply::Refused(in_progress(LEASE_US - 1, 1)));
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(LEASE_US - 1, 1)));
     world.pass(1).await;
 
     let second = world.win(1, 2).await;
@@ -89,7 +89,7 @@ async fn a_lost_claim_is_taken_over_under_reexecute() {
     let counts = world.counts().await;
     assert_eq!((counts.take_overs, counts.suspected_duplicates), (1, 1));
     world.pass(LEASE_US).await;
-    assert_eq!(world.claim(1, 1).await, Reply::Refused(Verdict::Spent), "it claims once");
+    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Spent), "it claims once");
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn a_lost_claim_is_held_under_hold() {
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;
 
-    let held = Reply::Refused(Verdict::Held { last_status: None });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(world.claim_as(1, claim_under(2, OnAmbiguous::Hold)).await, held);
     assert_eq!(world.claim(1, 3).await, held, "the record's terms count");
     let record = world.record(1).await.unwrap();
@@ -114,8 +114,8 @@ async fn a_completed_key_is_replayed_byte_for_byte() {
     let large = Sealed { text, ..response(2) };
     for (key, outcome) in [(1, response(1)), (2, large)] {
         let ticket = world.win(key, 1).await;
-        assert_eq!(world.complete(key, &ticket, outcome.clone()).await, Reply::Settled);
-        let replay = Reply::Refused(Verdict::Completed(outcome));
+        assert_eq!(world.complete(key, &ticket, outcome.clone()).await, Reply::Reported);
+        let replay = Reply::NotClaimed(Verdict::Completed(outcome));
         assert_eq!(world.claim(key, 2).await, replay);
         assert_eq!(world.claim(key, 1).await, replay, "also to the one that executed");
     }
@@ -130,11 +130,11 @@ async fn a_retryable_key_waits_then_executes_and_costs_no_attempt() {
         let mut failed = fail(&ticket, FailKind::Retryable);
         failed.retry_after_us = 3 * SECOND_US;
         failed.status = Some(429);
-        assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Settled);
+        assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Reported);
         world.pass(SECOND_US).await;
         let later = Verdict::RetryLater { after_us: 2 * SECOND_US };
-        assert_eq!(world.claim(1, 9).await, Reply::Refused(later));
-        assert_eq!(world.claim(1, attempt).await, Reply::Refused(Verdict::Spent));
+        assert_eq!(world.claim(1, 9).await, Reply::NotClaimed(later));
+        assert_eq!(world.claim(1, attempt).await, Reply::NotClaimed(Verdict::Spent));
         world.pass(2 * SECOND_US).await;
     }
     assert_eq!(world.counts().await.suspected_duplicates, 0, "all are known to have failed");
@@ -147,10 +147,10 @@ async fn executions_that_may_have_had_an_effect_exhaust_a_key() {
         let ticket = world.win(1, attempt).await;
         assert_eq!((ticket.attempt, ticket.sent), (attempt.into(), attempt.into()));
         let failed = Fail { status: Some(500), ..fail(&ticket, FailKind::Ambiguous) };
-        assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Settled);
+        assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Reported);
     }
     let exhausted = Verdict::Exhausted { last_status: Some(500) };
-    assert_eq!(world.claim(1, 4).await, Reply::Refused(exhausted));
+    assert_eq!(world.claim(1, 4).await, Reply::NotClaimed(exhausted));
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn a_request_that_waited_for_a_failure_does_not_start_the_next_execution()
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
     let waited = || Claim { waited: true, ..claim(2) };
-    let later = Reply::Refused(Verdict::RetryLater { after_us: 0 });
+    let later = Reply::NotClaimed(Verdict::RetryLater { after_us: 0 });
     assert_eq!(world.claim_as(1, waited()).await, later);
     let ticket = world.win(1, 3).await;
     let record = world.record(1).await.unwrap();
@@ -172,11 +172,11 @@ async fn a_request_that_waited_for_a_failure_does_not_start_the_next_execution()
 async fn a_held_key_stays_held() {
     let world = World::start().await;
     let ticket = world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
-    assert_eq!(world.fail(1, &ticket, FailKind::Ambiguous).await, Reply::Settled);
+    assert_eq!(world.fail(1, &ticket, FailKind::Ambiguous).await, Reply::Reported);
 
-    let held = Reply::Refused(Verdict::Held { last_status: Some(503) });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: Some(503) });
     assert_eq!(world.claim(1, 2).await, held);
-    assert_eq!(world.claim(1, 1).await, Reply::Refused(Verdict::Spent));
+    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Spent));
     world.pass(LEASE_US).await;
     assert_eq!(world.claim(1, 2).await, held);
 }
@@ -200,12 +200,12 @@ async fn another_request_is_a_mismatch_in_every_state() {
         let before = world.record(key).await;
         // With stricter terms too, which must not count.
         let claim = Claim { terms: terms(OnAmbiguous::Hold), ..mismatched(7) };
-        assert_eq!(world.claim_as(key, claim).await, Reply::Refused(Verdict::Mismatch));
-        assert_eq!(world.claim_as(key, mismatched(1)).await, Reply::Refused(Verdict::Mismatch));
+        assert_eq!(world.claim_as(key, claim).await, Reply::NotClaimed(Verdict::Mismatch));
+        assert_eq!(world.claim_as(key, mismatched(1)).await, Reply::NotClaimed(Verdict::Mismatch));
         assert_eq!(world.record(key).await, before, "key {key}");
     }
     let none = Claim { candidates: vec![], ..claim(1) };
-    assert_eq!(world.claim_as(5, none).await, Reply::Refused(Verdict::Mismatch));
+    assert_eq!(world.claim_as(5, none).await, Reply::NotClaimed(Verdict::Mismatch));
     assert_eq!(world.record(5).await, None);
 }
 
@@ -221,7 +221,7 @@ async fn any_known_secret_matches_and_the_first_stays() {
     assert_eq!(ticket.candidate, old);
     assert_eq!(world.record(1).await.unwrap().candidate, old);
     let new = Claim { candidates: vec![candidate(1, "new one")], ..claim(3) };
-    assert_eq!(world.claim_as(1, new).await, Reply::Refused(Verdict::RuleChanged));
+    assert_eq!(world.claim_as(1, new).await, Reply::NotClaimed(Verdict::RuleChanged));
 }
 
 #[tokio::test]
@@ -237,7 +237,7 @@ async fn terms_only_become_stricter() {
     world.claim_as(1, Claim { terms: lax, ..claim(3) }).await;
     assert_eq!(world.record(1).await.unwrap(), record);
     world.pass(LEASE_US).await;
-    let held = Reply::Refused(Verdict::Held { last_status: None });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(world.claim_as(1, Claim { terms: lax, ..claim(3) }).await, held);
 }
 
@@ -250,7 +250,7 @@ async fn stricter_terms_hold_what_was_left_to_be_executed_again() {
         failed.retry_after_us = SECOND_US;
         world.filter(key, FilterEvent::Fail(failed)).await;
     }
-    let held = Reply::Refused(Verdict::Held { last_status: Some(503) });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: Some(503) });
     assert_eq!(world.claim_as(1, claim_under(2, OnAmbiguous::Hold)).await, held);
     let record = world.record(1).await.unwrap();
     assert_eq!(record.state, State::Held { last_status: Some(503), lost_lease: false });
@@ -276,7 +276,7 @@ async fn a_long_history_drops_its_oldest_entries() {
     assert_eq!(past, expected);
     assert!(record.history.iter().map(|it| it.fence).is_sorted());
     let remembered = world.claim_as(1, Claim { terms, ..claim(4) }).await;
-    assert_eq!(remembered, Reply::Refused(Verdict::Spent));
+    assert_eq!(remembered, Reply::NotClaimed(Verdict::Spent));
     world.win_as(1, Claim { terms, ..claim(3) }).await;
 }
 

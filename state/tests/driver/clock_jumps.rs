@@ -93,7 +93,7 @@ async fn keys_stay_after_a_large_jump_until_the_clock_has_been_steady() {
 async fn a_retry_that_is_the_first_to_see_the_jump_does_not_run() {
     let site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
-    assert!(matches!(site.claim(HELD, 2).await, Reply::Refused(_)));
+    assert!(matches!(site.claim(HELD, 2).await, Reply::NotClaimed(_)));
 }
 
 #[tokio::test]

@@ -24,7 +24,8 @@ async fn one_of_many_claims_wins() {
         }
         let replies = claims.join_all().await;
         let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
-        let running = |reply: &&Reply| matches!(reply, Reply::Refused(Verdict::InProgress { .. }));
+        let running =
+            |reply: &&Reply| matches!(reply, Reply::NotClaimed(Verdict::InProgress { .. }));
         assert_eq!((claimed, replies.iter().filter(running).count()), (1, 39));
     }
 }
@@ -41,11 +42,11 @@ async fn a_take_over_never_overwrites_a_completion() {
         both.spawn(one(world.driver(), completing));
         both.spawn(one(world.driver(), claiming(identity(key), claim(2))));
         let replies = both.join_all().await;
-        let settled = replies.contains(&Reply::Settled);
+        let settled = replies.contains(&Reply::Reported);
         let claimed = replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)));
         assert!(settled != claimed, "one of the two: {replies:?}");
         if settled {
-            let replay = Reply::Refused(Verdict::Completed(response(1)));
+            let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
             assert!(replies.contains(&replay), "{replies:?}");
             assert_eq!(world.claim(key, 3).await, replay);
         } else {
@@ -83,7 +84,7 @@ async fn serve(store: Arc<Driver>, gateway: u8) -> Vec<u8> {
             }
         }
         for result in store.apply(completions).await.unwrap().results {
-            assert_eq!(result, Ok(Reply::Settled));
+            assert_eq!(result, Ok(Reply::Reported));
         }
     }
     won

@@ -11,9 +11,9 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen, Ticket,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_core::record::{Fence, OnAmbiguous, Record, Terms};
+use latchkey_core::record::{Fence, OnAmbiguous, REST_US, Record, Terms};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::{self, REST_US};
+use latchkey_core::transition;
 use latchkey_state::budgets::Accounts;
 use latchkey_state::driver::SILENCE_US;
 use latchkey_state::{Driver, Moment};

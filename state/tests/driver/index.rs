@@ -100,7 +100,7 @@ async fn the_first_replay_indexes_a_key_that_an_older_server_completed() {
 
     for execution in 3..6 {
         let replay = world.driver().apply(vec![claiming(identity(1), claim(execution))]).await;
-        assert!(matches!(replay.unwrap().results[0], Ok(Reply::Refused(_))));
+        assert!(matches!(replay.unwrap().results[0], Ok(Reply::NotClaimed(_))));
         assert_eq!(entries(&world).await, usize::from(execution > 3), "a replay does not write");
         world.driver().bookkeeping().search.flush().await.unwrap();
         for name in [subject().key, subject().request_id] {

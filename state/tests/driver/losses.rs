@@ -21,7 +21,10 @@ async fn an_outcome_that_is_newer_than_the_stamp_is_missed_too() {
     driver.side_data().delete(Collection::Records, Name(identity(2).0)).await.unwrap();
     world.outage(SECOND_US / 10);
     assert_eq!(world.claim_as(2, heeding(3)).await, Reply::Suspended);
-    assert!(matches!(world.claim_as(1, heeding(4)).await, Reply::Refused(Verdict::Completed(_))));
+    assert!(matches!(
+        world.claim_as(1, heeding(4)).await,
+        Reply::NotClaimed(Verdict::Completed(_))
+    ));
 
     assert_eq!(driver.find_repeated().await, []);
     assert!(matches!(world.claim(2, 5).await, Reply::Claimed(_)));

@@ -46,7 +46,7 @@ async fn exactly_one_of_two_gateways_with_different_names_gets_the_claim() {
 async fn an_old_name_is_taken_until_its_mark_expires() {
     let world = World::start().await;
     ask(&world.driver(), 1, &["new", "old"]).await;
-    assert_eq!(ask(&world.driver(), 2, &["old"]).await, Reply::Refused(Verdict::RuleChanged));
+    assert_eq!(ask(&world.driver(), 2, &["old"]).await, Reply::NotClaimed(Verdict::RuleChanged));
     world.outage(3 * 3_600 * SECOND_US);
     assert!(matches!(ask(&*world.another().await, 3, &["old"]).await, Reply::Claimed(_)));
 }

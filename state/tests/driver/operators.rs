@@ -40,7 +40,7 @@ async fn only_a_forced_release_ends_a_running_execution() {
     world.pass(SECOND_US).await;
     assert_eq!(world.operate(1, RELEASE).await, OperatorReply::Live);
     assert_eq!(world.operate(1, resolve(false)).await, OperatorReply::Live);
-    let running = Reply::Refused(in_progress(SECOND_US, LEASE_US - SECOND_US));
+    let running = Reply::NotClaimed(in_progress(SECOND_US, LEASE_US - SECOND_US));
     assert_eq!(world.claim(1, 2).await, running);
     let force = OperatorEvent::Release { force: true };
     assert_eq!(world.operate(1, force).await, OperatorReply::Released);
@@ -57,7 +57,7 @@ async fn all_retries_get_the_resolved_outcome() {
     assert_eq!(record.state, state);
     let fenced = Reply::Fenced(Verdict::Completed(response(9)));
     assert_eq!(world.complete(1, &ticket, response(1)).await, fenced);
-    assert_eq!(world.claim(1, 2).await, Reply::Refused(Verdict::Completed(response(9))));
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(Verdict::Completed(response(9))));
     assert_eq!(world.operate(1, resolve(true)).await, OperatorReply::AlreadyCompleted);
     assert!(world.listed(10).await.is_empty());
 }
@@ -66,7 +66,7 @@ async fn all_retries_get_the_resolved_outcome() {
 async fn deleting_needs_an_outcome_or_a_retryable_key() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
-    assert_eq!(world.operate(1, OperatorEvent::Forget).await, OperatorReply::Refused);
+    assert_eq!(world.operate(1, OperatorEvent::Forget).await, OperatorReply::WrongState);
     world.complete(1, &ticket, response(1)).await;
     assert_eq!(world.operate(1, OperatorEvent::Forget).await, OperatorReply::TooSoon);
     world.rest().await;
@@ -77,7 +77,7 @@ async fn deleting_needs_an_outcome_or_a_retryable_key() {
 
     let ticket = world.win_as(2, claim_under(1, OnAmbiguous::Hold)).await;
     world.fail(2, &ticket, FailKind::Ambiguous).await;
-    assert_eq!(world.operate(2, OperatorEvent::Forget).await, OperatorReply::Refused);
+    assert_eq!(world.operate(2, OperatorEvent::Forget).await, OperatorReply::WrongState);
     world.operate(2, RELEASE).await;
     world.rest().await;
     assert_eq!(world.operate(2, OperatorEvent::Forget).await, OperatorReply::Forgotten);
@@ -99,5 +99,5 @@ async fn a_stale_view_changes_nothing() {
         assert_eq!(world.operate_seeing(1, older, event).await, OperatorReply::Changed);
     }
     assert_eq!(world.record(1).await, before);
-    assert!(matches!(world.claim_as(1, claim(3)).await, Reply::Refused(Verdict::Held { .. })));
+    assert!(matches!(world.claim_as(1, claim(3)).await, Reply::NotClaimed(Verdict::Held { .. })));
 }

@@ -81,7 +81,7 @@ async fn a_renewal_restores_a_lost_record() {
     assert_eq!((record.fence, record.attempt, record.sent), (ticket.fence, 4, 3));
     assert_eq!((&record.subject, &record.candidate), (&subject(), &ticket.candidate));
     assert_eq!(record.revision, world.now().0, "above any that an operator has seen");
-    assert_eq!(world.claim(1, 1).await, Reply::Refused(in_progress(0, LEASE_US)));
+    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(in_progress(0, LEASE_US)));
     assert_eq!(world.counts().await.restored, 1);
     assert_eq!(world.listed(10).await.len(), 1);
 }
@@ -91,13 +91,13 @@ async fn a_completion_is_final_and_may_be_repeated() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.pass(SECOND_US).await;
-    assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Settled);
+    assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Reported);
     let record = world.record(1).await.unwrap();
     let by = CompletedBy::Execution(execution(1));
     assert_eq!(record.state, State::Completed { outcome: response(1), by });
     assert_eq!((record.revision, record.changed_at), (2, world.now()));
 
-    assert_eq!(world.complete(1, &ticket, response(2)).await, Reply::Settled);
+    assert_eq!(world.complete(1, &ticket, response(2)).await, Reply::Reported);
     let fenced = Reply::Fenced(Verdict::Completed(response(1)));
     assert_eq!(world.fail(1, &ticket, FailKind::Retryable).await, fenced);
     let other = Ticket { execution: execution(2), ..ticket };
@@ -117,18 +117,18 @@ async fn a_completion_keeps_the_fingerprint_and_deletes_the_clients_key() {
     let after = world.record(1).await.unwrap();
     let subject = Subject { key: String::new(), ..before.subject };
     assert_eq!((after.candidate, after.subject), (before.candidate, subject));
-    let replay = Reply::Refused(Verdict::Completed(response(1)));
+    let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
     assert_eq!(world.claim(1, 2).await, replay);
-    assert_eq!(world.claim_as(1, mismatched(3)).await, Reply::Refused(Verdict::Mismatch));
+    assert_eq!(world.claim_as(1, mismatched(3)).await, Reply::NotClaimed(Verdict::Mismatch));
 }
 
 #[tokio::test]
 async fn a_completion_restores_a_lost_record() {
     let world = World::start().await;
     let ticket = foreign(Fence(world.now().0 - SECOND_US));
-    assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Settled);
-    assert_eq!(world.claim(1, 1).await, Reply::Refused(Verdict::Completed(response(1))));
-    assert_eq!(world.claim_as(1, mismatched(2)).await, Reply::Refused(Verdict::Mismatch));
+    assert_eq!(world.complete(1, &ticket, response(1)).await, Reply::Reported);
+    assert_eq!(world.claim(1, 1).await, Reply::NotClaimed(Verdict::Completed(response(1))));
+    assert_eq!(world.claim_as(1, mismatched(2)).await, Reply::NotClaimed(Verdict::Mismatch));
     assert_eq!(world.counts().await.restored, 1);
     assert!(world.listed(10).await.is_empty());
 }
@@ -140,20 +140,20 @@ async fn a_late_success_is_kept_and_counted_once() {
     world.pass(LEASE_US).await;
     let second = world.win(1, 2).await;
     world.fail(1, &second, FailKind::Retryable).await;
-    assert_eq!(world.complete(1, &first, response(1)).await, Reply::Settled);
-    assert_eq!(world.claim(1, 3).await, Reply::Refused(Verdict::Completed(response(1))));
+    assert_eq!(world.complete(1, &first, response(1)).await, Reply::Reported);
+    assert_eq!(world.claim(1, 3).await, Reply::NotClaimed(Verdict::Completed(response(1))));
     assert_eq!(world.counts().await.suspected_duplicates, 1, "counted at the take-over");
 
     let last = world.win_as(2, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;
     world.claim(2, 2).await;
-    assert_eq!(world.complete(2, &last, response(2)).await, Reply::Settled);
+    assert_eq!(world.complete(2, &last, response(2)).await, Reply::Reported);
     assert_eq!(world.counts().await.suspected_duplicates, 1, "it was the last, so no duplicate");
 
     let foreign = foreign(Fence(world.now().0));
     let ticket = world.win(3, 1).await;
     world.fail(3, &ticket, FailKind::Retryable).await;
-    assert_eq!(world.complete(3, &foreign, response(3)).await, Reply::Settled);
+    assert_eq!(world.complete(3, &foreign, response(3)).await, Reply::Reported);
     assert_eq!(world.counts().await.suspected_duplicates, 2, "forgotten, but the truth");
     let record = world.record(3).await.unwrap();
     assert_eq!(record.execution, execution(1));
@@ -170,7 +170,7 @@ async fn a_fenced_completion_gets_what_counts_now() {
     let running = Reply::Fenced(in_progress(0, LEASE_US));
     assert_eq!(world.complete(1, &first, response(1)).await, running);
     assert_eq!(world.complete(1, &first, response(1)).await, running);
-    assert_eq!(world.complete(1, &second, response(2)).await, Reply::Settled);
+    assert_eq!(world.complete(1, &second, response(2)).await, Reply::Reported);
     let done = Reply::Fenced(Verdict::Completed(response(2)));
     assert_eq!(world.complete(1, &first, response(1)).await, done);
     assert_eq!(world.counts().await.suspected_duplicates, 1);
@@ -211,10 +211,10 @@ async fn failures_end_as_the_terms_say() {
     ];
     for (key, (on_ambiguous, kind, sent, state)) in (1..).zip(cases) {
         let ticket = world.win_as(key, claim_under(1, on_ambiguous)).await;
-        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Settled);
+        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Reported);
         let record = world.record(key).await.unwrap();
         assert_eq!((record.sent, &record.state), (sent, &state), "{on_ambiguous:?} {kind:?}");
-        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Settled, "repeated");
+        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Reported, "repeated");
         assert_eq!(world.record(key).await.unwrap(), record);
         let other = Ticket { execution: execution(2), ..ticket };
         assert!(matches!(world.fail(key, &other, kind).await, Reply::Fenced(_)));
@@ -233,7 +233,7 @@ async fn a_failure_without_a_fence_ends_only_what_was_never_sent() {
     let fenced = Reply::Fenced(Verdict::Mismatch);
     assert_eq!(world.filter(1, unanswered(FailKind::Ambiguous)).await, fenced);
     assert_eq!(world.filter(1, unanswered(FailKind::Retryable)).await, fenced);
-    assert_eq!(world.filter(1, unanswered(FailKind::NeverSent)).await, Reply::Settled);
+    assert_eq!(world.filter(1, unanswered(FailKind::NeverSent)).await, Reply::Reported);
     let record = world.record(1).await.unwrap();
     assert!(matches!(record.state, State::Retryable { last_status: None, .. }), "{record:?}");
 }
@@ -247,7 +247,7 @@ async fn a_failure_after_a_hold_for_its_lost_lease_ends_it() {
         let ticket = world.win_as(key, claim_under(1, OnAmbiguous::Hold)).await;
         world.pass(LEASE_US).await;
         world.claim(key, 2).await;
-        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Settled);
+        assert_eq!(world.fail(key, &ticket, kind).await, Reply::Reported);
         let ended = matches!(world.record(key).await.unwrap().state, State::Retryable { .. });
         assert_eq!(ended, kind != FailKind::Ambiguous, "{kind:?}");
     }

@@ -7,9 +7,9 @@ use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
 use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
 };
-use latchkey_core::record::{OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{OnAmbiguous, Strangers, Subject, Terms};
 use latchkey_core::seal::Sealed;
-use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US, Strangers};
+use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_state::Collection;
 use latchkey_state::faulty::Fault;
 
@@ -55,7 +55,7 @@ async fn run(world: &World, key: u8, claim: Claim, status: u16) -> Ticket {
         let fail = Fail { status: Some(status), ..fail(&ticket, kind) };
         world.filter(key, FilterEvent::Fail(fail)).await
     };
-    assert_eq!(reply, Reply::Settled);
+    assert_eq!(reply, Reply::Reported);
     ticket
 }
 
@@ -257,9 +257,9 @@ async fn a_late_success_takes_its_key_back_from_a_forgery() {
     world.complete(0, &Ticket { is_late: true, ..real }, response(7)).await;
     assert_eq!(
         world.claim_as(0, event(0, 3)).await,
-        Reply::Refused(Verdict::Completed(response(7)))
+        Reply::NotClaimed(Verdict::Completed(response(7)))
     );
-    assert_eq!(world.claim_as(0, forged()).await, Reply::Refused(Verdict::Mismatch));
+    assert_eq!(world.claim_as(0, forged()).await, Reply::NotClaimed(Verdict::Mismatch));
 }
 
 #[tokio::test]
@@ -292,7 +292,7 @@ async fn a_mark_goes_only_after_its_key() {
     assert!(entries(&world, Collection::Records) <= usize::from(keys + marks_max));
     let by_old_name = Claim { subject: old_name(0), ..event(0, 2) };
     let applied = driver.apply(vec![claiming(Identity::of(&old_name(0)), by_old_name)]).await;
-    assert_eq!(applied.unwrap().results, [Ok(Reply::Refused(Verdict::RuleChanged))]);
+    assert_eq!(applied.unwrap().results, [Ok(Reply::NotClaimed(Verdict::RuleChanged))]);
 }
 
 #[tokio::test]

@@ -10,10 +10,9 @@ use latchkey_core::operation::{
     Seen, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_core::record::{ExecutionId, OnAmbiguous, Record, Subject, Terms};
+use latchkey_core::record::{ExecutionId, OnAmbiguous, REST_US, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::REST_US;
 use latchkey_state::driver::SILENCE_US;
 use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Driver, StoreClock, StoreError};

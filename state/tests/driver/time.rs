@@ -101,9 +101,9 @@ async fn an_outage_is_not_a_lost_lease() {
     world.outage(LEASE_US + SECOND_US);
     world.driver().ping().await.unwrap();
     let age = LEASE_US + SECOND_US;
-    assert_eq!(world.claim(1, 2).await, Reply::Refused(in_progress(age, LEASE_US)));
+    assert_eq!(world.claim(1, 2).await, Reply::NotClaimed(in_progress(age, LEASE_US)));
     world.pass(LEASE_US - 1).await;
-    let refused = Reply::Refused(in_progress(age + LEASE_US - 1, 1));
+    let refused = Reply::NotClaimed(in_progress(age + LEASE_US - 1, 1));
     assert_eq!(world.claim(1, 2).await, refused);
     let renewed = Reply::Renewed { lease_left_us: LEASE_US };
     assert_eq!(world.renew(1, &ticket).await, renewed, "its owner has come back");
@@ -117,7 +117,7 @@ async fn an_operation_notices_an_outage_too() {
     world.win(1, 1).await;
     world.pass(LEASE_US - SILENCE_US).await;
     world.outage(SILENCE_US + 1);
-    let refused = Reply::Refused(in_progress(LEASE_US + 1, LEASE_US));
+    let refused = Reply::NotClaimed(in_progress(LEASE_US + 1, LEASE_US));
     assert_eq!(world.claim(1, 2).await, refused);
 
     let world = World::start().await;

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Operation, Reply};
 use latchkey_core::record::OnAmbiguous;
-use latchkey_core::record::retention::Waiting;
+use latchkey_core::retention::Waiting;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};

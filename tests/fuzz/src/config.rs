@@ -253,7 +253,7 @@ fn admitted(config: &Config, rule: &Rule, method: &str) {
         Decision::Pass | Decision::Unmatched => assert!(!has_method),
         Decision::Unkeyed => assert!(!rule.key.forms.is_empty(), "the request has a key"),
         Decision::Bypass
-        | Decision::Refuse(_)
+        | Decision::Reject(_)
         | Decision::Observe(_)
         | Decision::ObserveRefused(_) => {}
     }

@@ -150,7 +150,7 @@ impl Gateway {
         let complete =
             FilterEvent::Complete { ticket: claim.ticket(claimed), outcome: outcome(number) };
         let settled = call(stream, operation(number, complete)).await?;
-        ensure!(settled == Reply::Settled, "an outcome was not stored: {settled:?}");
+        ensure!(settled == Reply::Reported, "an outcome was not stored: {settled:?}");
         Ok(())
     }
 }

@@ -36,9 +36,7 @@ async fn an_operator_sees_a_refused_event_and_lets_a_completed_one_run_again() {
             let body = json!({ "text": "msg_small" });
             let found = visit.api(act, &anna.token, "/keys/find", Some(&body)).await?;
             let age = found["now_us"].as_u64().zip(found["keys"][0]["changed_at_us"].as_u64());
-            Ok(age.filter(|(now, then)| {
-                now.saturating_sub(*then) > latchkey_core::transition::REST_US
-            }))
+            Ok(age.filter(|(now, then)| now.saturating_sub(*then) > latchkey_core::record::REST_US))
         })
         .await?;
         anna.click_named("button span", "Find a key").await?;

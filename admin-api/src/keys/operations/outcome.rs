@@ -72,19 +72,19 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
             OperatorReply::Kept => OperationOutcome::Kept,
             OperatorReply::Live => OperationOutcome::Live,
-            OperatorReply::Refused => OperationOutcome::Refused,
+            OperatorReply::WrongState => OperationOutcome::Refused,
             OperatorReply::TooSoon => OperationOutcome::TooSoon,
             OperatorReply::Changed => OperationOutcome::Changed,
             OperatorReply::NotFound => OperationOutcome::NotFound,
         },
         // Replies to filters. No store answers an operator with one.
         Reply::Claimed(_)
-        | Reply::Refused(_)
+        | Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
-        | Reply::Settled
+        | Reply::Reported
         | Reply::Fenced(_)
         | Reply::Gone
         | Reply::Void => OperationOutcome::Refused,

@@ -3,8 +3,7 @@
 use latchkey_api::Named as _;
 use latchkey_api::access::Role;
 use latchkey_core::operation::{FilterEvent, Reply};
-use latchkey_core::record::OnAmbiguous;
-use latchkey_core::transition::REST_US;
+use latchkey_core::record::{OnAmbiguous, REST_US};
 use serde_json::{Value, json};
 
 use crate::auth::tokens::create;
@@ -87,7 +86,7 @@ async fn a_late_success_of_a_released_key_is_kept_until_it_is_claimed_again() {
             assert!(matches!(reply, Reply::Fenced(_)), "{reply:?}");
             assert!(after > 0, "{before} to {after}");
         } else {
-            assert_eq!(reply, Reply::Settled);
+            assert_eq!(reply, Reply::Reported);
             let key = world.get(&format!("/keys/{}", identity(name).to_hex())).await;
             assert_eq!(key["state"], "completed");
         }

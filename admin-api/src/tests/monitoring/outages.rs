@@ -42,7 +42,7 @@ async fn second(
     let (mut ends, mut left) = (Vec::new(), Vec::new());
     for ((claim, reply), (name, nth)) in claims.into_iter().zip(replies).zip(orders) {
         let Reply::Claimed(claimed) = reply else {
-            assert!(matches!(reply, Reply::Refused(Verdict::OverBudget { .. })), "{reply:?}");
+            assert!(matches!(reply, Reply::NotClaimed(Verdict::OverBudget { .. })), "{reply:?}");
             log.rejected += 1;
             left.push((name, nth + 1));
             continue;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "schema")]
 use crate::bounds::*;
 #[cfg(feature = "schema")]
-use crate::budget::{MIN_PER_S_MAX, WINDOW_MAX_S};
+use crate::budget::{MIN_PER_S_MAX, RATIO_MAX, WINDOW_MAX_S};
 use crate::http::retry_after;
 
 /// How often and when a request can run again.

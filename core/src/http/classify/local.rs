@@ -1,6 +1,6 @@
 //! Who has answered a request that Envoy's router has not sent.
 //!
-//! Envoy's own refusals do no work. But a filter that runs your code, such as Lua, Wasm or
+//! Envoy's own rejections do no work. But a filter that runs your code, such as Lua, Wasm or
 //! `ext_proc`, can call the service itself and then respond. Such filters choose their own
 //! `%RESPONSE_CODE_DETAILS%`, so everything that is not listed here may have done the work.
 //!
@@ -9,8 +9,8 @@
 
 use super::Origin;
 
-/// How the details of Envoy's own refusals begin.
-const REFUSALS: &[&str] = &[
+/// How the details of Envoy's own rejections begin.
+const REJECTIONS: &[&str] = &[
     // The route leads to no service.
     "route_not_found",
     "route_configuration_not_found",
@@ -88,7 +88,7 @@ pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
     // An authorization service runs your code too, and Envoy passes its 201 on as a denial.
     let is_authorizers_success = details == b"ext_authz_denied" && status < 300;
-    if is_in(REFUSALS) && !is_authorizers_success {
+    if is_in(REJECTIONS) && !is_authorizers_success {
         Origin::NeverSent
     } else if is_in(INTERRUPTIONS) {
         Origin::Unknown

@@ -6,7 +6,7 @@ use crate::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
 use crate::record::{Fence, OnAmbiguous, State};
 
 fn in_progress(age_us: u64, lease_left_us: u64) -> Reply {
-    Reply::Refused(Verdict::InProgress { age_us, lease_left_us })
+    Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us })
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn a_claim_without_any_fingerprint_cannot_open_a_record() {
     let mut store = Store::new();
     let mut bare = claim(1, REEXECUTE);
     bare.candidates.clear();
-    assert_eq!(store.claim(bare), Reply::Refused(Verdict::Mismatch));
+    assert_eq!(store.claim(bare), Reply::NotClaimed(Verdict::Mismatch));
     assert_eq!(store.state(), "absent");
 }
 
@@ -85,7 +85,7 @@ fn a_lost_lease_is_held_under_hold() {
     assert_eq!(store.owner(), (execution(1), ticket.fence), "the owner may still come back");
     assert_eq!((store.counts.holds, store.counts.suspected_duplicates), (1, 0));
     let again = store.claim(claim(3, HOLD));
-    assert_eq!(again, Reply::Refused(Verdict::Held { last_status: None }));
+    assert_eq!(again, Reply::NotClaimed(Verdict::Held { last_status: None }));
     assert_eq!(store.counts.holds, 1, "counted as it happens, not as it is told");
 }
 
@@ -93,7 +93,7 @@ fn a_lost_lease_is_held_under_hold() {
 fn a_completed_key_is_replayed_to_all_executions_including_its_own() {
     let (mut store, _) = completed();
     for number in [1, 2] {
-        assert_eq!(store.claim(claim(number, REEXECUTE)), Reply::Refused(replay(1)));
+        assert_eq!(store.claim(claim(number, REEXECUTE)), Reply::NotClaimed(replay(1)));
         assert!(!store.changed);
     }
 }
@@ -101,10 +101,10 @@ fn a_completed_key_is_replayed_to_all_executions_including_its_own() {
 #[test]
 fn an_execution_that_ended_never_executes_again() {
     let (mut store, _) = retryable(REEXECUTE);
-    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::Refused(Verdict::Spent));
+    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
     assert!(!store.changed);
     for (mut store, _) in [held(), held_by_lost_lease()] {
-        assert_eq!(store.claim(claim(1, HOLD)), Reply::Refused(Verdict::Spent));
+        assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(Verdict::Spent));
         assert!(!store.changed);
     }
 }
@@ -119,7 +119,7 @@ fn an_early_retry_gets_the_time_to_wait() {
     store.filter(crate::operation::FilterEvent::Fail(fail));
     store.pass(2 * SECOND - 1);
     let later = Verdict::RetryLater { after_us: 3 * SECOND };
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(later));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(later));
     assert!(!store.changed);
     store.pass(3 * SECOND - 1);
     granted(store.claim(claim(2, REEXECUTE)));
@@ -141,7 +141,7 @@ fn a_retryable_key_is_claimed_as_the_next_attempt() {
 fn a_client_that_waited_for_an_execution_that_failed_does_not_start_the_next() {
     let waited = |number| Claim { waited: true, ..claim(number, REEXECUTE) };
     let (mut store, _) = retryable(REEXECUTE);
-    assert_eq!(store.claim(waited(2)), Reply::Refused(Verdict::RetryLater { after_us: 0 }));
+    assert_eq!(store.claim(waited(2)), Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
     granted(store.claim(claim(3, REEXECUTE)));
     // A lost gateway is not a failure: a waiting request takes over.
     store.pass(60 * SECOND);
@@ -156,7 +156,7 @@ fn a_key_that_was_sent_often_enough_is_exhausted() {
     let first = ticket(1, &granted(store.claim(once)));
     let fail = crate::operation::Fail { status: Some(500), ..failure(&first, FailKind::Ambiguous) };
     store.filter(crate::operation::FilterEvent::Fail(fail));
-    let exhausted = Reply::Refused(Verdict::Exhausted { last_status: Some(500) });
+    let exhausted = Reply::NotClaimed(Verdict::Exhausted { last_status: Some(500) });
     assert_eq!(store.claim(claim(2, REEXECUTE)), exhausted);
     assert!(!store.changed);
 }
@@ -196,11 +196,12 @@ fn only_a_re_execution_has_to_be_paid_and_changes_nothing_where_it_is_not() {
 fn a_rejected_claim_needs_no_budget() {
     let (mut store, _) = live(REEXECUTE);
     granted(store.claim(under_budget(1, REEXECUTE)));
-    let Reply::Refused(Verdict::InProgress { .. }) = store.claim(under_budget(2, REEXECUTE)) else {
+    let Reply::NotClaimed(Verdict::InProgress { .. }) = store.claim(under_budget(2, REEXECUTE))
+    else {
         panic!("a duplicate of what runs was asked to pay");
     };
     let (mut store, _) = held_by_lost_lease();
-    let held = Reply::Refused(Verdict::Held { last_status: None });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(store.claim(under_budget(2, HOLD)), held);
 }
 
@@ -211,7 +212,7 @@ fn a_lost_lease_that_was_sent_often_enough_is_exhausted_too() {
     once.terms.attempts_max = 1;
     granted(store.claim(once));
     store.pass(LEASE);
-    let exhausted = Reply::Refused(Verdict::Exhausted { last_status: None });
+    let exhausted = Reply::NotClaimed(Verdict::Exhausted { last_status: None });
     assert_eq!(store.claim(claim(2, REEXECUTE)), exhausted);
     assert_eq!(store.state(), "in progress", "its owner may still bring the outcome");
 }
@@ -221,7 +222,7 @@ fn a_held_key_stays_held() {
     for (mut store, _) in [held(), held_by_lost_lease()] {
         for number in [2, 3] {
             let told = store.claim(claim(number, HOLD));
-            assert_eq!(told, Reply::Refused(Verdict::Held { last_status: None }));
+            assert_eq!(told, Reply::NotClaimed(Verdict::Held { last_status: None }));
             assert!(!store.changed);
         }
     }

@@ -7,9 +7,10 @@ use crate::operation::{
     Ticket, Timing, Verdict,
 };
 use crate::record::counter::Counts;
-use crate::record::{ExecutionId, Fence, OnAmbiguous, Record, Sealed, Subject, Terms};
+use crate::record::{ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
-use crate::transition::{self, Env, REST_US, Step};
+use crate::transition;
+use crate::transition::{Env, Step};
 
 pub(super) const SECOND: u64 = 1_000_000;
 pub(super) const LEASE: u64 = 15 * SECOND;
@@ -210,9 +211,9 @@ impl Store {
         match self.apply(&Event::Operator { seen, event }) {
             Reply::Operator(reply) => reply,
             other @ (Reply::Claimed(_)
-            | Reply::Refused(_)
+            | Reply::NotClaimed(_)
             | Reply::Renewed { .. }
-            | Reply::Settled
+            | Reply::Reported
             | Reply::Fenced(_)
             | Reply::Gone
             | Reply::Unpaid(_)
@@ -264,9 +265,9 @@ impl Store {
 pub(super) fn granted(reply: Reply) -> Claimed {
     match reply {
         Reply::Claimed(claimed) => claimed,
-        other @ (Reply::Refused(_)
+        other @ (Reply::NotClaimed(_)
         | Reply::Renewed { .. }
-        | Reply::Settled
+        | Reply::Reported
         | Reply::Fenced(_)
         | Reply::Gone
         | Reply::Unpaid(_)
@@ -299,21 +300,21 @@ pub(super) fn lost(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
 
 pub(super) fn completed() -> (Store, Ticket) {
     let (mut store, ticket) = live(REEXECUTE);
-    assert_eq!(store.complete(&ticket), Reply::Settled);
+    assert_eq!(store.complete(&ticket), Reply::Reported);
     (store, ticket)
 }
 
 /// Retryable, since the upstream said so.
 pub(super) fn retryable(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let (mut store, ticket) = live(on_ambiguous);
-    assert_eq!(store.fail(&ticket, FailKind::Retryable), Reply::Settled);
+    assert_eq!(store.fail(&ticket, FailKind::Retryable), Reply::Reported);
     (store, ticket)
 }
 
 /// Held, since the execution itself said that it does not know.
 pub(super) fn held() -> (Store, Ticket) {
     let (mut store, ticket) = live(HOLD);
-    assert_eq!(store.fail(&ticket, FailKind::Ambiguous), Reply::Settled);
+    assert_eq!(store.fail(&ticket, FailKind::Ambiguous), Reply::Reported);
     (store, ticket)
 }
 
@@ -321,6 +322,6 @@ pub(super) fn held() -> (Store, Ticket) {
 pub(super) fn held_by_lost_lease() -> (Store, Ticket) {
     let (mut store, ticket) = lost(HOLD);
     let held = Verdict::Held { last_status: None };
-    assert_eq!(store.claim(claim(2, HOLD)), Reply::Refused(held));
+    assert_eq!(store.claim(claim(2, HOLD)), Reply::NotClaimed(held));
     (store, ticket)
 }

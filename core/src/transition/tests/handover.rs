@@ -12,7 +12,7 @@ use crate::time::StoreTime;
 use crate::transition::apply_marked;
 use crate::wire::{decode_operation, encode_operation, state_v1 as wire};
 
-const MISMATCH: Reply = Reply::Refused(Verdict::Mismatch);
+const MISMATCH: Reply = Reply::NotClaimed(Verdict::Mismatch);
 
 /// The claim of `request` by execution `number`.
 fn of(number: u8, request: u8) -> Claim {
@@ -91,12 +91,12 @@ fn a_different_request_waits_pays_and_keeps_the_derived_key() {
     let fail = failure(&run(&mut store, of(1, 1)), FailKind::Retryable);
     store.filter(FilterEvent::Fail(Fail { retry_after_us: SECOND, ..fail }));
     let before = store.record.clone();
-    assert!(matches!(store.claim(of(2, 2)), Reply::Refused(Verdict::RetryLater { .. })));
+    assert!(matches!(store.claim(of(2, 2)), Reply::NotClaimed(Verdict::RetryLater { .. })));
     store.pass(SECOND);
     assert!(matches!(store.claim(priced(of(2, 2))), Reply::Unpaid(_)));
     let mut rotated = of(2, 2);
     rotated.candidates[0].derived_key = "another".to_owned();
-    assert_eq!(store.claim(rotated.clone()), Reply::Refused(Verdict::RuleChanged));
+    assert_eq!(store.claim(rotated.clone()), Reply::NotClaimed(Verdict::RuleChanged));
     assert_eq!(store.record, before);
     rotated.candidates.push(candidate(2));
     assert_eq!(run(&mut store, rotated).candidate, candidate(2));
@@ -128,7 +128,7 @@ fn a_redirected_request_never_runs_again() {
     assert_eq!(store.complete(&first), Reply::Fenced(stored.clone()));
     let second = run(&mut store, of(3, 2));
     redirect(&mut store, &second, 1);
-    assert_eq!(store.claim(of(9, 1)), Reply::Refused(stored));
+    assert_eq!(store.claim(of(9, 1)), Reply::NotClaimed(stored));
     assert_eq!(store.claim(Claim { candidates: vec![candidate(7)], ..of(9, 1) }), MISMATCH);
 }
 
@@ -139,13 +139,13 @@ fn hops_with_one_fingerprint_run_once_each() {
     let first = run(&mut store, of(1, 1));
     let stored = redirect(&mut store, &first, 2);
     reject(&mut store, moved(2), 401);
-    assert_eq!(store.claim(of(9, 1)), Reply::Refused(stored));
+    assert_eq!(store.claim(of(9, 1)), Reply::NotClaimed(stored));
     let before = store.record.clone();
     redirect(&mut store, &first, 2);
     assert_eq!(store.record, before, "a late copy of the redirect");
     let last = run(&mut store, moved(3));
     store.complete(&last);
-    assert!(matches!(store.claim(moved(9)), Reply::Refused(Verdict::Completed(_))));
+    assert!(matches!(store.claim(moved(9)), Reply::NotClaimed(Verdict::Completed(_))));
     assert_eq!(store.claim(of(9, 1)), store.claim(moved(9)));
 }
 
@@ -162,7 +162,7 @@ fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
     let Some(wire::operation::Kind::Fail(fail)) = &mut message.kind else { panic!("a failure") };
     // An older server does not know this field.
     fail.send_again_status = 0;
-    assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Settled);
+    assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Reported);
     assert_eq!(store.claim(of(2, 2)), MISMATCH);
     assert_eq!(run(&mut store, of(3, 1)).attempt, 2);
 }

@@ -16,7 +16,7 @@ fn time_out(store: &mut Store, ticket: &Ticket) -> Reply {
 
 fn timed_out(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let (mut store, ticket) = live(on_ambiguous);
-    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    assert_eq!(time_out(&mut store, &ticket), Reply::Reported);
     (store, ticket)
 }
 
@@ -43,7 +43,7 @@ fn the_stored_record_says_until_when_the_gateway_listens() {
     assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
     let record = store.the_record().clone();
     assert_eq!(decode_record(&encode_record(record.clone())), Ok(record));
-    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    assert_eq!(time_out(&mut store, &ticket), Reply::Reported);
     assert!(!store.changed, "a copy does not extend it");
     store.pass(LISTENS);
     assert_eq!(listens_for(&store), None);
@@ -52,7 +52,7 @@ fn the_stored_record_says_until_when_the_gateway_listens() {
 #[test]
 fn a_gateway_that_had_lost_its_lease_listens_too() {
     let (mut store, ticket) = held_by_lost_lease();
-    assert_eq!(time_out(&mut store, &ticket), Reply::Settled);
+    assert_eq!(time_out(&mut store, &ticket), Reply::Reported);
     assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
 }
 
@@ -64,9 +64,9 @@ fn a_late_final_answer_completes_the_key_also_after_a_release() {
             if is_released {
                 assert_eq!(store.release(false), OperatorReply::Released);
             }
-            assert_eq!(late_outcome(&mut store, &ticket, status), Reply::Settled);
+            assert_eq!(late_outcome(&mut store, &ticket, status), Reply::Reported);
             let replay = Verdict::Completed(Sealed { status, ..outcome(1) });
-            assert_eq!(store.claim(claim(2, on_ambiguous)), Reply::Refused(replay));
+            assert_eq!(store.claim(claim(2, on_ambiguous)), Reply::NotClaimed(replay));
             assert_eq!((listens_for(&store), store.counts.suspected_duplicates), (None, 0));
         }
     }
@@ -77,9 +77,9 @@ fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
     for on_ambiguous in [HOLD, REEXECUTE] {
         for (kind, status) in [(FailKind::Retryable, Some(429)), (FailKind::NeverSent, None)] {
             let (mut store, ticket) = timed_out(on_ambiguous);
-            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Settled);
+            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Reported);
             assert_eq!(listens_for(&store), None);
-            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Settled);
+            assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Reported);
             assert!(!store.changed, "a copy changes nothing");
             assert_eq!(store.claimed(2, on_ambiguous).sent, 1);
             assert_eq!(store.counts.suspected_duplicates, 0);
@@ -90,7 +90,7 @@ fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
 #[test]
 fn a_late_server_error_ends_the_listening_and_the_key_stays_held() {
     let (mut store, ticket) = timed_out(HOLD);
-    assert_eq!(late_failure(&mut store, &ticket, FailKind::Ambiguous, Some(500)), Reply::Settled);
+    assert_eq!(late_failure(&mut store, &ticket, FailKind::Ambiguous, Some(500)), Reply::Reported);
     let held = State::Held { last_status: Some(500), lost_lease: false };
     assert_eq!((&store.the_record().state, listens_for(&store)), (&held, None));
     assert_eq!(store.counts.holds, 1);
@@ -101,7 +101,7 @@ fn a_late_success_counts_while_a_later_attempt_runs() {
     let (mut store, first) = timed_out(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     assert!(listens_for(&store).is_some(), "the retry does not end the listening");
-    assert_eq!(late_outcome(&mut store, &first, 201), Reply::Settled);
+    assert_eq!(late_outcome(&mut store, &first, 201), Reply::Reported);
     assert_eq!(store.complete(&second), Reply::Fenced(replay(1)));
     assert_eq!(store.counts.suspected_duplicates, 1);
 }
@@ -174,6 +174,9 @@ fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
     ];
     for (ticket, reported, kept) in reports {
         store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome: reported.clone() });
-        assert_eq!(store.claim(claim(2, HOLD)), Reply::Refused(Verdict::Completed(kept.clone())));
+        assert_eq!(
+            store.claim(claim(2, HOLD)),
+            Reply::NotClaimed(Verdict::Completed(kept.clone()))
+        );
     }
 }

@@ -12,40 +12,56 @@
 //! * **Late answers** come after an execution has reported its timeout, while others claim and run.
 //! * **Faults** happen as often as the [`Config`] says.
 //!
-//! The model leaves out what the guarantees allow: what an operator forced, and an execution whose
-//! outcome was lost under `reexecute`. It also leaves out waits, statuses and budgets. The tables and
-//! the random histories test those.
+//! # What it checks
 //!
-//! [`names`] adds gateways that have different names for the key.
+//! With every safeguard, no run in the worlds of `tests/every_safeguard.rs` leads to a [`Violation`].
+//! Without any single [safeguard](AnySafeguard) of the transitions, gateways, servers or stores, a
+//! run does. The worlds are small: two or three executions, and few faults of each kind.
+//!
+//! It excuses what the guarantees allow: what an operator has forced, and a second execution after
+//! an outcome was lost under `reexecute`. `tests/limits.rs` shows what the safeguards do not cover.
+//!
+//! [`names`] is a second, smaller model. It checks that gateways with different names for a key
+//! create one record only, and do not block each other. Its marks never expire.
+//!
+//! # What it does not check
+//!
+//! The gateways, the servers and the store are imitations. Only the transitions are the shipped code.
+//! And [`events`] gives the transitions only some of their inputs:
+//!
+//! * **Claims** have never `waited`, have no budget, and do not heed a loss of data. Each has one
+//!   fingerprint, made with one secret and one recipe.
+//! * **Terms** have no strangers, so no event is forged. All have the same durations and number of
+//!   attempts, and `held_ttl_us` equals `ttl_us`.
+//! * **Outcomes** have a status from 200 to 299 and no body, so none is declined or streamed.
+//! * **Failures** have no status and no `Retry-After`. None is `SendAgain` or `HungUp`.
+//! * **Operators** release, resolve and delete, but never keep a key.
+//! * **The store's clock** is never in doubt, and no name has the mark of an observed request.
+//!
+//! Tests of single cases check these: those next to the model, and those of `state` and `plugin`.
 //!
 //! [`apply`]: crate::transition::apply
 
 mod actions;
+mod actors;
 mod canonical;
-mod claims;
-mod driver;
+mod checks;
 mod events;
 mod execution;
 mod faults;
-mod gateway;
 mod message;
 mod names;
-mod operator;
 mod packed;
-mod rest;
 mod safeguards;
 mod search;
 mod step;
-mod store;
 mod tests;
 mod time;
-mod upstream;
 mod view;
-mod violation;
 mod world;
 
+use checks::violation::Violation;
 use safeguards::AnySafeguard;
-use violation::Violation;
 
 /// In a world with this request, every success of request 0 is a redirect to it.
 const FOLLOWER: u8 = 2;

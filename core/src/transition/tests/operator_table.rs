@@ -2,9 +2,8 @@
 
 use super::fixture::*;
 use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
-use crate::record::{CompletedBy, Fence, State};
+use crate::record::{CompletedBy, Fence, REST_US, State};
 use crate::time::StoreTime;
-use crate::transition::REST_US;
 
 fn every_event() -> [OperatorEvent; 5] {
     [
@@ -82,7 +81,7 @@ fn a_completed_key_is_neither_released_nor_resolved() {
         assert_eq!(store.resolve(force), OperatorReply::AlreadyCompleted);
         assert!(!store.changed);
     }
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(1)));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(1)));
 }
 
 #[test]
@@ -110,7 +109,10 @@ fn an_exhausted_key_executes_again_once_released() {
     once.terms.attempts_max = 1;
     let first = ticket(1, &granted(store.claim(once)));
     store.fail(&first, FailKind::Ambiguous);
-    assert!(matches!(store.claim(claim(2, REEXECUTE)), Reply::Refused(Verdict::Exhausted { .. })));
+    assert!(matches!(
+        store.claim(claim(2, REEXECUTE)),
+        Reply::NotClaimed(Verdict::Exhausted { .. })
+    ));
     assert_eq!(store.release(false), OperatorReply::Released);
     assert_eq!(granted(store.claim(claim(2, REEXECUTE))).sent, 1);
 }
@@ -130,7 +132,7 @@ fn a_retryable_or_held_key_is_resolved() {
     for (mut store, _) in [retryable(REEXECUTE), held(), held_by_lost_lease()] {
         assert_eq!(store.resolve(false), OperatorReply::Resolved);
         assert!(is_resolved(&store));
-        assert_eq!(store.claim(claim(3, HOLD)), Reply::Refused(replay(99)));
+        assert_eq!(store.claim(claim(3, HOLD)), Reply::NotClaimed(replay(99)));
     }
 }
 
@@ -154,7 +156,7 @@ fn a_finished_key_can_be_deleted() {
 #[test]
 fn an_unfinished_key_cannot_be_deleted() {
     for (mut store, _) in [live(HOLD), lost(HOLD), lost(REEXECUTE), held(), held_by_lost_lease()] {
-        assert_eq!(store.forget(), OperatorReply::Refused);
+        assert_eq!(store.forget(), OperatorReply::WrongState);
         assert!(!store.changed);
     }
 }
@@ -177,7 +179,7 @@ fn a_completed_key_is_not_readable_any_more() {
     let (completed, first) = completed();
     let mut restored = completed.clone();
     restored.record = None;
-    assert_eq!(restored.complete(&first), Reply::Settled);
+    assert_eq!(restored.complete(&first), Reply::Reported);
     for store in [resolved, completed, restored] {
         assert_eq!(store.the_record().subject.key, "");
     }

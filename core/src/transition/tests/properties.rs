@@ -212,7 +212,7 @@ impl Key {
 /// A response only goes to its own request. A rejected or fenced execution gets the record's
 /// verdict.
 fn check_told(by: u8, before: Option<&Record>, reply: &Reply) {
-    let (Reply::Refused(told) | Reply::Fenced(told)) = reply else { return };
+    let (Reply::NotClaimed(told) | Reply::Fenced(told)) = reply else { return };
     let Verdict::Completed(outcome) = told else { return };
     let before = before.expect("a response comes from a record");
     assert_eq!(before.candidate, candidate(request_of(by)), "another request's response");

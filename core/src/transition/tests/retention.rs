@@ -4,8 +4,8 @@ use super::fixture::*;
 use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Verdict,
 };
-use crate::record::retention::Waiting;
 use crate::record::{OnAmbiguous, State};
+use crate::retention::Waiting;
 use crate::time::StoreTime;
 
 #[test]
@@ -35,7 +35,7 @@ fn a_record_is_there_up_to_the_last_microsecond_of_its_retention() {
     let (mut store, _) = completed();
     let end = store.the_record().expires_at();
     store.env.now.0 = end.0 - 1;
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(1)));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(1)));
     assert_eq!(store.env.now, end);
     granted(store.claim(claim(2, REEXECUTE)));
 }
@@ -136,7 +136,7 @@ fn a_key_out_of_attempts_stays_as_long_as_a_held_one_also_on_older_servers() {
         store.pass(2 * TTL);
         assert!(matches!(
             store.claim(claim(3, REEXECUTE)),
-            Reply::Refused(Verdict::Exhausted { .. })
+            Reply::NotClaimed(Verdict::Exhausted { .. })
         ));
     }
 }
@@ -148,7 +148,10 @@ fn a_last_attempt_protects_its_key_only_if_its_gateway_is_lost() {
     assert!(!lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
     lost.pass(LEASE + 2 * TTL);
     assert!(lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
-    assert!(matches!(lost.claim(claim(2, REEXECUTE)), Reply::Refused(Verdict::Exhausted { .. })));
+    assert!(matches!(
+        lost.claim(claim(2, REEXECUTE)),
+        Reply::NotClaimed(Verdict::Exhausted { .. })
+    ));
     completed.complete(&only);
     assert_eq!(retention_us(&completed), TTL);
 }
@@ -220,7 +223,7 @@ fn stuck_and_resolved_keys_block_retries_while_the_clock_is_in_doubt() {
     for mut store in [held().0, lost(HOLD).0, out_of_attempts().0, resolved] {
         store.pass(100 * HELD_TTL);
         store.env.is_clock_in_doubt = true;
-        assert!(matches!(store.claim(claim(9, HOLD)), Reply::Refused(_)), "{store:?}");
+        assert!(matches!(store.claim(claim(9, HOLD)), Reply::NotClaimed(_)), "{store:?}");
     }
 }
 

@@ -9,7 +9,7 @@ use crate::record::{Fence, HISTORY_MAX, OnAmbiguous};
 use crate::transition::verdict;
 
 fn mismatch() -> Reply {
-    Reply::Refused(Verdict::Mismatch)
+    Reply::NotClaimed(Verdict::Mismatch)
 }
 
 /// Another request under the same key, with stricter terms.
@@ -46,7 +46,7 @@ fn a_claim_without_any_fingerprint_matches_nothing() {
     let (mut store, _) = completed();
     let mut bare = claim(2, REEXECUTE);
     bare.candidates.clear();
-    assert_eq!(store.claim(bare), Reply::Refused(Verdict::RuleChanged));
+    assert_eq!(store.claim(bare), Reply::NotClaimed(Verdict::RuleChanged));
 }
 
 #[test]
@@ -67,7 +67,10 @@ fn a_record_is_matched_by_any_of_the_secrets_that_a_gateway_knows_and_keeps_its_
     store.fail(&ticket(1, &first), FailKind::Retryable);
     let next = granted(store.claim(rotating(2, vec![of("new", 1), of("old", 1)])));
     assert_eq!(next.candidate, of("old", 1), "every execution carries the same derived key");
-    assert_eq!(store.claim(rotating(3, vec![of("new", 1)])), Reply::Refused(Verdict::RuleChanged));
+    assert_eq!(
+        store.claim(rotating(3, vec![of("new", 1)])),
+        Reply::NotClaimed(Verdict::RuleChanged)
+    );
 }
 
 // --- claims once ---
@@ -77,9 +80,9 @@ fn an_execution_that_lost_its_place_never_claims_again() {
     let (mut store, _) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     store.pass(LEASE);
-    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::Refused(Verdict::Spent));
+    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
     store.fail(&second, FailKind::Retryable);
-    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::Refused(Verdict::Spent));
+    assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
     assert_eq!(store.owner(), (execution(2), second.fence));
 }
 
@@ -102,7 +105,7 @@ fn the_last_executions_are_remembered_in_a_bounded_history() {
     }
     assert_eq!(store.the_record().history.iter().len(), HISTORY_MAX);
     for number in 40 - HISTORY_MAX as u8..40 {
-        assert_eq!(store.claim(claim(number, REEXECUTE)), Reply::Refused(Verdict::Spent));
+        assert_eq!(store.claim(claim(number, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
     }
 }
 
@@ -204,13 +207,16 @@ fn later_claims_only_make_the_terms_stricter() {
     store.claim(of(REEXECUTE, 2));
     assert_eq!(in_force(&store), (HOLD, 2));
     store.pass(LEASE);
-    assert_eq!(store.claim(of(REEXECUTE, 9)), Reply::Refused(Verdict::Held { last_status: None }));
+    assert_eq!(
+        store.claim(of(REEXECUTE, 9)),
+        Reply::NotClaimed(Verdict::Held { last_status: None })
+    );
 }
 
 #[test]
 fn a_claim_that_brings_hold_holds_a_lease_that_was_lost_under_reexecute() {
     let (mut store, _) = lost(REEXECUTE);
-    let held = Reply::Refused(Verdict::Held { last_status: None });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(store.claim(claim(2, HOLD)), held);
     assert_eq!(store.claim(claim(3, REEXECUTE)), held);
 }
@@ -221,11 +227,11 @@ fn a_claim_that_brings_hold_holds_an_unknown_outcome_that_was_left_to_be_repeate
     let fail =
         Fail { status: Some(504), retry_after_us: SECOND, ..failure(&first, FailKind::Ambiguous) };
     store.filter(FilterEvent::Fail(fail));
-    let held = Reply::Refused(Verdict::Held { last_status: Some(504) });
+    let held = Reply::NotClaimed(Verdict::Held { last_status: Some(504) });
     assert_eq!(store.claim(claim(2, HOLD)), held);
     assert_eq!(store.claim(claim(3, REEXECUTE)), held);
     assert_eq!(store.counts.holds, 1);
-    assert_eq!(store.complete(&first), Reply::Settled, "its outcome is still welcome");
+    assert_eq!(store.complete(&first), Reply::Reported, "its outcome is still welcome");
 }
 
 #[test]
@@ -260,7 +266,7 @@ fn after_an_outage_nothing_is_taken_over_until_a_whole_lease_has_gone_by() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, first) = live(policy);
         store.outage(10 * LEASE);
-        let Reply::Refused(Verdict::InProgress { lease_left_us, .. }) =
+        let Reply::NotClaimed(Verdict::InProgress { lease_left_us, .. }) =
             store.claim(claim(2, policy))
         else {
             panic!("taken over")
@@ -268,10 +274,10 @@ fn after_an_outage_nothing_is_taken_over_until_a_whole_lease_has_gone_by() {
         assert_eq!(lease_left_us, LEASE - 1);
         assert_eq!(store.release(false), OperatorReply::Live, "nor by an operator");
         let mut other = store.clone();
-        assert_eq!(store.complete(&first), Reply::Settled, "its owner is back");
+        assert_eq!(store.complete(&first), Reply::Reported, "its owner is back");
         other.pass(LEASE);
         let late = other.claim(claim(2, policy));
-        assert!(!matches!(late, Reply::Refused(Verdict::InProgress { .. })), "{late:?}");
+        assert!(!matches!(late, Reply::NotClaimed(Verdict::InProgress { .. })), "{late:?}");
     }
 }
 
@@ -304,9 +310,9 @@ fn an_outage_does_not_shorten_a_lease() {
 fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
-    for settle in [FailKind::Retryable, FailKind::Ambiguous] {
+    for kind in [FailKind::Retryable, FailKind::Ambiguous] {
         let mut store = store.clone();
-        store.fail(&second, settle);
+        store.fail(&second, kind);
         let Reply::Fenced(told) = store.renew(&first) else { panic!("not fenced") };
         assert_eq!(told, verdict(store.the_record(), &store.env));
     }
@@ -316,7 +322,7 @@ fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
 }
 
 #[test]
-fn a_late_completion_of_another_request_after_forget_neither_settles_nor_sees_the_answer() {
+fn a_late_completion_of_another_request_after_forget_neither_completes_nor_sees_the_answer() {
     // Execution 2 took over from 1. Then the key was deleted, and another request has it now.
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
@@ -331,7 +337,7 @@ fn a_late_completion_of_another_request_after_forget_neither_settles_nor_sees_th
     store.complete(&third);
     assert_eq!(store.complete(&first), fenced, "not the other request's response");
     assert_eq!(store.counts.suspected_duplicates, 1, "by the take-over before");
-    assert_eq!(store.claim(other_request(4)), Reply::Refused(replay(3)));
+    assert_eq!(store.claim(other_request(4)), Reply::NotClaimed(replay(3)));
 }
 
 #[test]

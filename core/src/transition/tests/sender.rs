@@ -26,8 +26,8 @@ pub(super) enum ClientGets {
 /// What a client gets if its execution reported `own` and got `reply`.
 pub(super) fn client_gets(own: Sealed, reply: &Reply) -> ClientGets {
     match reply {
-        Reply::Settled => ClientGets::Own(own),
-        Reply::Fenced(verdict) | Reply::Refused(verdict) => ClientGets::Record(verdict.clone()),
+        Reply::Reported => ClientGets::Own(own),
+        Reply::Fenced(verdict) | Reply::NotClaimed(verdict) => ClientGets::Record(verdict.clone()),
         Reply::Claimed(_)
         | Reply::Renewed { .. }
         | Reply::Gone

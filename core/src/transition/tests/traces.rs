@@ -9,7 +9,7 @@ use crate::record::{CompletedBy, State};
 const HELD: Verdict = Verdict::Held { last_status: None };
 
 fn spent() -> Reply {
-    Reply::Refused(Verdict::Spent)
+    Reply::NotClaimed(Verdict::Spent)
 }
 
 /// It has no owner, and the next claim runs.
@@ -22,7 +22,7 @@ fn is_free(store: &Store, next: u8, attempt: u32) {
 fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_without_an_owner() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
-    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Settled);
+    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Reported);
     assert_eq!(store.claim(claim(1, REEXECUTE)), spent(), "also while it is not void");
     is_free(&store, 2, 2);
 }
@@ -33,7 +33,7 @@ fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_whose_outcome_is_known() {
     let first = store.claimed(1, HOLD);
     store.pass(LEASE);
     granted(store.claim(claim(1, HOLD)));
-    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Settled);
+    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Reported);
     is_free(&store, 2, 2);
 }
 
@@ -44,7 +44,7 @@ fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_that_never_ran() {
     store.pass(LEASE);
     granted(store.claim(claim(1, HOLD)));
     assert_eq!(store.state(), "in progress");
-    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Settled);
+    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Reported);
     is_free(&store, 2, 2);
 }
 
@@ -53,7 +53,7 @@ fn a3_a_claim_whose_answer_was_lost_is_ended_by_its_sender() {
     let mut store = Store::new();
     granted(store.claim(claim(1, REEXECUTE)));
     store.pass(SECOND);
-    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Settled);
+    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Reported);
     assert_eq!(store.the_record().sent, 0);
     is_free(&store, 2, 2);
 }
@@ -63,8 +63,8 @@ fn a3_a_claim_whose_answer_was_lost_does_not_hold_the_key_for_good() {
     let mut store = Store::new();
     granted(store.claim(claim(2, HOLD)));
     store.pass(LEASE);
-    assert_eq!(store.claim(claim(1, HOLD)), Reply::Refused(HELD));
-    assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), Reply::Settled);
+    assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
+    assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), Reply::Reported);
     is_free(&store, 1, 2);
 }
 
@@ -105,7 +105,7 @@ fn a4b_the_fence_at_the_upstream_does_not_fall() {
     assert!(store.env.now >= good_until(dispatched, &claimed));
     assert!(matches!(store.renew(&ticket(1, &claimed)), Reply::Fenced(_)));
     let again = store.claim(claim(1, REEXECUTE));
-    assert!(matches!(again, Reply::Refused(Verdict::InProgress { .. })), "{again:?}");
+    assert!(matches!(again, Reply::NotClaimed(Verdict::InProgress { .. })), "{again:?}");
 }
 
 /// Execution 1 has succeeded and the store is away for longer than its lease.
@@ -120,9 +120,9 @@ fn success_in_an_outage() -> (Store, crate::operation::Ticket) {
 fn a5_a_known_success_is_not_executed_again_after_an_outage() {
     let (mut store, first) = success_in_an_outage();
     let refused = store.claim(claim(2, REEXECUTE));
-    assert!(matches!(refused, Reply::Refused(Verdict::InProgress { .. })), "{refused:?}");
-    assert_eq!(store.complete(&first), Reply::Settled);
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(1)));
+    assert!(matches!(refused, Reply::NotClaimed(Verdict::InProgress { .. })), "{refused:?}");
+    assert_eq!(store.complete(&first), Reply::Reported);
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(1)));
 }
 
 #[test]
@@ -130,19 +130,19 @@ fn a5_an_unstored_response_is_stored_after_the_outage() {
     let (mut store, first) = success_in_an_outage();
     let unstored = outcome(1);
     let refused = store.claim(claim(2, REEXECUTE));
-    assert!(matches!(refused, Reply::Refused(Verdict::InProgress { .. })), "{refused:?}");
+    assert!(matches!(refused, Reply::NotClaimed(Verdict::InProgress { .. })), "{refused:?}");
     // The gateway keeps trying to store it after the client has its response.
     store.pass(LEASE / 2);
     let reply = store.complete(&first);
     assert_eq!(client_gets(unstored.clone(), &reply), ClientGets::Own(unstored.clone()));
-    let replayed = Reply::Refused(Verdict::Completed(unstored));
+    let replayed = Reply::NotClaimed(Verdict::Completed(unstored));
     assert_eq!(store.claim(claim(2, REEXECUTE)), replayed);
 }
 
 #[test]
 fn a5_clients_get_one_outcome_after_an_outage() {
     let (mut store, first) = success_in_an_outage();
-    assert!(matches!(store.claim(claim(2, REEXECUTE)), Reply::Refused(_)), "not executed");
+    assert!(matches!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(_)), "not executed");
     let reply = store.complete(&first);
     assert_eq!(client_gets(outcome(1), &reply), ClientGets::Own(outcome(1)));
     assert_eq!(store.counts.suspected_duplicates, 0);
@@ -155,7 +155,7 @@ fn a6_the_execution_also_gets_the_operators_outcome() {
     assert_eq!(store.resolve(true), OperatorReply::Resolved);
     let reply = store.complete(&first);
     assert_eq!(client_gets(outcome(1), &reply), ClientGets::Record(replay(99)));
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(99)));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(99)));
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn a8b_an_operator_who_saw_it_lost_does_not_release_it_held() {
     store.claimed(2, HOLD);
     store.pass(LEASE);
     let seen = store.seen();
-    assert_eq!(store.claim(claim(1, HOLD)), Reply::Refused(HELD));
+    assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
     let release = OperatorEvent::Release { force: false };
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
     assert_eq!(store.state(), "held");
@@ -227,7 +227,7 @@ fn a9_a_rule_that_reexecutes_does_not_break_another_rules_hold() {
     let mut store = Store::new();
     let first = store.claimed(1, HOLD);
     store.pass(LEASE);
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(HELD));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(HELD));
     assert_eq!(store.owner(), (execution(1), first.fence));
 }
 
@@ -241,7 +241,7 @@ fn a10_a_key_whose_leases_are_lost_is_not_executed_more_often_than_allowed() {
         if number <= 3 {
             assert_eq!(granted(reply).attempt, u32::from(number));
         } else {
-            assert_eq!(reply, Reply::Refused(Verdict::Exhausted { last_status: None }));
+            assert_eq!(reply, Reply::NotClaimed(Verdict::Exhausted { last_status: None }));
         }
         store.pass(LEASE);
     }
@@ -258,7 +258,7 @@ fn a11_a_success_that_comes_after_its_successor_failed_is_kept() {
     assert_eq!(client_gets(outcome(1), &reply), ClientGets::Own(outcome(1)));
     let State::Completed { by, .. } = store.the_record().state else { panic!("{store:?}") };
     assert_eq!(by, CompletedBy::Execution(execution(1)));
-    assert_eq!(store.claim(claim(3, REEXECUTE)), Reply::Refused(replay(1)));
+    assert_eq!(store.claim(claim(3, REEXECUTE)), Reply::NotClaimed(replay(1)));
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a12_an_execution_that_renews_after_it_was_held_is_not_released_without_force(
     let mut store = Store::new();
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);
-    assert_eq!(store.claim(claim(1, HOLD)), Reply::Refused(HELD));
+    assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
     let seen = store.seen();
     assert_eq!(store.renew(&second), Reply::Renewed { lease_left_us: LEASE });
     let release = OperatorEvent::Release { force: false };
@@ -280,7 +280,7 @@ fn a13_a_key_held_for_a_lost_lease_is_freed_by_the_refusal_that_its_owner_brings
     let mut store = Store::new();
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);
-    assert_eq!(store.claim(claim(1, HOLD)), Reply::Refused(HELD));
-    assert_eq!(store.fail(&second, FailKind::Retryable), Reply::Settled);
+    assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
+    assert_eq!(store.fail(&second, FailKind::Retryable), Reply::Reported);
     is_free(&store, 1, 2);
 }

@@ -1,5 +1,4 @@
 use super::*;
-use crate::record::Response;
 
 const KEY: &str = "order-7";
 const IDENTITY: Identity = Identity([1; 32]);
@@ -74,4 +73,22 @@ fn nothing_of_it_can_be_read() {
     for word in [&b"IBAN"[..], b"location", b"payments"] {
         assert!(!text.windows(word.len()).any(|it| it == word));
     }
+}
+
+#[test]
+fn plain_bytes_are_stored_as_released_stores_have_them() {
+    let secrets = [Secret::new(String::new(), b"secret")];
+    let lock = BytesLock { identity: &IDENTITY, purpose: "settlement", secret: &secrets[0] };
+    let stored = lock.seal([3; 16], b"order-7").unwrap();
+
+    let fingerprint = Fingerprint { version: 0, secret: String::new(), digest: [0; 32] };
+    let response = Response { status: 200, headers: Vec::new(), body: b"order-7".to_vec() };
+    let released = Lock { identity: &IDENTITY, key: "settlement", fingerprint: &fingerprint }
+        .seal(&secrets, [3; 16], Outcome::Response(response))
+        .unwrap();
+    assert_eq!(stored, [released.salt.as_slice(), &released.text].concat());
+
+    assert_eq!(lock.open(&stored), Some(b"order-7".to_vec()));
+    assert_eq!(BytesLock { purpose: "signed settlement", ..lock }.open(&stored), None);
+    assert_eq!(BytesLock { identity: &Identity([2; 32]), ..lock }.open(&stored), None);
 }

@@ -114,7 +114,7 @@ pub(super) async fn restore(
 /// Records the loss that the backup proves, in case no server has seen it.
 async fn record_loss(driver: &Driver, backup: &Stamp) -> Result<(), StoreError> {
     let found = match driver.stamps().await?.first() {
-        Some(present) => present.lacks(&backup.sighting()),
+        Some(present) => present.lacks(&backup.as_seen()),
         None => Some(Loss::new(backup.id, Cause::Empty, backup.born_us, backup.at_us)),
     };
     let Some(found) = found else { return Ok(()) };

@@ -53,10 +53,10 @@ fn a_response_is_released_once_it_is_stored() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
-    it.feed(Input::Responded { execution, answer, whole: true, held: true });
+    it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
     let completion = it.call();
     assert!(completion.is_completion() && it.releases.is_empty());
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.releases, [(stream, false)]);
     it.assert_idle();
 }
@@ -66,7 +66,7 @@ fn an_unstored_response_is_marked_released_and_stored_later() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
-    it.feed(Input::Responded { execution, answer, whole: true, held: true });
+    it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
     for _ in 0..20 {
         it.pass(TIMEOUT / 2);
         for call in it.calls() {
@@ -80,7 +80,7 @@ fn an_unstored_response_is_marked_released_and_stored_later() {
         it.pass(TIMEOUT / 2);
         for call in it.calls() {
             stored |= call.is_completion();
-            let reply = if call.is_completion() { settled() } else { renewed() };
+            let reply = if call.is_completion() { reported() } else { renewed() };
             it.reply(&call, vec![reply]);
         }
     }
@@ -92,7 +92,7 @@ fn the_records_verdict_replaces_a_fenced_response() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
-    it.feed(Input::Responded { execution, answer, whole: true, held: true });
+    it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
     let completion = it.call();
     let verdict = latchkey_core::operation::Verdict::Held { last_status: None };
     it.reply(&completion, vec![fenced(verdict)]);
@@ -113,10 +113,10 @@ fn what_envoy_answers_in_the_upstreams_place_is_not_its_answer() {
         let mut it = fixture();
         let (stream, execution) = sent_on(&mut it);
         let answer = answer(503, details);
-        it.feed(Input::Responded { execution, answer, whole: true, held: true });
+        it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
         let fail = it.call();
         assert_eq!(fail.fail().kind, kind, "{details}");
-        it.reply(&fail, vec![settled()]);
+        it.reply(&fail, vec![reported()]);
         assert_eq!(it.response(stream).outcome, outcome, "{details}");
         it.assert_idle();
     }
@@ -126,10 +126,10 @@ fn what_envoy_answers_in_the_upstreams_place_is_not_its_answer() {
 fn a_client_that_hangs_up_leaves_the_outcome_unknown() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
-    it.feed(Input::Responded { execution, answer: lost(), whole: true, held: false });
+    it.feed(Input::Responded { execution, answer: lost(), whole: true, is_paused: false });
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::Ambiguous);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     assert!(it.answers.is_empty() && it.releases.is_empty());
     it.assert_idle();
 }
@@ -144,7 +144,7 @@ fn a_claim_granted_after_the_client_left_is_given_back() {
     assert!(it.forwards.is_empty());
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }
 
@@ -155,7 +155,7 @@ fn a_request_that_was_not_forwarded_counts_as_never_sent() {
     it.feed(Input::NotForwarded { execution });
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     assert!(it.answers.is_empty());
     it.assert_idle();
 }
@@ -165,13 +165,13 @@ fn an_answer_that_streams_through_leaves_a_tombstone() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
-    it.feed(Input::Responded { execution, answer, whole: false, held: false });
+    it.feed(Input::Responded { execution, answer, whole: false, is_paused: false });
     let completion = it.call();
     assert!(matches!(
         completion.outcome(),
         latchkey_core::record::Outcome::Tombstone { status: 201, .. }
     ));
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.assert_idle();
 }
 
@@ -182,9 +182,9 @@ fn a_redirected_request_goes_on_as_another_stream_of_the_same_execution() {
     it.feed_all(vec![Input::Redirected { execution }, Input::Adopted { execution, stream: 99 }]);
     it.pass(1_500_000);
     let answer = answer(201, "via_upstream");
-    it.feed(Input::Responded { execution, answer, whole: true, held: true });
+    it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
     let completion = it.calls().pop().expect("a completion");
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.releases, [(99, false)]);
 }
 
@@ -195,10 +195,10 @@ fn a_redirect_to_an_unreachable_upstream_leaves_the_outcome_unknown() {
         let (_, execution) = sent_on(&mut it);
         it.feed_all(vec![Input::Redirected { execution }, Input::Adopted { execution, stream: 9 }]);
         let answer = answer(status, "no_healthy_upstream");
-        it.feed(Input::Responded { execution, answer, whole: true, held: true });
+        it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
         let fail = it.call();
         assert_eq!(fail.fail().kind, FailKind::Ambiguous);
-        it.reply(&fail, vec![settled()]);
+        it.reply(&fail, vec![reported()]);
         assert_eq!(it.response(9).outcome, "outcome_unknown");
         it.assert_idle();
     }
@@ -233,6 +233,6 @@ fn without_the_state_a_request_passes_where_its_rule_lets_it_and_its_claim_is_gi
     it.pass(2 * TIMEOUT);
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }

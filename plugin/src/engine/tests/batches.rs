@@ -40,7 +40,7 @@ fn requests_without_a_claim_are_reported_until_a_call_succeeds() {
         |call: &super::fixture::StateCall| (call.gateway.unkeyed, call.gateway.state_failures);
     let mut it = Fixture::greeted();
     let unguarded = Unguarded::default().with(Metric::Unkeyed).with(Metric::Replays);
-    it.engine.report(unguarded.with(Metric::StateFailures).with(Metric::Unkeyed));
+    it.engine.report_unguarded(unguarded.with(Metric::StateFailures).with(Metric::Unkeyed));
     it.submit("k1");
     let first = it.call();
     assert_eq!(counted(&first), (2, 1));
@@ -50,7 +50,7 @@ fn requests_without_a_claim_are_reported_until_a_call_succeeds() {
     assert_eq!(counted(&second), (0, 0), "already reported");
     it.end(&first, connection_refused());
     it.reply(&second, vec![refused(Verdict::Mismatch)]);
-    it.engine.report(Unguarded::default().with(Metric::Unkeyed));
+    it.engine.report_unguarded(Unguarded::default().with(Metric::Unkeyed));
     it.pass(TIMEOUT);
     let third = it.call();
     assert_eq!(
@@ -203,7 +203,7 @@ fn each_result_of_a_call_stands_alone() {
     it.pass(TIMEOUT);
     let again = it.call();
     assert_eq!(again.keys(), ["k2", "k4"], "the bad one and the missing one");
-    let results = vec![claimed_at(&again, 0, LEASE), claimed_at(&again, 1, LEASE), settled()];
+    let results = vec![claimed_at(&again, 0, LEASE), claimed_at(&again, 1, LEASE), reported()];
     it.reply(&again, results);
     it.sent();
     it.sent();
@@ -251,7 +251,7 @@ fn an_operation_that_kills_its_calls_ends_alone_and_stays_alone() {
     for _ in 0..2000 {
         for call in it.calls() {
             if call.operations.is_empty() || !call.keys().contains(&"bad".to_owned()) {
-                it.reply(&call, call.operations.iter().map(|_| settled()).collect());
+                it.reply(&call, call.operations.iter().map(|_| reported()).collect());
             } else {
                 alone = if call.operations.len() == 1 { alone + 1 } else { 0 };
                 it.end(&call, timed_out());
@@ -259,7 +259,7 @@ fn an_operation_that_kills_its_calls_ends_alone_and_stays_alone() {
         }
         it.pass(5 * MS);
     }
-    assert_eq!(it.engine.executions_in_flight(), 1, "the others are settled");
+    assert_eq!(it.engine.executions_in_flight(), 1, "the others are reported");
     assert!(alone >= 5, "it is retried: {alone}");
 }
 
@@ -281,12 +281,12 @@ fn a_claim_that_servers_without_a_store_refuse_has_time_for_ten_of_them() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     for _ in 0..10 {
-        let mut refusal = answered(503, b"");
-        if let CallResult::Ended { headers, .. } = &mut refusal {
+        let mut not_applied = answered(503, b"");
+        if let CallResult::Ended { headers, .. } = &mut not_applied {
             headers.push((NOT_APPLIED_HEADER.to_owned(), b"true".to_vec()));
         }
         let call = it.call();
-        it.end(&call, refusal);
+        it.end(&call, not_applied);
         it.pass(100 * MS);
     }
     let call = it.call();
@@ -340,7 +340,7 @@ fn an_upstreams_answer_to_what_was_not_sent_does_nothing() {
     it.upstream(execution, answered(201, b"paid"));
     let completion = it.call();
     it.upstream(execution, answered(500, b"twice"));
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(stream).status, 201);
     it.assert_idle();
 }

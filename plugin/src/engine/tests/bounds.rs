@@ -1,4 +1,4 @@
-//! What is held is counted, bounded, and given back.
+//! The memory in use is counted, bounded, and given back.
 
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::Verdict;
@@ -36,8 +36,8 @@ fn more_executions_than_allowed_are_rejected_before_they_claim() {
     it.upstream(running.execution, answered(201, b"paid"));
     let completion = it.call();
     let fourth = it.submit("k4");
-    assert_eq!(it.response(fourth).outcome, OVERLOADED, "one that is not settled counts too");
-    it.reply(&completion, vec![settled()]);
+    assert_eq!(it.response(fourth).outcome, OVERLOADED, "one that is not reported counts too");
+    it.reply(&completion, vec![reported()]);
     it.running("k5");
 }
 
@@ -51,7 +51,7 @@ fn bodies_and_headers_that_do_not_fit_are_rejected_before_they_claim() {
         assert!(it.waits(1));
         assert_eq!(it.waits(2), fits);
         assert_eq!(it.call().operations.len(), if fits { 2 } else { 1 });
-        assert_eq!(it.engine.held().bytes, if fits { room } else { room / 2 });
+        assert_eq!(it.engine.usage().bytes, if fits { room } else { room / 2 });
     }
 }
 
@@ -60,15 +60,15 @@ fn a_request_that_was_sent_holds_nothing_here() {
     let mut it = bounded(1_000_000);
     let input = it.submission("k1", &[b'a'; 1000]);
     it.feed(input);
-    assert_eq!(it.engine.held().bytes, whole(&it, 1000));
+    assert_eq!(it.engine.usage().bytes, whole(&it, 1000));
     let claim = it.call();
     it.reply(&claim, vec![claimed(&claim, LEASE)]);
     let (execution, _) = it.sent();
-    assert_eq!(it.engine.held().bytes, 0);
+    assert_eq!(it.engine.usage().bytes, 0);
     it.upstream(execution, answered(201, &[b'a'; 500]));
-    assert_eq!(it.engine.held().bytes, 500, "the answer is held once, to store and to tell");
+    assert_eq!(it.engine.usage().bytes, 500, "the answer is in memory once, to store and to tell");
     let completion = it.call();
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.assert_idle();
 }
 
@@ -88,7 +88,7 @@ fn every_way_out_gives_back_what_was_held() {
     it.submit("given-up");
     let claim = it.call();
     it.pass(PATIENCE);
-    assert_eq!(it.engine.held().bytes, 0, "nothing of it will be sent any more");
+    assert_eq!(it.engine.usage().bytes, 0, "nothing of it will be sent any more");
     it.end(&claim, connection_refused());
     it.assert_idle();
 
@@ -96,17 +96,17 @@ fn every_way_out_gives_back_what_was_held() {
     it.upstream(running.execution, answered(201, &[b'a'; 500]));
     let completion = it.call();
     it.pass(PATIENCE);
-    assert_eq!(it.engine.held().bytes, 500, "still to be stored");
+    assert_eq!(it.engine.usage().bytes, 500, "still to be stored");
     it.reply(&completion, vec![fenced(Verdict::Mismatch)]);
     it.assert_idle();
 
     let running = it.running("failed");
     it.upstream(running.execution, answered(429, &[b'a'; 500]));
-    assert_eq!(it.engine.held().bytes, 500);
+    assert_eq!(it.engine.usage().bytes, 500);
     let fail = it.call();
     it.pass(PATIENCE);
-    assert_eq!(it.engine.held().bytes, 0, "told, and not to be stored");
-    it.reply(&fail, vec![settled()]);
+    assert_eq!(it.engine.usage().bytes, 0, "told, and not to be stored");
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }
 
@@ -121,27 +121,27 @@ fn an_answer_without_room_is_returned_at_once_and_leaves_a_tombstone() {
     let answer = it.response(second.stream);
     assert_eq!((answer.status, answer.body.len()), (201, 6_000));
     assert!(answer.headers.contains(&("idempotency-status".to_owned(), b"unstored".to_vec())));
-    assert_eq!(it.engine.held().bytes, 6_000);
+    assert_eq!(it.engine.usage().bytes, 6_000);
     it.pass(SECOND_CALL);
     let tombstone = it.call();
     assert_eq!(tombstone.outcome(), Outcome::Tombstone { status: 201, location: None });
-    it.reply(&tombstone, vec![settled()]);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&tombstone, vec![reported()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(first.stream).body.len(), 6_000);
     assert_eq!(it.counted(Metric::Unstored), 1);
     it.assert_idle();
 }
 
 #[test]
-fn a_failure_without_room_is_returned_at_once_and_still_settled() {
+fn a_failure_without_room_is_returned_at_once_and_still_reported() {
     let mut it = bounded(1_000);
     let running = it.running("k1");
     it.upstream(running.execution, answered(429, &[b'a'; 1_001]));
     assert_eq!(it.response(running.stream).status, 429);
-    assert_eq!(it.engine.held().bytes, 0);
+    assert_eq!(it.engine.usage().bytes, 0);
     let fail = it.call();
     assert_eq!(fail.fail().status, Some(429));
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }
 

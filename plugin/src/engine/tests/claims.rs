@@ -48,7 +48,7 @@ fn without_the_stores_clock_greetings_continue_and_the_client_gets_an_error() {
     assert_eq!(it.now, 1_000 + PATIENCE);
     assert_eq!(it.response(stream).outcome, STATE_UNAVAILABLE);
     assert_eq!(it.engine.executions_in_flight(), 0, "nothing was claimed, nothing is to be said");
-    assert_eq!(it.engine.held().bytes, 0);
+    assert_eq!(it.engine.usage().bytes, 0);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn an_execution_whose_grants_are_all_late_gives_up_and_reports_it() {
     assert!(it.nothing_sent(), "even with a claim: the client got an error");
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }
 
@@ -135,7 +135,7 @@ fn a_claim_without_a_usable_answer_is_asked_for_again_only_when_it_is_void() {
         vec![failed()],
         vec![],
         vec![undecodable()],
-        vec![settled()],
+        vec![reported()],
         vec![renewed()],
         vec![gone()],
     ];
@@ -231,7 +231,7 @@ fn after_the_clients_timeout_a_claim_is_withdrawn_only_if_it_may_have_arrived() 
     let call = it.call();
     assert_eq!(call.fail().fence.map(|fence| fence.0), Some(FENCE), "granted after all");
     assert!(call.fail().fingerprint.is_some());
-    it.reply(&call, vec![settled()]);
+    it.reply(&call, vec![reported()]);
     assert!(it.nothing_sent());
     it.assert_idle();
 }

@@ -22,8 +22,8 @@ fn failure(policy: &str, answer: CallResult) -> (FailKind, Option<u16>, HttpResp
     let fail = call.fail();
     assert_eq!(fail.fence, Some(Fence(FENCE)));
     let (kind, status) = (fail.kind, fail.status);
-    assert!(it.waits(running.stream), "told only once it is settled");
-    it.reply(&call, vec![settled()]);
+    assert!(it.waits(running.stream), "told only once it is reported");
+    it.reply(&call, vec![reported()]);
     let answer = it.response(running.stream).clone();
     it.assert_idle();
     (kind, status, answer, it.counts)
@@ -45,7 +45,7 @@ fn a_final_answer_is_stored_before_it_is_returned() {
     let Outcome::Response(response) = call.outcome() else { panic!("a response") };
     assert_eq!((response.status, response.body.as_slice()), (201, &b"paid"[..]));
     assert!(it.waits(running.stream));
-    it.reply(&call, vec![settled()]);
+    it.reply(&call, vec![reported()]);
     let answer = it.response(running.stream);
     assert_eq!((answer.status, answer.body.as_slice()), (201, &b"paid"[..]));
     assert_eq!(answer.headers, []);
@@ -59,7 +59,7 @@ fn a_body_over_the_rules_limit_is_returned_whole_and_stored_as_a_tombstone() {
     it.upstream(running.execution, answered(200, &[b'a'; 1001]));
     let call = it.call();
     assert_eq!(call.outcome(), Outcome::Tombstone { status: 200, location: None });
-    it.reply(&call, vec![settled()]);
+    it.reply(&call, vec![reported()]);
     assert_eq!(it.response(running.stream).body, [b'a'; 1001]);
     it.assert_idle();
 }
@@ -179,7 +179,7 @@ fn what_the_internal_listener_says_reaches_neither_the_client_nor_the_store() {
     let Outcome::Response(response) = call.outcome() else { panic!("a response") };
     let location = ("location".to_owned(), b"/payments/1".to_vec());
     assert_eq!(response.headers, std::slice::from_ref(&location));
-    it.reply(&call, vec![settled()]);
+    it.reply(&call, vec![reported()]);
     assert_eq!(it.response(running.stream).headers, [location]);
 }
 
@@ -202,7 +202,7 @@ fn through_an_internal_listener_its_details_decide() {
         it.upstream(running.execution, answer);
         let call = it.call();
         assert_eq!((call.fail().kind, call.fail().status), (kind, status), "{case}");
-        it.reply(&call, vec![settled()]);
+        it.reply(&call, vec![reported()]);
         let answer = it.response(running.stream);
         assert_eq!(answer.status, expected, "{case}");
         assert!(answer.headers.iter().all(|(name, _)| !name.starts_with("x-latchkey-")));

@@ -246,7 +246,7 @@ impl Fixture {
         assert!(self.is_quiet(), "nothing more is asked");
         assert!(self.engine.is_idle());
         assert_eq!(self.engine.executions_in_flight(), 0);
-        assert_eq!(self.engine.held().bytes, 0);
+        assert_eq!(self.engine.usage().bytes, 0);
     }
 }
 

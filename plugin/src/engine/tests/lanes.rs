@@ -1,4 +1,4 @@
-//! Slow operations give way, and long links have more calls.
+//! Slow operations give way, and long network paths have more calls.
 
 use latchkey_core::operation::{FilterEvent, Reply};
 use latchkey_core::record::Outcome;
@@ -25,7 +25,7 @@ fn serve(it: &mut Fixture, passes: impl Fn(&StateCall) -> bool) -> Vec<StateCall
             match call.operations.len() {
                 1.. if !passes(&call) => it.end(&call, timed_out()),
                 1 if call.is_renewal() => it.reply(&call, vec![renewed()]),
-                count => it.reply(&call, vec![settled(); count]),
+                count => it.reply(&call, vec![reported(); count]),
             }
             all.push(call);
         }
@@ -71,7 +71,7 @@ fn what_an_outage_leaves_gives_way_and_needs_few_calls() {
     let [leftover, new] = &it.calls()[..] else { panic!("not two calls") };
     assert_eq!(new.keys(), ["new"]);
     it.reply(new, vec![unreadable()]);
-    it.reply(leftover, vec![settled(); leftover.operations.len()]);
+    it.reply(leftover, vec![reported(); leftover.operations.len()]);
     assert_eq!((serve(&mut it, |_| true).len(), it.engine.executions_in_flight()), (1, 0));
 }
 

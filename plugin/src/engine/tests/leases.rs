@@ -105,7 +105,7 @@ fn a_renewal_that_is_lost_is_tried_again_when_it_is_void() {
 
 #[test]
 fn a_renewal_that_is_answered_as_something_else_is_tried_again() {
-    for answer in [settled(), gone(), failed(), undecodable()] {
+    for answer in [reported(), gone(), failed(), undecodable()] {
         let mut it = Fixture::greeted();
         it.running("k1");
         let call = next_call(&mut it, LEASE);
@@ -134,7 +134,7 @@ fn an_execution_that_is_fenced_stops_renewing_and_still_reports_its_end() {
 }
 
 #[test]
-fn a_settlement_waits_while_a_renewal_is_under_way() {
+fn a_report_waits_while_a_renewal_is_under_way() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     let renewal = next_call(&mut it, LEASE);
@@ -143,13 +143,13 @@ fn a_settlement_waits_while_a_renewal_is_under_way() {
     assert!(it.is_quiet(), "one operation at a time");
     it.reply(&renewal, vec![renewed()]);
     let completion = it.call();
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(running.stream).status, 201);
     it.assert_idle();
 }
 
 #[test]
-fn a_settlement_waits_until_a_lost_renewal_is_void() {
+fn a_report_waits_until_a_lost_renewal_is_void() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     for _ in 0..3 {
@@ -187,7 +187,7 @@ fn an_outcome_that_the_state_will_not_take_does_not_cost_the_lease() {
     assert!((15..=25).contains(&completions), "with a second between them: {completions}");
     let last = next_call(&mut it, 3 * TIMEOUT);
     assert!(last.is_completion());
-    it.reply(&last, vec![settled()]);
+    it.reply(&last, vec![reported()]);
     it.assert_idle();
 }
 

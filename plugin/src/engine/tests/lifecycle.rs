@@ -18,7 +18,7 @@ fn a_client_that_hangs_up_while_it_executes_loses_its_answer_and_nothing_else() 
     it.upstream(running.execution, answered(201, b"paid"));
     let completion = it.call();
     assert!(completion.is_completion(), "its outcome is stored");
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert!(it.waits(running.stream));
     it.assert_idle();
 }
@@ -35,7 +35,7 @@ fn a_client_that_hangs_up_while_it_claims_is_executed_all_the_same() {
     let completion = it.call();
     it.feed(Input::StreamGone { stream });
     it.pass(PATIENCE);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert!(it.answers.is_empty());
     it.assert_idle();
 }
@@ -62,7 +62,7 @@ fn other_calls_are_greetings_too() {
     let mut it = Fixture::greeted();
     it.pass(HEARTBEAT / 2);
     let (_, completion) = it.completing("k1");
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.pass(HEARTBEAT - MS);
     it.assert_idle();
 }
@@ -85,7 +85,7 @@ fn a_draining_gateway_stops_greeting() {
 }
 
 #[test]
-fn a_draining_gateway_is_idle_once_all_is_settled() {
+fn a_draining_gateway_is_idle_once_all_is_reported() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.engine.drain();
@@ -100,7 +100,7 @@ fn a_draining_gateway_is_idle_once_all_is_settled() {
     assert!(!it.engine.is_idle(), "an outcome that is not heard is something under way");
     let again = it.call();
     assert!(!it.engine.is_idle());
-    it.reply(&again, vec![settled()]);
+    it.reply(&again, vec![reported()]);
     it.response(running.stream);
     it.assert_idle();
 }
@@ -134,7 +134,7 @@ fn draining_before_the_first_reply_still_executes_waiting_requests() {
     let (execution, _) = it.sent();
     it.upstream(execution, answered(201, b"paid"));
     let completion = it.call();
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(stream).status, 201);
     it.assert_idle();
 }

@@ -4,7 +4,7 @@ use latchkey_core::operation::{FailKind, FilterEvent, Timing, Verdict};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, MS, StateCall, answered};
-use super::replies::{Running, fenced, settled};
+use super::replies::{Running, fenced, reported};
 use crate::engine::CallResult;
 use crate::metric::Metric;
 
@@ -28,7 +28,7 @@ fn timing_out(it: &mut Fixture, key: &str) -> (Running, StateCall) {
 
 fn timed_out(it: &mut Fixture, key: &str) -> Running {
     let (running, report) = timing_out(it, key);
-    it.reply(&report, vec![settled()]);
+    it.reply(&report, vec![reported()]);
     running
 }
 
@@ -43,7 +43,7 @@ fn the_client_gets_the_same_timeout_as_if_envoy_had_ended_the_call() {
     assert_eq!(running.call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
     let listens = Timing::TimedOut { listens_us: u64::from(LISTEN_MS) * MS };
     assert_eq!((report.fail().kind, report.fail().timing), (FailKind::Ambiguous, listens));
-    it.reply(&report, vec![settled()]);
+    it.reply(&report, vec![reported()]);
 
     let mut deaf = listening(|config| config["rules"][0]["execute"]["listen_ms"] = json!(0));
     let other = deaf.running("k1");
@@ -52,7 +52,7 @@ fn the_client_gets_the_same_timeout_as_if_envoy_had_ended_the_call() {
     deaf.upstream(other.execution, CallResult::Ended { status: Some(504), headers: vec![], body });
     let report = deaf.call();
     assert_eq!(report.fail().timing, Timing::HungUp);
-    deaf.reply(&report, vec![settled()]);
+    deaf.reply(&report, vec![reported()]);
     assert_eq!(it.response(running.stream), deaf.response(other.stream));
     deaf.assert_idle();
 }
@@ -69,7 +69,7 @@ fn a_late_success_is_stored_and_no_lease_is_renewed_meanwhile() {
     let completion = it.call();
     assert!(is_late_completion(&completion));
     assert_eq!(completion.outcome().status(), 201);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(running.stream).status, 504);
     assert_eq!((it.counted(Metric::Ambiguous), it.counted(Metric::LateAnswers)), (1, 1));
     assert_eq!((it.engine.long_calls(), it.engine.executions_listening()), (0, 0));
@@ -80,15 +80,15 @@ fn a_late_success_is_stored_and_no_lease_is_renewed_meanwhile() {
 fn an_answer_that_comes_while_the_timeout_is_reported_follows_that_report() {
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
-    let before = it.engine.held().bytes;
+    let before = it.engine.usage().bytes;
     it.upstream(running.execution, answered(201, &[b'x'; 900]));
     assert!(it.is_quiet(), "one operation at a time");
-    assert!(it.engine.held().bytes >= before + 900);
-    it.reply(&report, vec![settled()]);
+    assert!(it.engine.usage().bytes >= before + 900);
+    it.reply(&report, vec![reported()]);
     it.pass(50 * MS);
     let completion = it.call();
     assert!(is_late_completion(&completion));
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.assert_idle();
 }
 
@@ -130,9 +130,9 @@ fn calls_that_only_listen_leave_room_for_new_requests_up_to_their_own_limit() {
     timed_out(&mut it, "k2");
     let (third, completion) = it.completing("k3");
     assert_eq!(third.call.timeout_ms, TIMEOUT_MS, "Envoy ends this call at the timeout");
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.upstream(first.execution, answered(201, b"paid"));
     let completion = it.call();
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.running("k4").call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
 }

@@ -97,8 +97,8 @@ fn steps() -> impl Strategy<Value = Step> {
 fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
     let outcome = Outcome::Response(Response { status: 200, headers: vec![], body: vec![1] });
     match kind % 16 {
-        0..=4 => leave(call, at, u64::from(kind) * 50_000).unwrap_or_else(settled),
-        5 | 6 => settled(),
+        0..=4 => leave(call, at, u64::from(kind) * 50_000).unwrap_or_else(reported),
+        5 | 6 => reported(),
         7 => renewed(),
         8 => void(),
         9 => gone(),
@@ -203,7 +203,7 @@ impl Run {
                 let sound = |operation| match event(operation) {
                     FilterEvent::Claim(_) => refused(Verdict::Mismatch),
                     FilterEvent::Renew(_) => renewed(),
-                    FilterEvent::Complete { .. } | FilterEvent::Fail(_) => settled(),
+                    FilterEvent::Complete { .. } | FilterEvent::Fail(_) => reported(),
                 };
                 let results = call.operations.iter().map(sound).collect();
                 self.it.reply(&call, results);
@@ -235,7 +235,7 @@ proptest! {
         }
         run.heal();
         prop_assert_eq!(run.it.engine.executions_in_flight(), 0);
-        prop_assert_eq!(run.it.engine.held().bytes, 0);
+        prop_assert_eq!(run.it.engine.usage().bytes, 0);
         prop_assert!(run.it.engine.is_idle());
         let mut answers = BTreeMap::<u32, usize>::new();
         for (stream, answer) in &run.it.answers {

@@ -69,7 +69,7 @@ pub(super) fn completed(outcome: Outcome) -> Verdict {
 }
 
 pub(super) fn refused(verdict: Verdict) -> wire::Result {
-    encode_reply(Reply::Refused(verdict))
+    encode_reply(Reply::NotClaimed(verdict))
 }
 
 pub(super) fn fenced(verdict: Verdict) -> wire::Result {
@@ -80,8 +80,8 @@ pub(super) fn renewed() -> wire::Result {
     encode_reply(Reply::Renewed { lease_left_us: LEASE })
 }
 
-pub(super) fn settled() -> wire::Result {
-    encode_reply(Reply::Settled)
+pub(super) fn reported() -> wire::Result {
+    encode_reply(Reply::Reported)
 }
 
 pub(super) fn void() -> wire::Result {

@@ -97,7 +97,7 @@ fn an_outcome_on_the_same_worker_is_returned_at_once() {
     it.upstream(running.execution, answered(201, b"paid"));
     let completion = it.call();
     assert!(completion.is_completion() && it.waits(first));
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert_eq!(it.response(running.stream).outcome, "executed");
     for stream in [first, second] {
         assert_eq!(
@@ -117,7 +117,7 @@ fn when_an_execution_on_the_same_worker_fails_all_who_wait_get_its_answer() {
     it.upstream(running.execution, answered(429, b"slow down"));
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::Retryable);
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     assert!(it.nothing_sent(), "none of them executes");
     for stream in [leader, other] {
         let answer = it.response(stream);
@@ -172,7 +172,7 @@ fn a_leader_that_leaves_while_its_claim_is_under_way_gives_back_what_it_gets() {
     let fail = it.call();
     assert_eq!(fail.fail().kind, FailKind::NeverSent);
     assert!(it.nothing_sent(), "no client waits for it");
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.assert_idle();
 }
 
@@ -185,7 +185,7 @@ fn a_claim_that_was_lost_keeps_its_leader_until_it_is_answered() {
     it.pass(WAIT);
     assert_eq!(it.response(leader).outcome, "request_in_progress");
     let fail = it.calls().into_iter().next_back().expect("the end is reported");
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     it.pass(2 * TIMEOUT);
     assert!(it.nothing_sent());
 }
@@ -203,7 +203,7 @@ fn a_waiter_gets_a_failure_without_the_first_clients_cookies() {
     }
     it.upstream(running.execution, CallResult::Ended { status, headers, body });
     let fail = it.call();
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     let answer = it.response(leader);
     let has = |name: &str| answer.headers.iter().any(|(it, _)| it == name);
     assert!(!has("set-cookie") && has("retry-after") && has("x-kept"), "{:?}", answer.headers);
@@ -238,6 +238,6 @@ fn a_leader_whose_grant_came_too_late_still_leads() {
     assert_eq!(it.response(leader).outcome, "replayed");
     let end = it.call();
     assert_eq!(end.fail().kind, FailKind::NeverSent);
-    it.reply(&end, vec![settled()]);
+    it.reply(&end, vec![reported()]);
     it.assert_idle();
 }

@@ -37,7 +37,7 @@ impl Backlog {
 impl Running {
     /// Runs up to `left` actions from the backlog. Returns the failures, for the engine.
     pub(super) fn work_off(&mut self, left: &mut usize, now_us: u64) -> Vec<Input> {
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         while *left > 0
             && let Some(command) = self.backlog.0.pop_front()
         {
@@ -47,12 +47,12 @@ impl Running {
             {
                 // It has waited here for too long: another gateway may have its key by now.
                 let answer = CallResult::NotDispatched;
-                refused.push(Input::UpstreamAnswered { execution, answer });
+                rejected.push(Input::UpstreamAnswered { execution, answer });
             } else {
-                refused.extend(self.run(command));
+                rejected.extend(self.run(command));
             }
         }
-        refused
+        rejected
     }
 }
 

@@ -36,7 +36,7 @@ impl Stream {
             self.state = StreamState::Copying { sent, answer, body };
             return Turn::Continue;
         }
-        self.state = StreamState::Held;
+        self.state = StreamState::ResponsePaused;
         shared.set_request_state(self.id, RequestState::Ending);
         let Response { status, headers, .. } = answer;
         let answer = CallResult::Ended { status, headers, body: body.bytes.clone() };

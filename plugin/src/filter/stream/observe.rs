@@ -13,7 +13,7 @@ use super::{HostAttributes, Stream, StreamState};
 use crate::filter::host::{Buffer, Map, Turn};
 use crate::filter::shared::{Shared, log};
 use crate::metric::Metric;
-use crate::request::{Headers, Plan, refused, too_large};
+use crate::request::{Headers, Plan, rejected, too_large};
 
 impl Stream {
     pub(super) fn observe(&mut self, plan: Box<Plan>, end_of_stream: bool) -> Turn {
@@ -55,7 +55,7 @@ impl Stream {
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
-        shared.observations.put(&shared.metrics, refused(rule, problem, headers, &attributes));
+        shared.observations.put(&shared.metrics, rejected(rule, problem, headers, &attributes));
     }
 
     /// The request is over: reports it, and whether it ran.

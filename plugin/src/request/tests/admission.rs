@@ -88,8 +88,8 @@ fn a_key_that_is_there_but_not_valid_is_rejected_even_where_none_is_required() {
     for required in [true, false] {
         let config = config(&json!({"key": {"required": required}}));
         for value in values {
-            let refused = admitted(&config, &request(&[("idempotency-key", value)]));
-            assert_eq!(refused, Err((400, Kind::KeyInvalid)), "{}", value.escape_ascii());
+            let rejected = admitted(&config, &request(&[("idempotency-key", value)]));
+            assert_eq!(rejected, Err((400, Kind::KeyInvalid)), "{}", value.escape_ascii());
         }
         let lines: [(&str, &[u8]); 2] = [("idempotency-key", b"k1"), ("idempotency-key", b"k1")];
         assert_eq!(admitted(&config, &request(&lines)), Err((400, Kind::KeyInvalid)));
@@ -106,7 +106,7 @@ fn a_strict_rule_takes_quoted_keys_only() {
 #[test]
 fn a_rejected_key_is_not_repeated_in_the_answer() {
     let headers = request(&[("idempotency-key", b"<secret\tkey>")]);
-    let Decision::Refuse(problem) = admit(&config(&json!({})), headers, &()).decision else {
+    let Decision::Reject(problem) = admit(&config(&json!({})), headers, &()).decision else {
         panic!("it is rejected")
     };
     assert!(!problem.detail.contains("secret"), "{}", problem.detail);
@@ -145,14 +145,14 @@ fn a_client_whose_name_is_unclear_is_rejected_and_never_bypassed() {
 
 #[test]
 fn only_names_and_the_target_have_to_be_text() {
-    let refused = Err((400, Kind::HeaderInvalid));
+    let rejected = Err((400, Kind::HeaderInvalid));
     for value in [&b"\xff"[..], b"caf\xe9", b"\xed\xa0\x80"] {
         assert_eq!(of_a_plain_rule(&request(&[("x-note", value)])), GUARDED);
     }
-    assert_eq!(of_a_plain_rule(&request(&[(":path", b"/payments/\xff")])), refused);
+    assert_eq!(of_a_plain_rule(&request(&[(":path", b"/payments/\xff")])), rejected);
     let mut name = request(&[]);
     name.0.push((b"x-\xff".to_vec(), b"a".to_vec()));
-    assert_eq!(of_a_plain_rule(&name), refused);
+    assert_eq!(of_a_plain_rule(&name), rejected);
     assert_eq!(of_a_plain_rule(&request(&[("x-note", "café".as_bytes())])), GUARDED);
 }
 
@@ -194,16 +194,16 @@ fn connect_passes_in_both_its_forms() {
 
 #[test]
 fn a_request_whose_method_or_path_cannot_be_read_does_not_go_unguarded() {
-    let refused = Err((400, Kind::HeaderInvalid));
-    assert_eq!(of_a_plain_rule(&without(":method", &[])), refused);
-    assert_eq!(of_a_plain_rule(&without(":path", &[])), refused);
-    assert_eq!(of_a_plain_rule(&Headers::default()), refused);
+    let rejected = Err((400, Kind::HeaderInvalid));
+    assert_eq!(of_a_plain_rule(&without(":method", &[])), rejected);
+    assert_eq!(of_a_plain_rule(&without(":path", &[])), rejected);
+    assert_eq!(of_a_plain_rule(&Headers::default()), rejected);
 }
 
 #[test]
-fn the_texts_of_all_refusals() {
+fn the_texts_of_all_errors() {
     let config = config(&json!({"client": {"header": "x-client"}}));
-    let refused = [
+    let rejected = [
         without("idempotency-key", &[]),
         request(&[("idempotency-key", b"a"), ("idempotency-key", b"b")]),
         request(&[("idempotency-key", b"")]),
@@ -217,8 +217,8 @@ fn the_texts_of_all_refusals() {
         request(&[("x-client", b"a"), (":path", b"/payments/\xff")]),
         without(":path", &[]),
     ];
-    let bodies = refused.iter().map(|headers| {
-        let Decision::Refuse(problem) = admit(&config, headers.clone(), &()).decision else {
+    let bodies = rejected.iter().map(|headers| {
+        let Decision::Reject(problem) = admit(&config, headers.clone(), &()).decision else {
             panic!("it is rejected")
         };
         assert!(problem.status == 400 && !problem.retryable && problem.retry_after.is_none());
@@ -275,6 +275,6 @@ fn a_route_may_have_no_rule() {
 #[test]
 fn a_route_that_names_an_unknown_rule_does_not_go_unguarded() {
     let unknown = Known(&[(ROUTE, b"paymnets")]);
-    let refused = Err((500, Kind::RuleUnknown));
-    assert_eq!(admitted_with(&config(&json!({})), &request(&[]), &unknown), refused);
+    let rejected = Err((500, Kind::RuleUnknown));
+    assert_eq!(admitted_with(&config(&json!({})), &request(&[]), &unknown), rejected);
 }

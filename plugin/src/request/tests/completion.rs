@@ -297,7 +297,7 @@ fn keys_of_the_first_release_are_recognised_with_large_bodies_and_json() {
             retry.digests.follow(detour, &mut retry.claim, &retry.send, &secrets).unwrap();
             assert!(matches!(
                 ask(Some(record), &retry).reply,
-                Reply::Refused(Verdict::InProgress { .. })
+                Reply::NotClaimed(Verdict::InProgress { .. })
             ));
         }
     }

@@ -173,7 +173,7 @@ async fn claim_and_complete(server: SocketAddr, keys: std::ops::Range<u64>) -> a
         operation(number, FilterEvent::Complete { ticket, outcome: outcome(number) })
     };
     let settled = send(server, tickets.into_iter().map(complete).collect()).await?;
-    ensure!(settled.iter().all(|reply| *reply == Reply::Settled), "not all are completed");
+    ensure!(settled.iter().all(|reply| *reply == Reply::Reported), "not all are completed");
     Ok(())
 }
 

@@ -6,7 +6,8 @@
 //! For the security headers of browsers, see <https://owasp.org/www-project-secure-headers/>.
 
 use latchkey_api::keys::HeaderLine;
-use latchkey_core::request::headers::{is_ours_in_responses, is_valid, stored};
+use latchkey_core::http::syntax::is_valid;
+use latchkey_core::request::headers::{is_ours_in_responses, stored};
 
 /// Headers that give orders, and what they do. A final `-` stands for all names that begin like this.
 const FORBIDDEN: [(&str, &[&str]); 6] = [

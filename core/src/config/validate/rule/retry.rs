@@ -1,8 +1,8 @@
 //! Checks a rule's retry settings.
 
 use super::{At, Checked, error, range};
-use crate::bounds::{RATIO_MAX, RETRY_AFTER_MAX_S};
-use crate::budget::{Budget, Limits, MIN_PER_S_MAX, WINDOW_MAX_S};
+use crate::bounds::RETRY_AFTER_MAX_S;
+use crate::budget::{Budget, Limits, MIN_PER_S_MAX, RATIO_MAX, WINDOW_MAX_S};
 use crate::config::{RetryRule, raw};
 use crate::http::retry_after::Backoff;
 

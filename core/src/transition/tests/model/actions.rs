@@ -1,7 +1,7 @@
 //! Everything that can happen next.
 
 use super::Config;
-use super::driver::{Answer, At};
+use super::actors::driver::{Answer, At};
 use super::execution::{End, Phase};
 use super::message::{Clock, Expected, Message, Operation, Stage};
 use super::packed::PackedState;

@@ -6,7 +6,7 @@ use super::packed::{Packed, PackedState};
 use super::safeguards::{ServerSafeguard, StoreSafeguard};
 use super::time::{PackedFence, TICK_US};
 use super::world::{EXECUTIONS, World};
-use crate::transition::REST_US;
+use crate::record::REST_US;
 
 /// How many fences a world has: of executions, records, the past and the operator's view.
 const FENCES: usize = EXECUTIONS + 5;

@@ -9,7 +9,7 @@ use crate::operation::{Claim, Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::Subject;
 use crate::record::mark::{MarkKind, Stored};
 use crate::time::StoreTime;
-use crate::transition::names::{Home, locate, reserve};
+use crate::transition::names::{Home, NameInStore, locate, reserve};
 use crate::transition::tests::fixture::{HOLD, START, TTL, claim};
 use crate::transition::{Env, apply, apply_marked};
 
@@ -61,9 +61,13 @@ impl World {
         let gateway = &mut self.gateways[by];
         let found: Vec<_> =
             gateway.iter_mut().map(|(name, it)| (identity(*name), it.take())).collect();
-        let found = found.iter().map(|(name, it)| Some((*name, it.as_ref()?.as_ref())));
+        let found = found
+            .iter()
+            .map(|(name, it)| Some(NameInStore { name: *name, stored: it.as_ref()?.as_ref() }));
         let void_mark = match locate(&found.collect::<Option<Vec<_>>>()?) {
-            Home::Here(it) => it.filter(|_| self.without != Some(Safeguard::TiesAreBroken)),
+            Home::Here { void_mark } => {
+                void_mark.filter(|_| self.without != Some(Safeguard::TiesAreBroken))
+            }
             Home::Previous(at) => {
                 gateway.swap(0, at + 1);
                 return None;
@@ -90,7 +94,7 @@ impl World {
     fn gets_stuck(mut self) -> bool {
         (0..2).all(|_| {
             (0..self.gateways[0].len()).for_each(|at| self.ask(0, at));
-            matches!(self.claim(0), None | Some(Reply::Refused(Verdict::RuleChanged)))
+            matches!(self.claim(0), None | Some(Reply::NotClaimed(Verdict::RuleChanged)))
         })
     }
 

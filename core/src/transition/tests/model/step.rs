@@ -2,11 +2,11 @@
 
 use super::Config;
 use super::actions::Action;
-use super::driver::Answer;
+use super::actors::driver::Answer;
+use super::checks::violation::Violation;
 use super::execution::Phase;
 use super::message::{Message, Operation};
 use super::view::View;
-use super::violation::Violation;
 use super::world::{Outage, World};
 use crate::operation::Reply;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use latchkey_core::record::retention::Waiting;
+use latchkey_core::retention::Waiting;
 use latchkey_state::Driver;
 
 use super::pace::{STEP_RECORDS, pause_after};

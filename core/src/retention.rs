@@ -11,6 +11,7 @@
 //! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So transitions
 //! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
 
+use crate::record::mark::Stored;
 use crate::record::{CompletedBy, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
@@ -57,11 +58,6 @@ impl Record {
             return false;
         }
         now > self.expires_at()
-    }
-
-    /// Whether an operator has asked to keep the key.
-    pub(crate) fn is_kept(&self) -> bool {
-        self.kept_until != StoreTime(0)
     }
 
     /// Whether an attempt may have had an effect, and neither a result nor a release has followed.
@@ -139,13 +135,18 @@ impl Record {
         }
     }
 
-    /// Whether the key has no result, and no further attempt may begin.
-    #[must_use]
-    pub fn has_used_all_attempts(&self) -> bool {
-        self.unresolved() && self.sent >= self.terms.attempts_max
-    }
-
     fn has_ended_last_attempt(&self) -> bool {
         matches!(self.state, State::Retryable { .. }) && self.has_used_all_attempts()
+    }
+}
+
+impl Stored {
+    /// Whether it counts for a key in `namespace`. Otherwise the name is free.
+    #[must_use]
+    pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
+        match self {
+            Self::Record(record) => !record.has_expired(now, is_clock_in_doubt),
+            Self::Mark(mark) => mark.counts(namespace, now),
+        }
     }
 }

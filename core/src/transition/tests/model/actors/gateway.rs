@@ -1,41 +1,54 @@
 //! Gateways: what they do with an execution, and with the answers that it gets.
 
-use super::Config;
-use super::events::{outcome, outcome_by};
-use super::execution::{End, Execution, Phase};
-use super::message::{Message, Operation, Stage};
-use super::safeguards::GatewaySafeguard;
-use super::time::{PackedFence, TICK_US};
-use super::violation::Violation;
-use super::world::World;
 use crate::operation::{Claimed, Reply, Verdict};
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::events::{outcome, outcome_by};
+use crate::transition::tests::model::execution::{End, Execution, Phase};
+use crate::transition::tests::model::message::{Message, Operation, Stage};
+use crate::transition::tests::model::safeguards::GatewaySafeguard;
+use crate::transition::tests::model::time::{PackedFence, TICK_US};
+use crate::transition::tests::model::world::World;
 use crate::transition::tests::sender::{ClientGets, client_gets};
 
 impl Config {
     /// Whether the gateway still waits for the answer.
-    pub(super) fn is_awaited(&self, message: &Message) -> bool {
+    pub(in crate::transition::tests::model) fn is_awaited(&self, message: &Message) -> bool {
         !message.answered && message.age <= self.timeout
     }
 
     /// Whether the execution waits for an answer.
-    pub(super) fn is_waiting(&self, world: &World, execution: usize) -> bool {
+    pub(in crate::transition::tests::model) fn is_waiting(
+        &self,
+        world: &World,
+        execution: usize,
+    ) -> bool {
         world.messages[execution].iter().flatten().any(|message| self.is_awaited(message))
     }
 
-    pub(super) fn may_send(&self, world: &World, execution: usize) -> bool {
+    pub(in crate::transition::tests::model) fn may_send(
+        &self,
+        world: &World,
+        execution: usize,
+    ) -> bool {
         let has_room = world.messages[execution].iter().any(Option::is_none);
         has_room
             && (!self.is_waiting(world, execution) || !self.keeps(GatewaySafeguard::OneInFlight))
     }
 
-    pub(super) fn send(&self, world: &mut World, execution: usize, operation: Operation) {
+    pub(in crate::transition::tests::model) fn send(
+        &self,
+        world: &mut World,
+        execution: usize,
+        operation: Operation,
+    ) {
         if let Some(slot) = world.messages[execution].iter_mut().find(|slot| slot.is_none()) {
             *slot = Some(Message { operation, age: 0, answered: false, stage: Stage::Sent });
         }
     }
 
     /// The execution claims, for the first time or as if it never had.
-    pub(super) fn claim_now(&self, world: &mut World, number: usize) {
+    pub(in crate::transition::tests::model) fn claim_now(&self, world: &mut World, number: usize) {
         let Execution { facts, .. } = world.executions[number];
         world.executions[number] =
             Execution { facts, phase: Phase::Claiming, ..Execution::default() };
@@ -44,7 +57,7 @@ impl Config {
 
     /// Sends or repeats the execution's end. Sending later needs no extra step, because the message
     /// may arrive later or never.
-    pub(super) fn report(&self, world: &mut World, number: usize) {
+    pub(in crate::transition::tests::model) fn report(&self, world: &mut World, number: usize) {
         if let Phase::Reporting(end) = world.executions[number].phase
             && self.may_send(world, number)
         {
@@ -53,7 +66,7 @@ impl Config {
     }
 
     /// The client has gone, or has waited for too long: the execution ends without being forwarded.
-    pub(super) fn give_up(&self, world: &mut World, number: usize) {
+    pub(in crate::transition::tests::model) fn give_up(&self, world: &mut World, number: usize) {
         world.executions[number].phase = if self.keeps(GatewaySafeguard::NeverSentIsReported) {
             Phase::Reporting(End::NeverSent)
         } else {
@@ -63,7 +76,7 @@ impl Config {
     }
 
     /// The gateway gets `reply` to `message`.
-    pub(super) fn gateway_hears(
+    pub(in crate::transition::tests::model) fn gateway_hears(
         &self,
         world: &mut World,
         number: usize,
@@ -75,16 +88,18 @@ impl Config {
         match (phase, message.operation) {
             (Phase::Claiming, Operation::Claim) => match reply {
                 Reply::Claimed(claimed) => self.claimed(world, number, message.age, claimed),
-                Reply::Refused(Verdict::Spent) if self.keeps(GatewaySafeguard::SpentIsReported) => {
+                Reply::NotClaimed(Verdict::Spent)
+                    if self.keeps(GatewaySafeguard::SpentIsReported) =>
+                {
                     self.give_up(world, number);
                 }
-                Reply::Refused(_) if claims_again => {}
-                Reply::Refused(_) => {
+                Reply::NotClaimed(_) if claims_again => {}
+                Reply::NotClaimed(_) => {
                     world.executions[number].phase = Phase::Over(None);
                     return self.respond(world, number, reply);
                 }
                 Reply::Renewed { .. }
-                | Reply::Settled
+                | Reply::Reported
                 | Reply::Fenced(_)
                 | Reply::Gone
                 | Reply::Unpaid(_)
@@ -103,8 +118,8 @@ impl Config {
                     return self.respond(world, number, reply);
                 }
                 Reply::Claimed(_)
-                | Reply::Refused(_)
-                | Reply::Settled
+                | Reply::NotClaimed(_)
+                | Reply::Reported
                 | Reply::Gone
                 | Reply::Unpaid(_)
                 | Reply::Suspended
@@ -148,14 +163,14 @@ impl Config {
         reply: &Reply,
     ) -> Result<(), Violation> {
         match reply {
-            Reply::Settled | Reply::Gone => {}
+            Reply::Reported | Reply::Gone => {}
             Reply::Fenced(verdict) => {
                 let is_running = matches!(verdict, Verdict::InProgress { .. });
                 let execution = &mut world.executions[number];
                 execution.facts.overtaken = end == End::Success && is_running && !execution.is_late;
             }
             Reply::Claimed(_)
-            | Reply::Refused(_)
+            | Reply::NotClaimed(_)
             | Reply::Renewed { .. }
             | Reply::Unpaid(_)
             | Reply::Suspended
@@ -201,7 +216,7 @@ impl Config {
             ClientGets::Record(_) | ClientGets::Nothing => return Ok(()),
         };
         // The outcome of a record that is gone does not count for the present one.
-        if !world.executions[number].facts.excused || matches!(reply, Reply::Refused(_)) {
+        if !world.executions[number].facts.excused || matches!(reply, Reply::NotClaimed(_)) {
             world.past.returned |= bit;
         }
         if world.past.returned.count_ones() > 1 { Err(Violation::TwoOutcomes) } else { Ok(()) }

@@ -1,33 +1,33 @@
 //! Servers: they take the record that they expect, let the transitions decide, and swap.
 
-use super::Config;
-use super::message::{Clock, Expected, Message, Stage, Write};
-use super::safeguards::GatewaySafeguard;
-use super::violation::Violation;
-use super::world::World;
 use crate::operation::Reply;
 use crate::transition::Step;
-use crate::transition::swap::{self, Evidence, Next};
+use crate::transition::swap::{self, Certainty, Next};
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::message::{Clock, Expected, Message, Stage, Write};
+use crate::transition::tests::model::safeguards::GatewaySafeguard;
+use crate::transition::tests::model::world::World;
 
 /// Which message of which execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct At {
-    pub(super) by: u8,
-    pub(super) slot: u8,
+pub(in crate::transition::tests::model) struct At {
+    pub(in crate::transition::tests::model) by: u8,
+    pub(in crate::transition::tests::model) slot: u8,
 }
 
 /// What happens to an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(in crate::transition::tests::model) struct Answer {
     /// It reaches the server, and the gateway.
-    pub(super) arrives: bool,
+    pub(in crate::transition::tests::model) arrives: bool,
     /// If it refuses a claim, the execution will claim again.
-    pub(super) claims_again: bool,
+    pub(in crate::transition::tests::model) claims_again: bool,
 }
 
 impl Config {
     /// A server decides with the record that it expects, and its estimate of the store's clock.
-    pub(super) fn server_assumes(
+    pub(in crate::transition::tests::model) fn server_assumes(
         &self,
         world: &mut World,
         at: At,
@@ -37,7 +37,7 @@ impl Config {
         let Some(message) = world.message(at) else { return Ok(()) };
         let clock = Clock { off, resumed: world.resumed };
         let step = self.decide_message(world, at, message, Write { expected, clock });
-        match swap::next(step.changed, Evidence::Assumed, &self.env()) {
+        match swap::next(step.changed, Certainty::Assumed, &self.env()) {
             Next::Write => world.set_stage(at, Stage::Writing(Write { expected, clock })),
             // The message waits for `server_reads`.
             Next::Confirm => {}
@@ -50,7 +50,7 @@ impl Config {
     }
 
     /// A server decides with the record and the clock that the store has returned.
-    pub(super) fn server_reads(
+    pub(in crate::transition::tests::model) fn server_reads(
         &self,
         world: &mut World,
         at: At,
@@ -61,7 +61,7 @@ impl Config {
         let expected = if world.record.is_some() { Expected::Present } else { Expected::Absent };
         let write = Write { expected, clock };
         let step = self.decide_message(world, at, message, write);
-        match swap::next(step.changed, Evidence::Confirmed, &self.env()) {
+        match swap::next(step.changed, Certainty::Confirmed, &self.env()) {
             Next::Write => world.set_stage(at, Stage::Writing(write)),
             Next::Confirm => panic!("the server would ask the store forever"),
             Next::Reply => {
@@ -74,7 +74,7 @@ impl Config {
     }
 
     /// A write arrives at the store, which has the record that it expects.
-    pub(super) fn write_arrives(
+    pub(in crate::transition::tests::model) fn write_arrives(
         &self,
         world: &mut World,
         at: At,
@@ -103,7 +103,7 @@ impl Config {
     }
 
     /// A server replies to a message.
-    pub(super) fn reply(
+    pub(in crate::transition::tests::model) fn reply(
         &self,
         world: &mut World,
         at: At,
@@ -120,7 +120,7 @@ impl Config {
         }
         *slot = None;
         if is_awaited {
-            let refused = matches!(reply, Reply::Refused(_));
+            let refused = matches!(reply, Reply::NotClaimed(_));
             if refused && self.keeps(GatewaySafeguard::RefusedClaimsAreNotRepeated) {
                 for slot in &mut world.messages[by] {
                     *slot = slot.filter(|it| !it.answered || it.operation != message.operation);
@@ -136,7 +136,7 @@ impl Config {
 // === impl World ===
 
 impl World {
-    pub(super) fn message(&self, at: At) -> Option<Message> {
+    pub(in crate::transition::tests::model) fn message(&self, at: At) -> Option<Message> {
         self.messages[usize::from(at.by)][usize::from(at.slot)]
     }
 

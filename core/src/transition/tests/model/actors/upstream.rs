@@ -1,14 +1,18 @@
 //! The upstream.
 
-use super::execution::{End, Phase};
-use super::safeguards::GatewaySafeguard;
-use super::violation::Violation;
-use super::world::World;
-use super::{Config, FOLLOWER};
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::execution::{End, Phase};
+use crate::transition::tests::model::safeguards::GatewaySafeguard;
+use crate::transition::tests::model::world::World;
+use crate::transition::tests::model::{Config, FOLLOWER};
 
 impl Config {
     /// Whether the gateway may forward the execution, for all that it knows.
-    pub(super) fn may_forward(&self, world: &World, execution: usize) -> bool {
+    pub(in crate::transition::tests::model) fn may_forward(
+        &self,
+        world: &World,
+        execution: usize,
+    ) -> bool {
         let execution = &world.executions[execution];
         match execution.phase {
             Phase::Claimed => {
@@ -25,14 +29,22 @@ impl Config {
     }
 
     /// Whether a request other than `request` may have had an effect.
-    pub(super) fn is_bound_to_other(&self, world: &World, request: u8) -> bool {
+    pub(in crate::transition::tests::model) fn is_bound_to_other(
+        &self,
+        world: &World,
+        request: u8,
+    ) -> bool {
         let mut executions = self.executions.iter().zip(&world.executions);
         executions.any(|(plan, it)| plan.request != request && it.facts.binds)
             || world.past.followed && request != FOLLOWER
     }
 
     /// The upstream gets the request.
-    pub(super) fn forward(&self, world: &mut World, number: usize) -> Result<(), Violation> {
+    pub(in crate::transition::tests::model) fn forward(
+        &self,
+        world: &mut World,
+        number: usize,
+    ) -> Result<(), Violation> {
         let is_leased = self.is_leased(world);
         let is_owner = world.record.is_some_and(|record| record.execution == number as u8);
         let has_rival = self.is_bound_to_other(world, self.plan(number).request);
@@ -62,7 +74,12 @@ impl Config {
     }
 
     /// The upstream answers, or it is clear that it will not.
-    pub(super) fn upstream_ends(&self, world: &mut World, number: usize, end: End) {
+    pub(in crate::transition::tests::model) fn upstream_ends(
+        &self,
+        world: &mut World,
+        number: usize,
+        end: End,
+    ) {
         let facts = &mut world.executions[number].facts;
         match end {
             End::Success | End::Ambiguous => {}

@@ -1,17 +1,21 @@
 //! The operator, who sees a record and later changes it.
 
-use super::Config;
-use super::events::{OPERATOR, outcome};
-use super::execution::Phase;
-use super::view::{Act, Acting, View};
-use super::violation::Violation;
-use super::world::World;
 use crate::operation::{Event, OperatorEvent, Seen};
 use crate::transition::Step;
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::events::{OPERATOR, outcome};
+use crate::transition::tests::model::execution::Phase;
+use crate::transition::tests::model::view::{Act, Acting, View};
+use crate::transition::tests::model::world::World;
 
 impl Config {
     /// A server decides about what the operator asks for.
-    pub(super) fn operator_asks(&self, world: &mut World, acting: Acting) {
+    pub(in crate::transition::tests::model) fn operator_asks(
+        &self,
+        world: &mut World,
+        acting: Acting,
+    ) {
         let Some(view) = world.view else { return };
         if self.decide_act(world, view, acting).changed {
             world.acting = Some(acting);
@@ -29,7 +33,10 @@ impl Config {
     }
 
     /// The write arrives at the store.
-    pub(super) fn act_arrives(&self, world: &mut World) -> Result<(), Violation> {
+    pub(in crate::transition::tests::model) fn act_arrives(
+        &self,
+        world: &mut World,
+    ) -> Result<(), Violation> {
         let (Some(view), Some(acting), Some(before)) =
             (world.view.take(), world.acting.take(), world.record)
         else {

@@ -4,11 +4,12 @@ use super::{Env, Safeguard, Step, verdict};
 use crate::fingerprint::Fingerprint;
 use crate::http::classify::status::may_hide_success;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
-use crate::record::counter::{Counter, Counts};
+use crate::record::counter::Counter;
 use crate::record::listening::{Listening, OpenCall};
 use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
 use crate::time::StoreTime;
 
+/// The execution is still running, and extends its lease.
 pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step {
     let Some(mut record) = record else {
         let lease_left_us = ticket.terms.lease_us;
@@ -18,27 +19,26 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
         return Step::changed(Some(record), Reply::Renewed { lease_left_us })
             .counting(Counter::Restored);
     };
+    let fingerprint = &ticket.candidate.fingerprint;
     if !owns(&record, ticket.execution, Some(ticket.fence)) {
-        return fenced(record, Some(&ticket.candidate.fingerprint), Counts::default(), env);
+        return fenced(record, Some(fingerprint), env);
     }
-    let lease_us = record.terms.lease_us;
-    let renewed = Reply::Renewed { lease_left_us: lease_us };
+    let lease_left_us = record.terms.lease_us;
+    let renewed_until = env.now.plus(lease_left_us);
     match &mut record.state {
-        State::InProgress { lease_until, .. } => {
-            *lease_until = env.now.plus(lease_us);
-            Step::changed(Some(record), renewed)
-        }
+        State::InProgress { lease_until, .. } => *lease_until = renewed_until,
         State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
-            let lease_until = env.now.plus(lease_us);
-            record.enter(State::InProgress { claimed_at: env.now, lease_until }, env);
-            Step::changed(Some(record), renewed)
+            record
+                .enter(State::InProgress { claimed_at: env.now, lease_until: renewed_until }, env);
         }
         State::Held { .. } | State::Completed { .. } | State::Retryable { .. } => {
-            fenced(record, Some(&ticket.candidate.fingerprint), Counts::default(), env)
+            return fenced(record, Some(fingerprint), env);
         }
     }
+    Step::changed(Some(record), Reply::Renewed { lease_left_us })
 }
 
+/// The execution has a final outcome.
 pub(super) fn complete(
     record: Option<Record>,
     ticket: &Ticket,
@@ -46,90 +46,104 @@ pub(super) fn complete(
     env: &Env,
 ) -> Step {
     let by = CompletedBy::Execution(ticket.execution);
+    let completed = || State::Completed { outcome: outcome.clone(), by };
     let Some(mut record) = record else {
-        let mut record = restored(ticket, State::Completed { outcome: outcome.clone(), by }, env);
+        let mut record = restored(ticket, completed(), env);
+        // As in every completed record: the client's key would decrypt the outcome.
         record.subject.key = String::new();
-        return Step::changed(Some(record), Reply::Settled).counting(Counter::Restored);
+        return Step::changed(Some(record), Reply::Reported).counting(Counter::Restored);
     };
+
     let fingerprint = &ticket.candidate.fingerprint;
-    let is_followed = record.hops().iter().any(|hop| hop.outcome == *outcome);
-    if *fingerprint != record.candidate.fingerprint || is_followed {
-        // The key belongs to another request now.
-        return fenced(record, Some(fingerprint), Counts::default(), env);
+    let is_followed_redirect = record.hops().iter().any(|hop| hop.outcome == *outcome);
+    let has_key_passed_on = *fingerprint != record.candidate.fingerprint || is_followed_redirect;
+    if has_key_passed_on {
+        return fenced(record, Some(fingerprint), env);
     }
-    let own = owns(&record, ticket.execution, Some(ticket.fence));
-    let keep = match &record.state {
-        State::InProgress { .. } => {
-            own || (ticket.is_late && env.holds(Safeguard::LateSuccessOvertakes))
+
+    if let State::Completed { outcome: stored, by: stored_by } = &record.state
+        && *stored_by == by
+    {
+        // This execution has completed the key before.
+        if ticket.is_late && adds_body(outcome, stored) {
+            record.enter(completed(), env);
+            return Step::changed(Some(record), Reply::Reported);
         }
-        State::Completed { by: before, outcome: stored } if *before == by => {
-            if !(ticket.is_late && adds_body(outcome, stored)) {
-                return Step::unchanged(Some(record), Reply::Settled);
-            }
-            record.enter(State::Completed { outcome: outcome.clone(), by }, env);
-            return Step::changed(Some(record), Reply::Settled);
-        }
-        State::Completed { .. } => false,
-        State::Retryable { .. } | State::Held { .. } => {
-            own || env.holds(Safeguard::LateSuccessKept)
-        }
+        return Step::unchanged(Some(record), Reply::Reported);
+    }
+
+    // An outcome from an execution that has lost the key means that the request may have run twice.
+    let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
+    let is_newly_suspected = !is_owner && record.history.suspect(ticket.execution, ticket.fence);
+    let mut step = if accepts_outcome(&record.state, is_owner, ticket, env) {
+        record.enter(completed(), env);
+        Step::changed(Some(record), Reply::Reported)
+    } else {
+        fenced(record, Some(fingerprint), env)
     };
-    let mut counts = Counts::default();
-    let suspected = !own && record.history.suspect(ticket.execution, ticket.fence);
-    if suspected {
-        counts.add(Counter::SuspectedDuplicates, 1);
+    if is_newly_suspected {
+        step.changed = true;
+        step.counts.add(Counter::SuspectedDuplicates, 1);
     }
-    if keep {
-        record.enter(State::Completed { outcome: outcome.clone(), by }, env);
-        return Step { record: Some(record), changed: true, reply: Reply::Settled, counts };
-    }
-    let mut step = fenced(record, Some(fingerprint), counts, env);
-    step.changed |= suspected;
     step
 }
 
-/// The execution of a streamed response reports its status first, and all of it once it has ended.
-/// Both are encrypted, so their lengths tell them apart. A repeated report changes nothing.
+/// Whether a key in `state` takes the outcome of the execution with `ticket` as its result.
+fn accepts_outcome(state: &State, is_owner: bool, ticket: &Ticket, env: &Env) -> bool {
+    match state {
+        State::Completed { .. } => false,
+        State::InProgress { .. } => {
+            is_owner || (ticket.is_late && env.holds(Safeguard::LateSuccessOvertakes))
+        }
+        State::Retryable { .. } | State::Held { .. } => {
+            is_owner || env.holds(Safeguard::LateSuccessKept)
+        }
+    }
+}
+
+/// The execution of a streamed response reports its status first, and later the whole response.
+/// Both outcomes are encrypted, so their lengths tell them apart. A repeated report changes nothing.
 fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
-    (outcome.status, &outcome.redirect) == (stored.status, &stored.redirect)
+    outcome.status == stored.status
+        && outcome.redirect == stored.redirect
         && outcome.text.len() > stored.text.len()
 }
 
+/// The execution has ended without a final outcome.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(record) = record else { return Step::unchanged(None, Reply::Gone) };
-    let own = owns(&record, fail.execution, fail.fence)
-        && (fail.fence.is_some() || fail.kind == FailKind::NeverSent);
-    if !own {
-        return fenced(record, fail.fingerprint.as_ref(), Counts::default(), env);
+    // An execution without a fence never got the reply to its claim, so it cannot have sent anything.
+    let is_plausible = fail.fence.is_some() || fail.kind == FailKind::NeverSent;
+    if !is_plausible || !owns(&record, fail.execution, fail.fence) {
+        return fenced(record, fail.fingerprint.as_ref(), env);
     }
     match &record.state {
-        State::InProgress { .. } => end(record, fail, env),
+        State::InProgress { .. } => end_attempt(record, fail, env),
         State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
             match fail.kind {
                 FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => {
-                    end(record, fail, env)
+                    end_attempt(record, fail, env)
                 }
                 FailKind::Ambiguous => still_held(record, fail, env),
             }
         }
+        // The attempt has ended already, by an earlier copy of this report or by an operator.
         State::Held { .. } | State::Retryable { .. } => {
-            Step::unchanged(Some(record), Reply::Settled)
+            Step::unchanged(Some(record), Reply::Reported)
         }
-        State::Completed { .. } => {
-            fenced(record, fail.fingerprint.as_ref(), Counts::default(), env)
-        }
+        State::Completed { .. } => fenced(record, fail.fingerprint.as_ref(), env),
     }
 }
 
 /// The owner of a lost lease is back, but does not know the outcome either.
 fn still_held(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let Some(call) = open_call(&record, fail, env) else {
-        return Step::unchanged(Some(record), Reply::Settled);
+        return Step::unchanged(Some(record), Reply::Reported);
     };
     record.listening.begin(call);
     record.timed_out_at = Some(env.now);
     record.enter(State::Held { last_status: None, lost_lease: false }, env);
-    Step::changed(Some(record), Reply::Settled)
+    Step::changed(Some(record), Reply::Reported)
 }
 
 /// The call on which the gateway still listens, if `fail` reports a timeout.
@@ -145,8 +159,8 @@ pub(super) const fn is_timeout(fail: &Fail) -> bool {
         || matches!(fail.status, Some(504 | 524))
 }
 
-/// The present execution is over, as `fail` says.
-pub(super) fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
+/// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held.
+pub(super) fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if let Some(call) = open_call(&record, fail, env) {
         record.listening.begin(call);
     }
@@ -172,38 +186,32 @@ pub(super) fn end(mut record: Record, fail: &Fail, env: &Env) -> Step {
         }
         FailKind::Ambiguous if record.holds_on_ambiguous() => {
             record.enter(State::Held { last_status, lost_lease: false }, env);
-            return Step::changed(Some(record), Reply::Settled).counting(Counter::Holds);
+            return Step::changed(Some(record), Reply::Reported).counting(Counter::Holds);
         }
         FailKind::Ambiguous => true,
     };
     let not_before = env.now.plus(fail.retry_after_us);
     record.enter(State::Retryable { last_status, not_before, unknown, released: false }, env);
-    Step::changed(Some(record), Reply::Settled)
+    Step::changed(Some(record), Reply::Reported)
 }
 
-/// Own means the execution id and the fence, where the fence is known.
+/// Whether `execution` made the key's latest claim. If the execution knows its fence, that must match too.
 pub(super) fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }
 
 /// The reply to an execution that no longer owns the key. It compares fingerprints like a claim, so
 /// that a response only goes to its own request.
-pub(super) fn fenced(
-    record: Record,
-    fingerprint: Option<&Fingerprint>,
-    counts: Counts,
-    env: &Env,
-) -> Step {
-    let equal = fingerprint.is_some_and(|it| *it == record.candidate.fingerprint);
-    let verdict = if equal {
-        verdict(&record, env)
-    } else {
-        fingerprint.and_then(|it| record.redirect_of(it)).unwrap_or(Verdict::Mismatch)
+pub(super) fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step {
+    let verdict = match fingerprint {
+        Some(fingerprint) if *fingerprint == record.candidate.fingerprint => verdict(&record, env),
+        Some(fingerprint) => record.redirect_of(fingerprint).unwrap_or(Verdict::Mismatch),
+        None => Verdict::Mismatch,
     };
-    Step { record: Some(record), changed: false, reply: Reply::Fenced(verdict), counts }
+    Step::unchanged(Some(record), Reply::Fenced(verdict))
 }
 
-/// Restores a record from its execution's ticket. The revision comes from the clock, so an
+/// Restores a record that the store has lost, from its execution's ticket. The revision comes from the clock, so an
 /// operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
     Record {

@@ -1,14 +1,17 @@
 //! What must be true once everything has come to rest.
 
-use super::Config;
-use super::execution::{End, Phase};
-use super::packed::PackedState;
 use super::violation::Violation;
-use super::world::World;
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::execution::{End, Phase};
+use crate::transition::tests::model::packed::PackedState;
+use crate::transition::tests::model::world::World;
 
 impl Config {
     /// Whether `world` may stay as it is, if nothing is under way.
-    pub(super) fn check_rest(&self, world: &World) -> Result<(), Violation> {
+    pub(in crate::transition::tests::model) fn check_rest(
+        &self,
+        world: &World,
+    ) -> Result<(), Violation> {
         let Some(record) = world.record.filter(|record| !record.expired && world.is_quiet()) else {
             return Ok(());
         };

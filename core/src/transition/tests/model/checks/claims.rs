@@ -1,17 +1,17 @@
 //! Checks of what an operation did to the record.
 
-use super::Config;
-use super::execution::{End, Phase};
-use super::message::Operation;
-use super::packed::{Packed, PackedState};
-use super::time::PackedFence;
 use super::violation::Violation;
-use super::world::World;
 use crate::operation::{Reply, Verdict};
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::execution::{End, Phase};
+use crate::transition::tests::model::message::Operation;
+use crate::transition::tests::model::packed::{Packed, PackedState};
+use crate::transition::tests::model::time::PackedFence;
+use crate::transition::tests::model::world::World;
 
 impl Config {
     /// The store has answered an operation of execution `by`. `before` is the record before it.
-    pub(super) fn check_operation(
+    pub(in crate::transition::tests::model) fn check_operation(
         &self,
         world: &mut World,
         by: usize,
@@ -51,17 +51,17 @@ impl Config {
                     .is_some_and(|record| record.execution == by as u8 && record.fence == fence);
                 if is_repeated { Ok(()) } else { check_new_claim(world, by, before, fence) }
             }
-            Reply::Refused(Verdict::Completed(it))
+            Reply::NotClaimed(Verdict::Completed(it))
                 if it.redirect.is_some() && plan.request == 0 =>
             {
                 Ok(())
             }
-            Reply::Refused(Verdict::Completed(_)) if request != plan.request => {
+            Reply::NotClaimed(Verdict::Completed(_)) if request != plan.request => {
                 Err(Violation::ForeignResponse)
             }
-            Reply::Refused(_) => Ok(()),
+            Reply::NotClaimed(_) => Ok(()),
             Reply::Renewed { .. }
-            | Reply::Settled
+            | Reply::Reported
             | Reply::Fenced(_)
             | Reply::Gone
             | Reply::Unpaid(_)

@@ -7,20 +7,44 @@ use std::collections::BTreeMap;
 
 use latchkey_core::config::Limits;
 
-/// What requests hold at one time.
+/// What requests use at one time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Held {
-    /// Requests that are claimed, executed or settled.
+pub struct Usage {
+    /// Requests that are claimed, executed or reported.
     pub executions: u64,
     /// Bytes of their headers and bodies.
     pub bytes: u64,
 }
 
-/// What all requests of a worker hold.
+/// What all requests of a worker use.
 #[derive(Debug, Default)]
 pub struct Ledger {
-    total: Held,
-    clients: BTreeMap<String, Held>,
+    total: Usage,
+    clients: BTreeMap<String, Usage>,
+}
+
+/// A worker's limit on executions or on bytes.
+struct Limit {
+    max: u64,
+    client_percent: u32,
+}
+
+impl Limit {
+    /// Whether a client that uses `own` of the worker's `total` may use `more`.
+    ///
+    /// With a `max` of 100 and 50 %, the client `acme` gets up to 50. That leaves 50 to the client
+    /// `globex`, which gets up to 25 of them.
+    fn allows(&self, own: u64, total: u64, more: u64) -> bool {
+        let total_after = total.saturating_add(more);
+        if total_after > self.max {
+            return false;
+        }
+        let own_after = own.saturating_add(more);
+        let needs_no_share = more == 0 || own == 0;
+        let left_by_others = own_after.saturating_add(self.max.saturating_sub(total_after));
+        let share_times_100 = left_by_others.saturating_mul(u64::from(self.client_percent));
+        needs_no_share || own_after.saturating_mul(100) <= share_times_100
+    }
 }
 
 // === impl Ledger ===
@@ -28,65 +52,60 @@ pub struct Ledger {
 impl Ledger {
     /// A ledger with a `total`, but without clients.
     #[must_use]
-    pub fn of(total: Held) -> Self {
+    pub fn of(total: Usage) -> Self {
         Self { total, clients: BTreeMap::new() }
     }
 
     /// The total of all clients.
     #[must_use]
-    pub fn total(&self) -> Held {
+    pub fn total(&self) -> Usage {
         self.total
     }
 
     /// Adds a request of `client` with `bytes`. Returns false if there is no room.
     #[must_use]
     pub fn add(&mut self, client: &str, bytes: u64, limits: &Limits) -> bool {
-        let room = self.has_room(client, Held { executions: 1, bytes }, limits);
-        if room {
+        let has_room = self.has_room(client, Usage { executions: 1, bytes }, limits);
+        if has_room {
             self.add_regardless(client, bytes);
         }
-        room
+        has_room
     }
 
     /// Adds a request that cannot be rejected, because it has already run.
     pub(super) fn add_regardless(&mut self, client: &str, bytes: u64) {
-        let held = self.clients.entry(client.to_owned()).or_default();
-        for held in [held, &mut self.total] {
-            held.executions = held.executions.saturating_add(1);
-            held.bytes = held.bytes.saturating_add(bytes);
+        let own = self.clients.entry(client.to_owned()).or_default();
+        for usage in [own, &mut self.total] {
+            usage.executions = usage.executions.saturating_add(1);
+            usage.bytes = usage.bytes.saturating_add(bytes);
         }
     }
 
-    /// Whether there is room for `more` of `client`. A client that holds nothing needs no share.
+    /// Whether there is room for `more` of `client`. A client that uses nothing needs no share.
     #[must_use]
-    pub fn has_room(&self, client: &str, more: Held, limits: &Limits) -> bool {
+    pub fn has_room(&self, client: &str, more: Usage, limits: &Limits) -> bool {
         let own = self.clients.get(client).copied().unwrap_or_default();
-        let fits = |own: u64, total: u64, more: u64, max: u64| {
-            let (own, total) = (own.saturating_add(more), total.saturating_add(more));
-            let free = max.saturating_sub(total);
-            let percent = u64::from(limits.client_percent);
-            let share = own.saturating_add(free).saturating_mul(percent);
-            total <= max && (more == 0 || own == more || own.saturating_mul(100) <= share)
-        };
-        let executions_max = limits.executions_max.into();
-        fits(own.executions, self.total.executions, more.executions, executions_max)
-            && fits(own.bytes, self.total.bytes, more.bytes, limits.bytes_max)
+        let executions =
+            Limit { max: limits.executions_max.into(), client_percent: limits.client_percent };
+        let bytes = Limit { max: limits.bytes_max, client_percent: limits.client_percent };
+        executions.allows(own.executions, self.total.executions, more.executions)
+            && bytes.allows(own.bytes, self.total.bytes, more.bytes)
     }
 
-    /// A request of `client` holds `now` bytes instead of `before`.
+    /// A request of `client` uses `now` bytes instead of `before`.
     pub(super) fn change(&mut self, client: &str, before: u64, now: u64) {
-        for held in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
-            held.bytes = held.bytes.saturating_sub(before).saturating_add(now);
+        for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
+            usage.bytes = usage.bytes.saturating_sub(before).saturating_add(now);
         }
     }
 
     /// A request of `client` with `bytes` is over.
     pub(crate) fn remove(&mut self, client: &str, bytes: u64) {
         self.change(client, bytes, 0);
-        for held in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
-            held.executions = held.executions.saturating_sub(1);
+        for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
+            usage.executions = usage.executions.saturating_sub(1);
         }
-        if self.clients.get(client).is_some_and(|held| held.executions == 0) {
+        if self.clients.get(client).is_some_and(|usage| usage.executions == 0) {
             self.clients.remove(client);
         }
     }
@@ -137,7 +156,7 @@ mod tests {
         for _ in 0..100 {
             ledger.remove("a", 10);
         }
-        assert_eq!(ledger.total(), Held::default());
+        assert_eq!(ledger.total(), Usage::default());
         assert!(ledger.clients.is_empty());
     }
 }

@@ -1,7 +1,7 @@
 //! What must never happen.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Violation {
+pub(in crate::transition::tests::model) enum Violation {
     /// A claim stays although its gateway lives and has nothing left to report.
     OrphanedClaim,
     /// An execution is forwarded without a live claim.
@@ -41,7 +41,7 @@ pub(super) enum Violation {
 // === impl Violation ===
 
 impl Violation {
-    pub(super) const ALL: [Self; 17] = [
+    pub(in crate::transition::tests::model) const ALL: [Self; 17] = [
         Self::OrphanedClaim,
         Self::ConcurrentExecution,
         Self::TwoOutcomes,

@@ -1,20 +1,20 @@
 //! The store, and the shipped transitions that servers decide by.
 
-use super::message::{Clock, Expected, Stage};
-use super::packed::{Packed, PackedState};
-use super::safeguards::{AnySafeguard, ServerSafeguard, StoreSafeguard};
-use super::time::{PackedFence, from_now};
-use super::violation::Violation;
-use super::world::World;
-use super::{Config, FOLLOWER};
 use crate::operation::Event;
 use crate::time::StoreTime;
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::message::{Clock, Expected, Stage};
+use crate::transition::tests::model::packed::{Packed, PackedState};
+use crate::transition::tests::model::safeguards::{AnySafeguard, ServerSafeguard, StoreSafeguard};
+use crate::transition::tests::model::time::{PackedFence, from_now};
+use crate::transition::tests::model::world::World;
+use crate::transition::tests::model::{Config, FOLLOWER};
 use crate::transition::{self, Env, Step};
 
 impl Config {
     /// The store's clock, and the safeguard that is removed. It is the end of this tick, because
     /// the model's gateways round leases up to whole ticks.
-    pub(super) fn env(&self) -> Env {
+    pub(in crate::transition::tests::model) fn env(&self) -> Env {
         let mut env = Env::new(StoreTime(from_now(1).0 - 1), StoreTime(0));
         if let Some(AnySafeguard::Transitions(safeguard)) = self.without {
             env.without = Some(safeguard);
@@ -23,7 +23,7 @@ impl Config {
     }
 
     /// What a server decides by `clock`.
-    pub(super) fn decide(
+    pub(in crate::transition::tests::model) fn decide(
         &self,
         world: &World,
         record: Option<Packed>,
@@ -39,7 +39,7 @@ impl Config {
     }
 
     /// Whether the record's owner has a live lease, as other executions see it.
-    pub(super) fn is_leased(&self, world: &World) -> bool {
+    pub(in crate::transition::tests::model) fn is_leased(&self, world: &World) -> bool {
         world.record.is_some_and(|record| match record.state {
             PackedState::InProgress { lease_left } => lease_left > 0 || world.resumed < self.lease,
             PackedState::Completed { .. }
@@ -50,7 +50,11 @@ impl Config {
 
     /// Writes that expect the record so far will fail. Their servers get the new one, and decide
     /// again.
-    pub(super) fn replace_record(&self, world: &mut World, record: Option<Packed>) {
+    pub(in crate::transition::tests::model) fn replace_record(
+        &self,
+        world: &mut World,
+        record: Option<Packed>,
+    ) {
         let before = std::mem::replace(&mut world.record, record);
         let comes_again = record.is_none() && !self.keeps(StoreSafeguard::UniqueVersions);
         if comes_again {
@@ -71,7 +75,7 @@ impl Config {
     }
 
     /// The store makes the change. `is_answered`: its answer reaches the server.
-    pub(super) fn write(
+    pub(in crate::transition::tests::model) fn write(
         &self,
         world: &mut World,
         step: &Step,

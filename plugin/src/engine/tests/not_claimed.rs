@@ -101,13 +101,13 @@ fn a_spent_execution_is_withdrawn_until_acknowledged() {
         it.pass(2 * TIMEOUT);
     }
     let heard = it.call();
-    it.reply(&heard, vec![settled()]);
+    it.reply(&heard, vec![reported()]);
     it.assert_idle();
 }
 
 #[test]
 fn any_reply_but_void_and_failed_acknowledges_a_withdrawal() {
-    let heard = [settled(), gone(), fenced(Verdict::Spent), fenced(Verdict::Mismatch)];
+    let heard = [reported(), gone(), fenced(Verdict::Spent), fenced(Verdict::Mismatch)];
     for answer in heard {
         let mut it = Fixture::greeted();
         it.submit("k1");

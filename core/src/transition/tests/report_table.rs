@@ -43,7 +43,10 @@ fn renewing_a_record_that_the_store_lost_restores_it() {
     assert_eq!((&record.candidate, record.terms), (&first.candidate, first.terms));
     assert_eq!(store.counts.restored, 1);
     let told = store.claim(claim(2, HOLD));
-    assert_eq!(told, Reply::Refused(Verdict::InProgress { age_us: 1, lease_left_us: LEASE - 1 }));
+    assert_eq!(
+        told,
+        Reply::NotClaimed(Verdict::InProgress { age_us: 1, lease_left_us: LEASE - 1 })
+    );
 }
 
 #[test]
@@ -56,7 +59,7 @@ fn the_owner_renews_its_lease_live_or_lost_without_a_new_revision() {
         store.pass(LEASE - 2);
         let told = store.claim(claim(2, HOLD));
         let age_us = store.env.now.since(store.the_record().created_at);
-        assert_eq!(told, Reply::Refused(Verdict::InProgress { age_us, lease_left_us: 1 }));
+        assert_eq!(told, Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us: 1 }));
     }
 }
 
@@ -114,16 +117,16 @@ fn only_the_owner_comes_back_by_renewing() {
 fn completing_a_record_that_the_store_lost_restores_it() {
     let (mut store, first) = live(REEXECUTE);
     store.lose();
-    assert_eq!(store.complete(&first), Reply::Settled);
+    assert_eq!(store.complete(&first), Reply::Reported);
     assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
     assert_eq!(store.counts.restored, 1);
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(1)));
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(1)));
 }
 
 #[test]
 fn the_owner_completes_live_or_lost() {
     for (mut store, first) in [live(HOLD), lost(HOLD), live(REEXECUTE), lost(REEXECUTE)] {
-        assert_eq!(store.complete(&first), Reply::Settled);
+        assert_eq!(store.complete(&first), Reply::Reported);
         assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
         assert_eq!(store.counts.suspected_duplicates, 0);
     }
@@ -141,8 +144,8 @@ fn a_completion_while_another_runs_is_fenced_and_counted_once() {
 #[test]
 fn a_completion_of_what_is_completed_is_ok_only_for_the_one_that_did_it() {
     let (mut store, first, second) = taken_over();
-    assert_eq!(store.complete(&second), Reply::Settled);
-    assert_eq!(store.complete(&second), Reply::Settled);
+    assert_eq!(store.complete(&second), Reply::Reported);
+    assert_eq!(store.complete(&second), Reply::Reported);
     assert!(!store.changed);
     assert_eq!(store.complete(&first), Reply::Fenced(replay(2)));
     assert_eq!(completed_by(&store), (&outcome(2), CompletedBy::Execution(execution(2))));
@@ -152,8 +155,8 @@ fn a_completion_of_what_is_completed_is_ok_only_for_the_one_that_did_it() {
 fn a_repeated_completion_keeps_the_outcome_that_was_stored_first() {
     let (mut store, ticket) = completed();
     let complete = FilterEvent::Complete { ticket, outcome: outcome(7) };
-    assert_eq!(store.filter(complete), Reply::Settled);
-    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::Refused(replay(1)));
+    assert_eq!(store.filter(complete), Reply::Reported);
+    assert_eq!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(replay(1)));
 }
 
 #[test]
@@ -167,7 +170,7 @@ fn a_success_after_a_resolve_gets_the_operators_outcome() {
 #[test]
 fn a_late_success_of_the_last_execution_is_stored_and_is_not_a_duplicate() {
     for (mut store, first) in [retryable(REEXECUTE), held(), held_by_lost_lease()] {
-        assert_eq!(store.complete(&first), Reply::Settled);
+        assert_eq!(store.complete(&first), Reply::Reported);
         assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
         assert_eq!(store.counts.suspected_duplicates, 0);
     }
@@ -180,10 +183,10 @@ fn a_late_success_of_an_earlier_execution_is_stored_and_counted_once() {
     let second = store.claimed(2, HOLD);
     for kind in [FailKind::Retryable, FailKind::Ambiguous] {
         let mut store = store.clone();
-        assert_eq!(store.fail(&second, kind), Reply::Settled);
+        assert_eq!(store.fail(&second, kind), Reply::Reported);
         assert_eq!(store.counts.suspected_duplicates, 0);
-        assert_eq!(store.complete(&first), Reply::Settled);
-        assert_eq!(store.complete(&first), Reply::Settled);
+        assert_eq!(store.complete(&first), Reply::Reported);
+        assert_eq!(store.complete(&first), Reply::Reported);
         assert_eq!(store.counts.suspected_duplicates, 1);
         assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
     }
@@ -209,7 +212,7 @@ fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_live_or_lost() {
             retry_after_us: SECOND,
             ..failure(&first, FailKind::Retryable)
         };
-        assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Settled);
+        assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
         let State::Retryable { last_status, not_before, unknown, released } =
             store.the_record().state
         else {
@@ -224,8 +227,8 @@ fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_live_or_lost() {
 #[test]
 fn an_execution_that_was_never_sent_does_not_count_as_sent() {
     for (mut store, first) in [live(HOLD), lost(REEXECUTE)] {
-        assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Settled);
-        assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Settled);
+        assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Reported);
+        assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Reported);
         assert_eq!((store.state(), store.the_record().sent), ("retryable", 0));
         let next = granted(store.claim(claim(2, HOLD)));
         assert_eq!((next.attempt, next.sent), (2, 1), "attempts are numbered all the same");
@@ -235,7 +238,7 @@ fn an_execution_that_was_never_sent_does_not_count_as_sent() {
 #[test]
 fn an_unknown_outcome_is_retried_under_reexecute_and_suspected_then() {
     for (mut store, first) in [live(REEXECUTE), lost(REEXECUTE)] {
-        assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Settled);
+        assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Reported);
         assert_eq!(store.state(), "retryable");
         assert_eq!(store.counts.suspected_duplicates, 0, "nothing was executed twice so far");
         granted(store.claim(claim(2, REEXECUTE)));
@@ -247,12 +250,12 @@ fn an_unknown_outcome_is_retried_under_reexecute_and_suspected_then() {
 fn an_unknown_outcome_is_held_under_hold() {
     for (mut store, first) in [live(HOLD), lost(HOLD)] {
         let fail = Fail { status: Some(504), ..failure(&first, FailKind::Ambiguous) };
-        assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Settled);
+        assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
         let state = &store.the_record().state;
         assert_eq!(*state, State::Held { last_status: Some(504), lost_lease: false });
         assert_eq!(store.counts.holds, 1);
         let told = store.claim(claim(2, HOLD));
-        assert_eq!(told, Reply::Refused(Verdict::Held { last_status: Some(504) }));
+        assert_eq!(told, Reply::NotClaimed(Verdict::Held { last_status: Some(504) }));
     }
 }
 
@@ -281,9 +284,9 @@ fn a_repeated_failure_is_ok_and_changes_nothing() {
     for kind in EVERY_KIND {
         for policy in [REEXECUTE, HOLD] {
             let (mut store, first) = live(policy);
-            assert_eq!(store.fail(&first, kind), Reply::Settled);
+            assert_eq!(store.fail(&first, kind), Reply::Reported);
             store.pass(1);
-            assert_eq!(store.fail(&first, kind), Reply::Settled);
+            assert_eq!(store.fail(&first, kind), Reply::Reported);
             assert!(!store.changed);
         }
     }
@@ -312,7 +315,7 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
 fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_was_done() {
     for kind in [FailKind::NeverSent, FailKind::Retryable] {
         let (mut store, first) = held_by_lost_lease();
-        assert_eq!(store.fail(&first, kind), Reply::Settled);
+        assert_eq!(store.fail(&first, kind), Reply::Reported);
         assert_eq!((store.state(), store.the_record().sent), ("retryable", 0));
         granted(store.claim(claim(3, HOLD)));
         assert_eq!(store.counts.suspected_duplicates, 0);
@@ -322,7 +325,7 @@ fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_w
 #[test]
 fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_does_not_know_either() {
     let (mut store, first) = held_by_lost_lease();
-    assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Settled);
+    assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Reported);
     assert_eq!(store.state(), "held");
     assert_eq!(store.counts.holds, 1, "it was held already");
 }
@@ -331,7 +334,7 @@ fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_does_not_know_either(
 fn a_late_failure_does_not_free_a_key_that_its_owner_reported_as_unknown() {
     for kind in EVERY_KIND {
         let (mut store, first) = held();
-        assert_eq!(store.fail(&first, kind), Reply::Settled);
+        assert_eq!(store.fail(&first, kind), Reply::Reported);
         assert_eq!(store.state(), "held");
         assert!(!store.changed);
     }
@@ -345,6 +348,6 @@ fn only_never_sent_may_be_said_without_a_fence() {
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Fenced(Verdict::Mismatch));
         assert_eq!(store.state(), "in progress");
     }
-    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Settled);
+    assert_eq!(store.filter(FilterEvent::Fail(unheard(1))), Reply::Reported);
     assert_eq!(store.state(), "retryable");
 }

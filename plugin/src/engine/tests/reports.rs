@@ -39,7 +39,7 @@ fn an_unacknowledged_outcome_is_returned_as_unstored_and_stored_later() {
     assert!(is_unstored(answer));
     assert_eq!(stored_body(&completion), b"paid", "the body is still there to be stored");
     assert_eq!(it.counted(Metric::Unstored), 1);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.response(running.stream);
     it.assert_idle();
 }
@@ -61,7 +61,7 @@ fn a_rule_can_answer_at_once_and_store_the_outcome_meanwhile() {
     it.pass(TIMEOUT);
     let again = it.call();
     assert_eq!(stored_body(&again), b"paid", "it goes on until it is stored");
-    it.reply(&again, vec![settled()]);
+    it.reply(&again, vec![reported()]);
     it.response(running.stream);
     assert_eq!(it.counted(Metric::Unstored), 0);
     it.assert_idle();
@@ -74,7 +74,7 @@ fn no_client_waits_for_an_outcome_whose_client_has_it() {
     it.submit("k2");
     let claim = it.call();
     assert_eq!(claim.keys(), ["k2"]);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.reply(&claim, vec![refused(Verdict::Mismatch)]);
     it.assert_idle();
 }
@@ -85,7 +85,7 @@ fn an_outcome_that_is_not_stored_in_time_is_counted_even_if_its_client_has_it() 
     let (running, completion) = it.completing("k1");
     it.pass(2 * PATIENCE);
     assert_eq!(it.counted(Metric::Unstored), 1);
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     assert!(!is_unstored(it.response(running.stream)));
     it.assert_idle();
 }
@@ -112,7 +112,7 @@ fn a_failed_execution_is_stored_before_its_client_can_retry() {
     it.upstream(running.execution, answered(429, b"slow down"));
     let fail = it.call();
     assert!(it.waits(running.stream));
-    it.reply(&fail, vec![settled()]);
+    it.reply(&fail, vec![reported()]);
     assert_eq!(it.response(running.stream).status, 429);
     it.assert_idle();
 }
@@ -125,7 +125,7 @@ fn a_client_waits_for_exactly_as_long_as_for_three_calls() {
     assert!(it.waits(running.stream));
     it.pass(MS);
     assert!(is_unstored(it.response(running.stream)));
-    it.reply(&completion, vec![settled()]);
+    it.reply(&completion, vec![reported()]);
     it.assert_idle();
 }
 
@@ -137,7 +137,7 @@ fn an_outcome_stored_just_in_time_is_returned_without_a_mark() {
     it.pass(TIMEOUT);
     let again = it.call();
     assert_eq!(stored_body(&again), b"paid");
-    it.reply(&again, vec![settled()]);
+    it.reply(&again, vec![reported()]);
     assert!(!is_unstored(it.response(running.stream)));
     assert_eq!(it.response(running.stream).body, b"paid");
     it.assert_idle();
@@ -157,7 +157,7 @@ fn a_failure_is_brought_to_the_state_with_the_same_patience() {
     let answer = it.response(running.stream);
     assert_eq!((answer.status, answer.body.as_slice()), (429, &b"slow down"[..]));
     let call = it.call();
-    it.reply(&call, vec![settled()]);
+    it.reply(&call, vec![reported()]);
     it.assert_idle();
 }
 

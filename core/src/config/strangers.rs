@@ -1,0 +1,31 @@
+//! Which requests of a rule count as coming from [strangers](crate::strangers).
+
+use super::{ClientName, MissingClient, Rule};
+use crate::record::{Strangers, Terms};
+
+impl Rule {
+    /// The terms for a request of `client`.
+    #[must_use]
+    pub fn terms_for(&self, client: &str) -> Terms {
+        Terms { strangers: self.strangers(client), ..self.terms }
+    }
+
+    fn strangers(&self, client: &str) -> Option<Strangers> {
+        let are_events = self.is_for_events();
+        let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
+        // Senders name their account in a header that anyone can set.
+        let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
+        let own_name = match &self.client.realm {
+            Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),
+            None => Some(client),
+        };
+        let is_anonymous = self.client.missing == MissingClient::Anonymous && own_name == Some("");
+        let is_certain = match self.open_to_strangers {
+            Some(true) => true,
+            None if is_fixed || is_anonymous => are_events,
+            None if is_named_by_sender => false,
+            Some(false) | None => return None,
+        };
+        Some(Strangers { keys_max: self.stranger_keys_max, is_certain, are_events })
+    }
+}

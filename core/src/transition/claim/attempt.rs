@@ -1,0 +1,189 @@
+//! Grants a claim: starts the key's first attempt or its next one, if attempts and budgets allow that.
+
+use crate::budget::Budget;
+use crate::operation::{Claim, Claimed, Reply, Verdict};
+use crate::record::counter::{Counter, Counts};
+use crate::record::listening::Listening;
+use crate::record::{Fence, History, Record, State, Terms, Trail};
+use crate::time::StoreTime;
+use crate::transition::{Env, Safeguard, Step, lease_left_us};
+
+/// How the attempt before a claim has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastAttempt {
+    /// The upstream's status, if it gave one.
+    pub(super) status: Option<u16>,
+    pub(super) may_have_succeeded: bool,
+}
+
+/// The first attempt of a key that was never seen, or whose retention is over.
+pub(super) fn first(claim: &Claim, env: &Env) -> Step {
+    let Some(candidate) = claim.candidates.first().cloned() else {
+        return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch));
+    };
+    if claim.heeds_loss && env.has_loss {
+        return Step::unchanged(None, Reply::Suspended);
+    }
+    let record = Record {
+        subject: claim.subject.clone(),
+        candidate,
+        terms: claim.terms,
+        execution: claim.execution,
+        gateway: claim.gateway.clone(),
+        fence: next_fence(Fence(0), env),
+        attempt: 1,
+        sent: 1,
+        revision: 1,
+        created_at: env.now,
+        changed_at: env.now,
+        history: History::default(),
+        state: in_progress(&claim.terms, env),
+        trail: (!claim.is_of_older_filter()).then(Trail::default),
+        listening: Listening::default(),
+        timed_out_at: None,
+        kept_until: StoreTime(0),
+    };
+    let reply = Reply::Claimed(claimed(&record, env));
+    Step::changed(Some(record), reply)
+}
+
+/// The owner has not got the reply to its claim, and claims again. No new attempt starts.
+pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
+    // An outage extends the lease in the eyes of others, but not for the owner.
+    let mut own_lease_left_us = if env.holds(Safeguard::OwnLeaseByRecord) {
+        record.lease_left_us(env.now)
+    } else {
+        lease_left_us(&record, env)
+    };
+    let restarts_lease = own_lease_left_us == 0;
+    if restarts_lease {
+        own_lease_left_us = record.terms.lease_us;
+        if let State::InProgress { lease_until, .. } = &mut record.state {
+            *lease_until = env.now.plus(own_lease_left_us);
+        }
+    }
+    let claimed =
+        Claimed { repeated: true, lease_left_us: own_lease_left_us, ..claimed(&record, env) };
+    let reply = Reply::Claimed(claimed);
+    Step { record: Some(record), changed: restarts_lease, reply, counts: Counts::default() }
+}
+
+/// Another execution has lost its lease, and the terms say to execute again.
+pub(super) fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
+    let lost_attempt = LastAttempt { status: None, may_have_succeeded: true };
+    let step = next(record, claim, lost_attempt, env);
+    let is_granted = matches!(step.reply, Reply::Claimed(_));
+    if is_granted { step.counting(Counter::TakeOvers) } else { step }
+}
+
+/// Starts the key's next attempt, if there may be one.
+pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -> Step {
+    if let Some(reply) = obstacle_to_next(&record, claim, last, env) {
+        return Step::unchanged(Some(record), reply);
+    }
+    let is_released = matches!(record.state, State::Retryable { released: true, .. });
+    let mut counts = Counts::default();
+    // An operator has checked a released key, so its last attempt is not suspected now. It is
+    // counted later if it reports a success after all.
+    if last.may_have_succeeded && !is_released {
+        record.suspect_latest(&mut counts);
+    }
+    if last.may_have_succeeded || record.may_have_acted() || claim.is_of_older_filter() {
+        record.note_effect();
+    }
+    change_owner(&mut record, claim, env);
+    take_durations(&mut record, &claim.terms);
+    let state = in_progress(&record.terms, env);
+    record.enter(state, env);
+    let reply = Reply::Claimed(claimed(&record, env));
+    Step { record: Some(record), changed: true, reply, counts }
+}
+
+/// The reply to the claim if the next attempt may not start.
+fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env) -> Option<Reply> {
+    if record.has_used_all_attempts() && env.holds(Safeguard::AttemptsLimited) {
+        return Some(Reply::NotClaimed(Verdict::Exhausted { last_status: last.status }));
+    }
+    // The attempt that succeeded may be what the store has lost.
+    if claim.heeds_loss && env.has_loss {
+        return Some(Reply::Suspended);
+    }
+    let payers = payers(record, claim.budget);
+    let is_free = payers == Budget::default();
+    if is_free { None } else { Some(Reply::Unpaid(payers)) }
+}
+
+/// Makes the claim's execution the owner of the key, and counts its attempt.
+fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
+    record.history.remember(record.execution, record.fence);
+    record.execution = claim.execution;
+    record.gateway.clone_from(&claim.gateway);
+    record.subject.request_id.clone_from(&claim.subject.request_id);
+    if record.subject.label.is_empty() {
+        record.subject.label.clone_from(&claim.subject.label);
+    }
+    record.fence = next_fence(record.fence, env);
+    record.attempt = record.attempt.saturating_add(1);
+    record.sent = record.sent.saturating_add(1);
+}
+
+/// The latest claim sets the durations and the limit for strangers. The record keeps its strictness.
+fn take_durations(record: &mut Record, claimed: &Terms) {
+    record.terms.lease_us = claimed.lease_us;
+    if let Some(stored_strangers) = &mut record.terms.strangers
+        && let Some(claimed_strangers) = claimed.strangers
+    {
+        stored_strangers.keys_max = claimed_strangers.keys_max;
+    }
+    // A redirect can lead to another rule, which must not shorten the retention of the redirect.
+    let retention_min_us = if record.hops().is_empty() { 0 } else { record.terms.ttl_us };
+    record.terms.ttl_us = claimed.ttl_us.max(retention_min_us);
+    record.terms.held_ttl_us = claimed.held_ttl_us.max(retention_min_us);
+}
+
+/// Which of a claim's budgets pay for the next attempt.
+fn payers(record: &Record, budget: Budget) -> Budget {
+    match record.state {
+        // Each release allows one attempt, so operators limit these and not the budget.
+        State::Retryable { released: true, .. } => Budget::default(),
+        _ if record.invites_next_request() => Budget::default(),
+        // If only forgeries were refused so far, this is the real event's first delivery.
+        State::Retryable { last_status: Some(_), unknown: false, .. }
+            if record.terms.allows_forged_events() && !record.may_have_acted() =>
+        {
+            Budget::default()
+        }
+        // The last attempt was never sent, which is not the client's fault. The rule's budget still
+        // protects a service that has just come back.
+        State::Retryable { last_status: None, unknown: false, .. } => {
+            Budget { client: None, ..budget }
+        }
+        State::Retryable { .. }
+        | State::InProgress { .. }
+        | State::Completed { .. }
+        | State::Held { .. } => budget,
+    }
+}
+
+fn in_progress(terms: &Terms, env: &Env) -> State {
+    let lease_until = env.now.plus(terms.lease_us);
+    State::InProgress { claimed_at: env.now, lease_until }
+}
+
+fn claimed(record: &Record, env: &Env) -> Claimed {
+    Claimed {
+        fence: record.fence,
+        attempt: record.attempt,
+        sent: record.sent,
+        repeated: false,
+        lease_left_us: record.lease_left_us(env.now),
+        candidate: record.candidate.clone(),
+        terms: record.terms,
+    }
+}
+
+/// At least the clock, so that a deleted or expired key never reuses a fence that is still in use.
+fn next_fence(previous: Fence, env: &Env) -> Fence {
+    let clock = if env.holds(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
+    Fence(previous.0.saturating_add(1).max(clock.0))
+}

@@ -1,0 +1,80 @@
+//! A claim whose request is not the request that has the key.
+
+use super::{decide, hold, not_claimed, tighten_terms};
+use crate::operation::{Claim, Detour, Reply, Verdict};
+use crate::record::{Record, State, Subject};
+use crate::transition::handover::hand_over;
+use crate::transition::{Env, Step, forgery, lease_left_us};
+
+/// The other request changes the record only if it gets the key and runs. The one exception is an
+/// event that finds the lost lease of a forgery, and holds the key.
+pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
+    if let Some(replay) = replay_of_redirect(&record, claim) {
+        return Step::unchanged(Some(record), Reply::NotClaimed(replay));
+    }
+    let reply = reply_to_other_fingerprint(&record, claim);
+    // During a change of the rule, gateways must not take a free key from each other.
+    let is_rule_changing = reply == Reply::NotClaimed(Verdict::RuleChanged) && record.unresolved();
+    if !is_rule_changing && let Some(mut handed_over) = hand_over(&record, claim, env) {
+        tighten_terms(&mut handed_over, &claim.terms, env);
+        let step = decide(handed_over, claim, env);
+        if let Reply::Claimed(_) = step.reply {
+            return step;
+        }
+        // The request may not run now, so the key stays with the old request.
+        return Step::unchanged(Some(record), step.reply);
+    }
+    if reply == Reply::NotClaimed(Verdict::Mismatch) && forgery::may_be_forgery_of(&record, claim) {
+        return wait_behind_forgery(record, env);
+    }
+    Step::unchanged(Some(record), reply)
+}
+
+/// `POST /a` got a 307, and the key passed to `POST /b`. A retry of `POST /a` gets the 307 again.
+fn replay_of_redirect(record: &Record, claim: &Claim) -> Option<Verdict> {
+    let hop = record.hops().iter().rfind(|hop| claim.is_request_of(&hop.candidate))?;
+    if record.leads_to(claim) {
+        // The claim has the fingerprint of an earlier hop, but follows the latest redirect.
+        return None;
+    }
+    Some(Verdict::Completed(hop.outcome.clone()))
+}
+
+/// The key cannot pass to the event now. The event is no mismatch, but waits like a duplicate.
+fn wait_behind_forgery(record: Record, env: &Env) -> Step {
+    let is_in_progress = matches!(record.state, State::InProgress { .. });
+    let is_lease_lost = is_in_progress && lease_left_us(&record, env) == 0;
+    if is_lease_lost && record.holds_on_ambiguous() {
+        return hold(record, State::Held { last_status: None, lost_lease: true }, env);
+    }
+    not_claimed(record, env)
+}
+
+/// Different fingerprints prove a different request only if they were made in the same way.
+fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
+    let stored = &record.candidate;
+    if claim.candidates.iter().any(|candidate| candidate.has_replaced(stored)) {
+        return Reply::ClaimAgain(Detour::FirstFraming);
+    }
+    let comparable = claim.candidates.iter().find(|candidate| candidate.is_comparable(stored));
+    let Some(comparable) = comparable else {
+        if is_another_endpoint(&record.subject, &claim.subject) {
+            return Reply::NotClaimed(Verdict::Mismatch);
+        }
+        return Reply::NotClaimed(Verdict::RuleChanged);
+    };
+    // Older filters send no recipe, and cannot claim again.
+    let can_claim_again = comparable.recipe != 0;
+    if can_claim_again && record.subject.host != claim.subject.host {
+        // The fingerprints may differ only in how the requests spell their host.
+        return Reply::ClaimAgain(Detour::Host(record.subject.host.clone()));
+    }
+    Reply::NotClaimed(Verdict::Mismatch)
+}
+
+/// Two rules can make different fingerprints although no rule has changed. Some rules do not store
+/// method and path, and then the rules' names decide.
+fn is_another_endpoint(stored: &Subject, claimed: &Subject) -> bool {
+    let are_requests_known = !stored.request.is_empty() && !claimed.request.is_empty();
+    if are_requests_known { stored.request != claimed.request } else { stored.rule != claimed.rule }
+}

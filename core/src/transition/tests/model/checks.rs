@@ -1,0 +1,5 @@
+//! What must be true after a step, and at the end of a run.
+
+mod claims;
+mod rest;
+pub(super) mod violation;

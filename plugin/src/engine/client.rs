@@ -1,0 +1,126 @@
+//! How an execution answers its client. The answer takes the stream, so no client is answered twice.
+
+use latchkey_core::config::Rule;
+use latchkey_core::key;
+use latchkey_core::operation::Verdict;
+use latchkey_core::record::Outcome;
+
+use super::Command;
+use super::execution::{Execution, FreshResponse, Report, Stage};
+use crate::metric::Metric;
+use crate::request::strips_retries;
+use crate::responses::{self, HttpResponse};
+
+/// Whether an outcome is stored when its client gets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stored {
+    Yes,
+    /// The rule does not wait for it.
+    Later,
+    /// It should be stored by now. The response says that it is not.
+    NotInTime,
+}
+
+impl Execution {
+    /// Answers the client, if it still waits.
+    pub(super) fn answer_client(&mut self, answer: HttpResponse, out: &mut Vec<Command>) {
+        if let Some(stream) = self.stream.take() {
+            let answer = if self.cross_origin { answer.exposed() } else { answer };
+            let attempt = self.ticket().map(|ticket| ticket.attempt);
+            out.push(Command::Answer { stream, answer, attempt });
+        }
+    }
+
+    /// Answers with the record's verdict, and ends. The metric counts the verdict only if a client gets it.
+    pub(super) fn answer_with_verdict(
+        &mut self,
+        verdict: Verdict<Outcome>,
+        rule: &Rule,
+        out: &mut Vec<Command>,
+    ) {
+        let (answer, metric) = HttpResponse::verdict(verdict, rule);
+        if self.stream.is_some() {
+            out.push(Command::Count(metric));
+        }
+        self.answer_client(answer, out);
+        self.stage = Stage::Gone;
+    }
+
+    /// The state says that this execution has claimed and ended. The grant was lost, so the
+    /// execution reports that it sent nothing.
+    pub(super) fn answer_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
+        self.answer_with_verdict(Verdict::Spent, rule, out);
+        self.stage = Stage::Abandoning;
+        self.claim_may_have_landed = true;
+    }
+
+    /// The client stops waiting for the state after a while. The execution keeps trying.
+    pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
+        match &mut self.stage {
+            Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
+                let is_template = key::template(&self.claim.subject.key).is_some();
+                let passes_unguarded = rule.passes_without_state() && !is_template;
+                self.give_up(rule, passes_unguarded, out);
+            }
+            Stage::Reporting { answer_by_us, .. } if now_us >= *answer_by_us => {
+                self.answer_with_fresh_response(Stored::NotInTime, out);
+            }
+            Stage::Claiming { .. }
+            | Stage::Waiting { .. }
+            | Stage::Executing
+            | Stage::Reporting { .. }
+            | Stage::Listening
+            | Stage::Abandoning
+            | Stage::Gone => {}
+        }
+    }
+
+    /// No claim came in time, so nothing is sent under the key. The request passes unguarded, or its
+    /// client gets an error.
+    pub(super) fn give_up(&mut self, rule: &Rule, passes_unguarded: bool, out: &mut Vec<Command>) {
+        out.push(Command::Count(Metric::StateFailures));
+        if passes_unguarded {
+            if let Some(stream) = self.stream.take() {
+                out.push(Command::Count(Metric::Bypassed));
+                out.push(Command::Pass { stream, sent_once: strips_retries(rule) });
+            }
+        } else {
+            let problem = responses::state_unavailable(rule.retry.backoff);
+            self.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
+        }
+        self.abandon();
+    }
+
+    /// Gives the client the response of its own execution, unless the client already has it.
+    pub(super) fn answer_with_fresh_response(&mut self, stored: Stored, out: &mut Vec<Command>) {
+        let Stage::Reporting { report, answer, answer_by_us } = &mut self.stage else { return };
+        let unstored = stored == Stored::NotInTime;
+        // This counts also if the client has its response already. Ending the deadline makes it count once.
+        if unstored && *answer_by_us != u64::MAX {
+            *answer_by_us = u64::MAX;
+            out.push(Command::Count(Metric::Unstored));
+        }
+        let Some(fresh) = answer.take() else { return };
+        match fresh {
+            FreshResponse::FromFilter { mut answer, is_body_in_outcome } => {
+                if is_body_in_outcome && let Report::Complete(Outcome::Response(response)) = report
+                {
+                    // The report needs its body until the state has stored it.
+                    answer.body = if stored == Stored::Yes {
+                        std::mem::take(&mut response.body)
+                    } else {
+                        response.body.clone()
+                    };
+                }
+                let answer = if unstored { answer.unstored() } else { answer };
+                self.answer_client(answer, out);
+            }
+            FreshResponse::PausedInEnvoy { no_retry } => {
+                if let Some(stream) = self.stream.take() {
+                    let expose = self.cross_origin;
+                    out.push(Command::Release { stream, unstored, expose, no_retry });
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! What an engine asks the filter to do.
+
+use crate::metric::Metric;
+use crate::responses::HttpResponse;
+
+/// What an engine wants done.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Command {
+    /// Call the state endpoint.
+    CallState {
+        /// Identifies the reply.
+        batch: u64,
+        /// The request's body.
+        body: Vec<u8>,
+        /// In ms.
+        timeout_ms: u32,
+    },
+    /// Call the upstream.
+    CallUpstream {
+        /// Identifies the response.
+        execution: u64,
+        /// What to send where.
+        call: Call,
+    },
+    /// Answer a stream.
+    Answer {
+        /// The stream.
+        stream: u32,
+        /// The response.
+        answer: HttpResponse,
+        /// The attempt, if the request got a claim.
+        attempt: Option<u32>,
+    },
+    /// Give many streams the same response.
+    AnswerAll {
+        /// The streams.
+        streams: Vec<u32>,
+        /// The response.
+        answer: HttpResponse,
+    },
+    /// Let Envoy's router send a stream's request.
+    Forward {
+        /// The stream.
+        stream: u32,
+        /// Identifies the response.
+        execution: u64,
+        /// What to change before.
+        forward: Forward,
+    },
+    /// Release the response that a stream has paused.
+    Release {
+        /// The stream.
+        stream: u32,
+        /// Whether it could not be stored in time.
+        unstored: bool,
+        /// Whether scripts of other origins may read our fields.
+        expose: bool,
+        /// Whether to ask client libraries not to retry.
+        no_retry: bool,
+    },
+    /// Let a stream's request pass unguarded.
+    Pass {
+        /// The stream.
+        stream: u32,
+        /// Whether Envoy may not retry it.
+        sent_once: bool,
+    },
+    /// Count something.
+    Count(Metric),
+    /// Log a warning.
+    Warn(String),
+}
+
+/// A call to the upstream.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Call {
+    /// Envoy's cluster.
+    pub cluster: String,
+    /// With pseudo headers.
+    pub headers: Vec<(String, String)>,
+    /// The body.
+    pub body: Vec<u8>,
+    /// In ms.
+    pub timeout_ms: u32,
+}
+
+/// What to change of a request before Envoy's router sends it.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Forward {
+    /// Headers to take out.
+    pub remove: Vec<String>,
+    /// Headers to set.
+    pub set: Vec<(String, String)>,
+    /// The number of the execution.
+    pub attempt: u32,
+    /// The largest body of an answer that is buffered until it is stored, in bytes.
+    pub response_body_max_bytes: u32,
+}

@@ -1,0 +1,179 @@
+//! Calls to the state that got no reply: why they failed, and when their operations go out again.
+
+use latchkey_core::http::classify::{Origin, Route, origin};
+use latchkey_core::wire::{NOT_APPLIED_HEADER, RawReply, read_reply};
+
+use super::execution::{Execution, Need, OperationState, Stage};
+use super::lanes::Batch;
+use super::{CallResult, Command, Engine};
+use crate::metric::Metric;
+
+/// The longest pause before an operation is retried. It is a quarter of the shortest lease, so that
+/// an owner renews in time when the state comes back.
+const PAUSE_MAX_US: u64 = 1_000_000;
+
+/// The same for an execution that has sent nothing, if its lease is long enough.
+const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
+
+/// The first pause, in µs; it doubles with each try.
+const PAUSE_MIN_US: u64 = 25_000;
+
+/// The longest pause after [`CallFailure::NotApplied`] while a client waits, in µs. By default that allows about
+/// 15 tries, and costs servers 10 connections a second for each worker if all have lost their store.
+const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
+
+/// What is known of a call whose operations were not answered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CallFailure {
+    /// It did not reach the state: a copy may go out at once.
+    NeverSent,
+    /// A server without a store has not applied it: a copy may go out at once. A proxy on the way may have
+    /// retried the call, so an earlier copy can have reached another server.
+    NotApplied,
+    /// It came too late. The network may have delivered it twice, and the first copy in time.
+    Void,
+    /// It may have reached the state, or may still reach it.
+    Unknown,
+}
+
+/// Why a call has no reply.
+pub(super) struct CallError {
+    failure: CallFailure,
+    /// For the log.
+    message: String,
+}
+
+impl Engine {
+    /// None of the operations of `batch` has a reply. Each goes out again.
+    pub(super) fn batch_failed(
+        &mut self,
+        batch: Batch,
+        error: &CallError,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        // Report the counts again: counting them twice is better than losing them.
+        self.unreported = self.unreported.and(batch.reported);
+        out.push(Command::Count(Metric::StateCallsFailed));
+        self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
+        // One of the operations may be the cause. So they go out in two groups, and are halved
+        // again after each failure, until the bad operation is alone.
+        let (first_group, second_group) = match error.failure {
+            CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => (None, None),
+            CallFailure::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
+        };
+        let half = batch.executions.len() / 2;
+        for (index, id) in batch.executions.into_iter().enumerate() {
+            let group = if index < half { first_group } else { second_group };
+            self.retry_later(id, error.failure, group, now_us);
+            self.drop_if_over(id);
+        }
+    }
+
+    /// The operation came too late and did nothing. The pause avoids a busy loop if the store's
+    /// clock never agrees.
+    pub(super) fn retry_void(&mut self, id: u64, now_us: u64) {
+        self.retry_later(id, CallFailure::Void, None, now_us);
+    }
+
+    /// The operation has no usable reply, and may have taken effect. A copy goes out after a pause.
+    pub(super) fn retry_unanswered(&mut self, id: u64, now_us: u64) {
+        self.retry_later(id, CallFailure::Unknown, None, now_us);
+    }
+
+    /// An operation got no reply. A copy goes out when no earlier copy can take effect any more.
+    fn retry_later(&mut self, id: u64, failure: CallFailure, group: Option<u64>, now_us: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let may_have_arrived = failure != CallFailure::NeverSent;
+        if may_have_arrived && let OperationState::Sent { need, .. } = execution.operation {
+            if need == Need::Report && execution.is_large() {
+                self.lanes.narrow_until_us = execution.note_large_failure(now_us);
+            }
+            if need == Need::Claim {
+                execution.claim_may_have_landed = true;
+            }
+        }
+        if execution.has_nothing_to_report() {
+            execution.stage = Stage::Gone;
+            return;
+        }
+        execution.tries = execution.tries.saturating_add(1);
+        let pause_ends_us = now_us.saturating_add(execution.pause_us());
+        let until_us = match failure {
+            // Each copy may meet another server, and a client that waits has little time.
+            CallFailure::NotApplied if execution.stream.is_some() => {
+                pause_ends_us.min(now_us.saturating_add(NOT_APPLIED_PAUSE_MAX_US))
+            }
+            CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => pause_ends_us,
+            CallFailure::Unknown => pause_ends_us.max(execution.void_us),
+        };
+        execution.operation = OperationState::Paused { until_us, group };
+    }
+}
+
+impl Execution {
+    /// How long to pause after the present number of tries.
+    fn pause_us(&self) -> u64 {
+        let doublings = self.tries.min(10);
+        let pause_max_us = if matches!(self.stage, Stage::Abandoning) {
+            (self.claim.terms.lease_us / 6).min(ABANDONED_PAUSE_MAX_US)
+        } else {
+            PAUSE_MAX_US
+        };
+        PAUSE_MIN_US.saturating_mul(1 << doublings).min(pause_max_us)
+    }
+}
+
+/// The server's reply in `answer`, or why there is none.
+pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
+    let failure_by_origin = match origin(Route::Direct, &answer.classified()) {
+        Origin::NeverSent => CallFailure::NeverSent,
+        Origin::Upstream(_) | Origin::Filter(_) | Origin::Unknown => CallFailure::Unknown,
+    };
+    let error = |failure, message: &str| Err(CallError { failure, message: message.to_owned() });
+    let CallResult::Ended { status, headers, body } = answer else {
+        return error(
+            CallFailure::NeverSent,
+            "Envoy rejected the call. Check that `state.cluster` exists",
+        );
+    };
+    match status {
+        Some(200) => read_reply(&body).map_err(|cause| CallError {
+            failure: CallFailure::Unknown,
+            message: format!("invalid response: {cause}"),
+        }),
+        Some(401) => {
+            error(failure_by_origin, "the server rejected the token. Check `state.token_env`")
+        }
+        Some(404) => error(
+            CallFailure::NeverSent,
+            "status 404. Upgrade the server first, and check `state.cluster`",
+        ),
+        Some(504) => error(
+            failure_by_origin,
+            "status 504, no answer within `state.timeout_ms`. Long or slow links need more",
+        ),
+        Some(status) => {
+            let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
+            let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
+            let message = format!("status {status}{}", reason(&body).unwrap_or_default());
+            Err(CallError { failure, message })
+        }
+        None => error(failure_by_origin, "no answer"),
+    }
+}
+
+/// Why the server or Envoy failed. The status is 503 for a full disk, a dead store and a dead server alike.
+fn reason(body: &[u8]) -> Option<String> {
+    const BYTES_MAX: usize = 1024;
+    let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));
+    // The server sends a problem, which may be cut off here. Envoy sends plain text.
+    let text = match body.split(r#""detail":""#).nth(1) {
+        Some(from_detail) => {
+            let detail = from_detail.split(r#"",""#).next().unwrap_or(from_detail);
+            detail.trim_end_matches(['"', '}'])
+        }
+        None => &*body,
+    };
+    (!text.is_empty()).then(|| format!(": {}", text.replace(char::is_control, " ")))
+}

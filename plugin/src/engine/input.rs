@@ -1,0 +1,145 @@
+//! What the filter tells an engine.
+
+use latchkey_core::http::classify::challenge::is_challenge;
+use latchkey_core::http::classify::{
+    ATTEMPTS_HEADER, Advice, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
+    SERVICE_TIME_HEADER, UpstreamResponse,
+};
+
+use crate::request::{Guarded, size_of};
+
+/// What happens to an engine.
+#[derive(Debug)]
+pub enum Input {
+    /// A stream submits a request and waits.
+    Submit {
+        /// The stream.
+        stream: u32,
+        /// The request.
+        request: Box<Guarded>,
+        /// The cluster that the route chose.
+        cluster: Option<String>,
+    },
+    /// A call to the state has ended.
+    StateAnswered {
+        /// The batch.
+        batch: u64,
+        /// The result.
+        answer: CallResult,
+    },
+    /// A call to the upstream has ended.
+    UpstreamAnswered {
+        /// The execution.
+        execution: u64,
+        /// The result.
+        answer: CallResult,
+    },
+    /// Envoy's router has the response to a forwarded request, or knows that none will come.
+    Responded {
+        /// The execution.
+        execution: u64,
+        /// The response, with the headers that say who answered.
+        answer: CallResult,
+        /// Whether the body is complete. If not, it was too large to buffer.
+        whole: bool,
+        /// Whether the response is paused until the engine releases or replaces it.
+        is_paused: bool,
+    },
+    /// The response that was just reported without its body streams, and may still end in time to
+    /// be stored. [`Input::StreamingEnded`] or [`Input::StreamingFailed`] follows.
+    Streaming {
+        /// The execution.
+        execution: u64,
+    },
+    /// A streamed response is whole. Its end is paused until it is released.
+    StreamingEnded {
+        /// The execution.
+        execution: u64,
+        /// The stream.
+        stream: u32,
+        /// The response, with the headers that say who answered.
+        answer: CallResult,
+    },
+    /// A streamed response has broken off, or is too large to store.
+    StreamingFailed {
+        /// The execution.
+        execution: u64,
+    },
+    /// A request was not forwarded, because its stream was gone.
+    NotForwarded {
+        /// The execution.
+        execution: u64,
+    },
+    /// A forwarded request continues as another stream (an internal redirect).
+    Redirected {
+        /// The execution.
+        execution: u64,
+    },
+    /// A new stream continues a redirected request.
+    Adopted {
+        /// The execution.
+        execution: u64,
+        /// The stream.
+        stream: u32,
+    },
+    /// A stream rejected its request before reading it, because the worker is full.
+    Overloaded,
+    /// A stream is gone; it cannot be answered any more.
+    StreamGone {
+        /// The stream.
+        stream: u32,
+    },
+    /// Time has passed.
+    Tick,
+}
+
+/// How a call-out ended.
+#[derive(Debug)]
+pub enum CallResult {
+    /// Envoy would not dispatch it: nothing was sent.
+    NotDispatched,
+    /// Envoy sent it. `status` is `None` if no response came.
+    Ended {
+        /// `:status`.
+        status: Option<u16>,
+        /// Names in lower case, without pseudo headers.
+        headers: Vec<(String, Vec<u8>)>,
+        /// The body.
+        body: Vec<u8>,
+    },
+}
+
+impl CallResult {
+    /// The memory that the response uses, in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        match self {
+            Self::NotDispatched => 0,
+            Self::Ended { headers, body, .. } => size_of(headers).saturating_add(body.len()) as u64,
+        }
+    }
+
+    /// The parts that tell what an answer means.
+    pub(super) fn classified(&self) -> UpstreamResponse<'_> {
+        match self {
+            Self::NotDispatched => UpstreamResponse::default(),
+            Self::Ended { status, headers, body } => {
+                let first = |wanted: &str| {
+                    let found = headers.iter().find(|(name, _)| name == wanted);
+                    found.map(|(_, value)| value.as_slice())
+                };
+                UpstreamResponse {
+                    status: *status,
+                    details: first(DETAILS_HEADER),
+                    attempts: first(ATTEMPTS_HEADER),
+                    redirected: first(REDIRECTED_HEADER).is_some(),
+                    service_time: first(SERVICE_TIME_HEADER).is_some(),
+                    outcome: first(OUTCOME_HEADER),
+                    is_challenge: *status == Some(402) && is_challenge(headers, body),
+                    advice: Advice::of(first),
+                    follows_unknown: false,
+                    body,
+                }
+            }
+        }
+    }
+}

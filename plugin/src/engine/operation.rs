@@ -1,0 +1,109 @@
+//! Which operation an execution sends to the state next, and what the operation contains.
+
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::operation::{Fail, FailKind, FilterEvent, Ticket, Timing};
+use latchkey_core::record::{Outcome, Sealed};
+use latchkey_core::seal::Lock;
+
+use super::STATE_TRIES;
+use super::execution::{Execution, Need, Report, Stage};
+
+/// Changes the salt for the whole response that follows the tombstone of a streamed response.
+const STREAMED_SALT_MASK: u8 = 0x55;
+
+/// Changes the salt for the tombstone that follows a large response which did not get through.
+const DROPPED_BODY_SALT_MASK: u8 = 0xff;
+
+impl Execution {
+    /// What the execution has to ask of the state now.
+    pub(super) fn needs(&self, now_us: u64) -> Need {
+        let is_renewal_due = now_us >= self.renew_at_us;
+        match &self.stage {
+            Stage::Claiming { .. } | Stage::Waiting { leads: true, .. } => Need::Claim,
+            Stage::Executing if is_renewal_due => Need::Renew,
+            Stage::Reporting { .. } if is_renewal_due && self.is_report_slow() => Need::Renew,
+            Stage::Reporting { .. } if now_us < self.failures.pause_until_us => Need::Nothing,
+            Stage::Reporting { .. } => Need::Report,
+            Stage::Abandoning => Need::Abandon,
+            Stage::Waiting { leads: false, .. }
+            | Stage::Executing
+            | Stage::Listening
+            | Stage::Gone => Need::Nothing,
+        }
+    }
+
+    /// A report usually ends the lease before a renewal would matter. If the report has failed or
+    /// waits in a slow lane, the execution must keep its lease meanwhile.
+    fn is_report_slow(&self) -> bool {
+        self.tries >= STATE_TRIES || self.is_large() || self.is_left_over()
+    }
+
+    /// The operation for `need`.
+    pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
+        match need {
+            Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
+            Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
+            Need::Report => self.report_event(secrets, now_us),
+            Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
+            Need::Nothing => None,
+        }
+    }
+
+    fn report_event(&self, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
+        let Stage::Reporting { report, .. } = &self.stage else { return None };
+        match report {
+            Report::Complete(outcome) => self.complete(outcome, secrets),
+            Report::Fail { kind, status, retry_after_us, has_timed_out } => {
+                let mut timing = self.listening.timing(now_us);
+                if *has_timed_out && timing == Timing::InTime {
+                    timing = Timing::HungUp;
+                }
+                let fail = self.fail(*kind, *status, *retry_after_us);
+                Some(FilterEvent::Fail(Fail { timing, ..fail }))
+            }
+        }
+    }
+
+    fn complete(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
+        let ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
+        let lock = Lock {
+            identity: &self.identity,
+            key: &ticket.subject.key,
+            fingerprint: &ticket.candidate.fingerprint,
+        };
+        let sealed = lock.seal(secrets, self.salt_for(outcome), outcome.clone())?;
+        let outcome = Sealed { redirect: self.redirect.clone(), ..sealed };
+        Some(FilterEvent::Complete { ticket, outcome })
+    }
+
+    /// A salt must never encrypt two different outcomes. The execution's random id is the salt of its
+    /// first outcome. In two cases the execution reports a second outcome, and changes the salt with a mask.
+    fn salt_for(&self, outcome: &Outcome) -> [u8; 16] {
+        let has_dropped_body = self.failures.are_too_many() && !self.is_large();
+        let mask = if self.has_streamed && matches!(outcome, Outcome::Response(_)) {
+            STREAMED_SALT_MASK
+        } else if has_dropped_body {
+            DROPPED_BODY_SALT_MASK
+        } else {
+            0
+        };
+        self.claim.execution.0.map(|byte| byte ^ mask)
+    }
+
+    fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
+        let ticket = self.ticket();
+        // A forgery must not make the real event wait. Its own sender still gets `Retry-After`.
+        let retry_after_us =
+            if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
+        Fail {
+            execution: self.claim.execution,
+            fence: ticket.map(|ticket| ticket.fence),
+            fingerprint: ticket.map(|ticket| ticket.candidate.fingerprint.clone()),
+            kind,
+            status,
+            retry_after_us,
+            subject: self.claim.subject.clone(),
+            timing: Timing::InTime,
+        }
+    }
+}

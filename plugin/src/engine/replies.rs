@@ -1,0 +1,304 @@
+//! What the state's reply does to an execution.
+
+use latchkey_core::config::Rule;
+use latchkey_core::fingerprint::{Candidate, Secret};
+use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
+use latchkey_core::record::Outcome;
+use latchkey_core::wire::OperationResult;
+
+use super::client::Stored;
+use super::execution::{Execution, Need, OperationState, Stage};
+use super::{Command, Engine};
+use crate::metric::Metric;
+
+impl Engine {
+    /// The state has answered the operation of execution `id`.
+    pub(super) fn operation_answered(
+        &mut self,
+        id: u64,
+        answer: OperationResult,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let OperationState::Sent { need, at_us } = execution.operation else { return };
+        let reply = match answer {
+            OperationResult::Reply(reply) => reply,
+            OperationResult::Alone => {
+                // The server wants this operation in a call of its own.
+                let group = self.fresh_id();
+                return self.enqueue(id, Some(group), now_us);
+            }
+            OperationResult::Failed(why) => {
+                self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
+                return self.retry_unanswered(id, now_us);
+            }
+            OperationResult::Unreadable(why) => return self.unreadable(id, &why, now_us, out),
+        };
+        if reply == Reply::Void {
+            return self.retry_void(id, now_us);
+        }
+        execution.operation = OperationState::Idle;
+        if !matches!(reply, Reply::Unpaid(_)) {
+            execution.is_unpaid = false;
+        }
+        match need {
+            Need::Claim => self.claim_answered(id, reply, at_us, now_us, out),
+            Need::Renew => {
+                self.renewal_answered(id, &reply, at_us, now_us);
+                self.drop_body_if_too_many_failures(id, out);
+            }
+            Need::Report => self.report_answered(id, reply, now_us, out),
+            Need::Abandon => execution.stage = Stage::Gone,
+            Need::Nothing => {}
+        }
+        self.enqueue_next_operation(id, now_us);
+    }
+
+    fn claim_answered(
+        &mut self,
+        id: u64,
+        reply: Reply,
+        sent_us: u64,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        match reply {
+            Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
+                self.claim_granted(id, claimed, sent_us, now_us, out);
+            }
+            Reply::NotClaimed(Verdict::Spent) => {
+                execution.answer_spent(rule, out);
+                self.remove_waiter(id, now_us);
+            }
+            Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us })
+                if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
+            {
+                self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
+                self.seen_running(id, now_us);
+            }
+            // The client has its response, and this execution has no claim.
+            Reply::NotClaimed(_) | Reply::Fenced(_)
+                if matches!(execution.stage, Stage::Abandoning) =>
+            {
+                execution.stage = Stage::Gone;
+            }
+            Reply::NotClaimed(verdict) | Reply::Fenced(verdict) => {
+                let Some(verdict) = execution.opened(verdict, &self.secrets) else {
+                    return self.forged(id, now_us, out);
+                };
+                if let Stage::Waiting { .. } = execution.stage {
+                    self.answer_waiters_with_verdict(id, verdict, now_us, out);
+                } else {
+                    execution.answer_with_verdict(verdict, rule, out);
+                }
+            }
+            // The same claim goes out again, in the lane for retries.
+            Reply::Unpaid(_) if !execution.is_unpaid => execution.is_unpaid = true,
+            Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            Reply::Void | Reply::Unpaid(_) => self.retry_void(id, now_us),
+            // This is not a reply to the claim, so its result is still unknown.
+            Reply::Claimed(_)
+            | Reply::Renewed { .. }
+            | Reply::Reported
+            | Reply::Gone
+            | Reply::Suspended
+            | Reply::Operator(_) => {
+                execution.claim_may_have_landed = true;
+                self.retry_unanswered(id, now_us);
+            }
+        }
+    }
+
+    fn claim_granted(
+        &mut self,
+        id: u64,
+        claimed: Claimed,
+        sent_us: u64,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        execution.granted(claimed, sent_us);
+        execution.tries = 0;
+        match execution.stage {
+            Stage::Claiming { .. } => self.send(id, now_us, out),
+            Stage::Waiting { .. } => {
+                // If the grant came too late, the execution still leads the waiters, and claims again.
+                if execution.has_claim(now_us) {
+                    self.remove_waiter(id, now_us);
+                }
+                self.send(id, now_us, out);
+            }
+            // The client has given up meanwhile, and the next operation takes the claim back.
+            Stage::Abandoning => {}
+            Stage::Executing | Stage::Reporting { .. } | Stage::Listening | Stage::Gone => {}
+        }
+    }
+
+    /// Changes the claim as the state has asked, for the next call. The client's patience limits how often.
+    fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        match &mut execution.stage {
+            Stage::Claiming { request, .. } => {
+                // The detour can change the client, but the ledger knows the execution by the first one.
+                if execution.first_client.is_none() {
+                    execution.first_client = Some(execution.claim.subject.client.clone());
+                }
+                let identity = request.digests.follow(
+                    detour,
+                    &mut execution.claim,
+                    &request.send,
+                    &self.secrets,
+                );
+                match identity {
+                    Some(identity) => execution.identity = identity,
+                    None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
+                }
+            }
+            Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
+                self.claim_anew(id, now_us);
+            }
+            // The record that the duplicates wait for is no longer there.
+            Stage::Waiting { .. } => {
+                self.answer_waiters_with_verdict(
+                    id,
+                    Verdict::RetryLater { after_us: 0 },
+                    now_us,
+                    out,
+                );
+            }
+            Stage::Executing
+            | Stage::Reporting { .. }
+            | Stage::Listening
+            | Stage::Abandoning
+            | Stage::Gone => {}
+        }
+    }
+
+    fn renewal_answered(&mut self, id: u64, reply: &Reply, sent_us: u64, now_us: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        match reply {
+            Reply::Renewed { lease_left_us } => {
+                execution.renewed(*lease_left_us, sent_us);
+                // While the outcome is not stored, the failed tries of its report keep counting.
+                if !matches!(execution.stage, Stage::Reporting { .. }) {
+                    execution.tries = 0;
+                }
+            }
+            Reply::Fenced(_) | Reply::NotClaimed(_) => execution.stop_renewing(),
+            Reply::Void => self.retry_void(id, now_us),
+            Reply::Claimed(_)
+            | Reply::Reported
+            | Reply::Gone
+            | Reply::Unpaid(_)
+            | Reply::Suspended
+            | Reply::ClaimAgain(_)
+            | Reply::Operator(_) => {
+                self.retry_unanswered(id, now_us);
+            }
+        }
+    }
+
+    fn report_answered(&mut self, id: u64, reply: Reply, now_us: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        match reply {
+            Reply::Reported | Reply::Gone => {
+                self.wake_waiters(id, now_us, out);
+                if let Some(execution) = self.executions.get_mut(&id) {
+                    execution.answer_with_fresh_response(Stored::Yes, out);
+                    execution.stage = Stage::Gone;
+                }
+            }
+            Reply::Fenced(verdict) | Reply::NotClaimed(verdict) => {
+                let Some(verdict) = execution.opened(verdict, &self.secrets) else {
+                    return self.forged(id, now_us, out);
+                };
+                // After its timeout, an execution has no claim that it could lose.
+                if !execution.is_late() {
+                    out.push(Command::Count(Metric::Fenced));
+                }
+                execution.answer_with_verdict(verdict, rule, out);
+                self.wake_waiters(id, now_us, out);
+            }
+            Reply::Void
+            | Reply::Claimed(_)
+            | Reply::Renewed { .. }
+            | Reply::Unpaid(_)
+            | Reply::Suspended
+            | Reply::ClaimAgain(_)
+            | Reply::Operator(_) => {
+                self.retry_void(id, now_us);
+            }
+        }
+    }
+
+    /// The stored outcome cannot be decrypted: it was changed, or belongs to another key.
+    fn forged(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        out.push(Command::Count(Metric::Forged));
+        self.unreadable(id, "its response was changed in the store", now_us, out);
+    }
+
+    /// The key's record is unusable. The request does not run, because it may have run before.
+    fn unreadable(&mut self, id: u64, why: &str, now_us: u64, out: &mut Vec<Command>) {
+        if let Some(execution) = self.executions.get_mut(&id)
+            && let Some(rule) = self.config.rules.get(execution.rule)
+        {
+            execution.unreadable(rule, out);
+        }
+        self.remove_waiter(id, now_us);
+        self.warn(now_us, &format!("unreadable record: {why}"), out);
+    }
+
+    /// An execution that has nothing under way may have something to ask at once.
+    fn enqueue_next_operation(&mut self, id: u64, now_us: u64) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        execution.recount(&mut self.memory);
+        if execution.operation == OperationState::Idle && execution.needs(now_us) != Need::Nothing {
+            self.enqueue(id, None, now_us);
+        }
+    }
+}
+
+impl Execution {
+    /// Whether the state has granted the claim for this request. The recipe does not count, since older
+    /// servers do not keep it.
+    fn has_candidate(&self, granted: &Candidate) -> bool {
+        self.claim.candidates.iter().any(|own| {
+            own.fingerprint == granted.fingerprint && own.derived_key == granted.derived_key
+        })
+    }
+
+    /// The verdict with its outcome opened, if it is the outcome of this request.
+    fn opened(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
+        let Claim { subject, candidates, .. } = &self.claim;
+        verdict.open(|sealed| sealed.open(secrets, &self.identity, &subject.key, candidates))
+    }
+
+    /// Whether its client still waits for an outcome.
+    fn may_wait(&self) -> bool {
+        let is_claiming = matches!(self.stage, Stage::Claiming { .. } | Stage::Waiting { .. });
+        is_claiming && self.stream.is_some()
+    }
+
+    /// The record is unreadable, and a retry will not help. Nothing runs. If the execution already
+    /// has an outcome, its client gets it as unstored.
+    fn unreadable(&mut self, rule: &Rule, out: &mut Vec<Command>) {
+        match self.stage {
+            Stage::Claiming { .. } | Stage::Waiting { .. } => self.give_up(rule, false, out),
+            Stage::Reporting { .. } => self.answer_with_fresh_response(Stored::NotInTime, out),
+            Stage::Executing => {
+                self.stop_renewing();
+                self.operation = OperationState::Idle;
+                return;
+            }
+            Stage::Listening | Stage::Abandoning | Stage::Gone => {}
+        }
+        self.stage = Stage::Gone;
+        self.operation = OperationState::Idle;
+    }
+}

@@ -1,0 +1,283 @@
+//! From the upstream's response to a report for the state, and a response for the client.
+
+use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::classify::{Meaning, Origin, Route, meaning, origin};
+use latchkey_core::http::retry_after::RetryAfter;
+use latchkey_core::operation::{FailKind, Ticket};
+use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
+use latchkey_core::time::StoreTime;
+
+use super::client::Stored;
+use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
+use super::memory::Usage;
+use super::{CallResult, Command, Engine};
+use crate::metric::Metric;
+use crate::responses::{self, HttpResponse};
+
+/// The circumstances in which an upstream's response has arrived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Arrival {
+    /// Whether the gateway has the whole body. It does not buffer a body that is too large.
+    is_whole: bool,
+    /// Whether there is enough memory to keep the response until it is stored.
+    has_room: bool,
+    /// Whether the client may get a final response before it is stored.
+    may_answer_early: bool,
+    /// When the response arrived, by the estimate of the store's clock.
+    at: Option<StoreTime>,
+}
+
+/// How an execution ends.
+pub(super) struct Ending {
+    /// What the state gets.
+    pub(super) report: Report,
+    /// What the client gets.
+    response: FreshResponse,
+}
+
+impl Engine {
+    /// The call to the upstream has ended, and execution `id` begins to report.
+    pub(super) fn upstream_answered(
+        &mut self,
+        id: u64,
+        answer: CallResult,
+        is_whole: bool,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let answer_by_us = now_us.saturating_add(self.patience_us());
+        let Some(arrival) = self.arrival(id, &answer, is_whole, now_us) else { return };
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        // Only a request that was sent can have an outcome.
+        let Stage::Executing = execution.stage else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
+        execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
+        execution.recount(&mut self.memory);
+        // If a renewal is under way, the report goes out after its reply.
+        if let OperationState::Idle = execution.operation {
+            self.enqueue(id, None, now_us);
+        }
+    }
+
+    /// The circumstances in which `answer` arrives for execution `id`.
+    pub(super) fn arrival(
+        &self,
+        id: u64,
+        answer: &CallResult,
+        is_whole: bool,
+        now_us: u64,
+    ) -> Option<Arrival> {
+        let execution = self.executions.get(&id)?;
+        let rule = self.config.rules.get(execution.rule)?;
+        let needed = Usage { executions: 0, bytes: answer.bytes() };
+        let has_room = self.memory.has_room(execution.client(), needed, &self.config.limits);
+        // If the claim is lost, another execution may own the key. Then the record decides.
+        let may_answer_early =
+            rule.store.answer == AnswerWhen::AtOnce && execution.has_claim(now_us);
+        let at = self.clock.at(now_us).map(StoreTime);
+        Some(Arrival { is_whole, has_room, may_answer_early, at })
+    }
+}
+
+impl Execution {
+    /// Where `answer` redirects the request, if it is a 307 or 308.
+    pub(super) fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
+        let CallResult::Ended { status: Some(status), headers, .. } = answer else { return None };
+        let (_, location) = headers.iter().find(|(name, _)| name == "location")?;
+        let secret_id = &self.ticket()?.candidate.fingerprint.secret;
+        let secret = secrets.iter().find(|secret| secret.id() == secret_id)?;
+        self.delivery.redirect(*status, location, secret)
+    }
+
+    fn begin_reporting(
+        &mut self,
+        rule: &Rule,
+        answer: CallResult,
+        arrival: Arrival,
+        answer_by_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        let Ending { report, response } = self.interpret(rule, answer, arrival);
+        if report.is_unknown() {
+            out.push(Command::Count(Metric::Ambiguous));
+        }
+        let completes = matches!(report, Report::Complete(_));
+        self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
+        self.tries = 0;
+        if !arrival.has_room {
+            // The client gets the body at once, and the state stores only a tombstone.
+            self.answer_with_fresh_response(Stored::NotInTime, out);
+        } else if arrival.may_answer_early && completes && self.redirect.is_none() {
+            // Only for final outcomes: waiting duplicates still need the response of a failure.
+            // A client follows a redirect at once, and would find its key in progress.
+            self.answer_with_fresh_response(Stored::Later, out);
+        }
+    }
+
+    /// What the state and the client get for the upstream's `answer`.
+    pub(super) fn interpret(&self, rule: &Rule, answer: CallResult, arrival: Arrival) -> Ending {
+        // The record's policy counts, which may be stricter than the rule's.
+        let on_ambiguous =
+            self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
+        let (origin, meaning) = self.classify(rule, &answer, on_ambiguous);
+        let (status, headers, body) = match answer {
+            CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
+            CallResult::Ended { status, headers, body } => (status, headers, body),
+        };
+        let reexecutes = on_ambiguous == OnAmbiguous::Reexecute;
+        let next_attempt = reexecutes.then(|| self.next_attempt(rule));
+
+        let mut ending = match meaning {
+            Meaning::Final => match status {
+                Some(status) => Ending::completed(status, &headers, body, rule, arrival),
+                None => Ending::unknown(None, next_attempt, rule),
+            },
+            Meaning::Failed(kind) => match (origin, status) {
+                (Origin::Upstream(status) | Origin::Filter(status), _) => {
+                    Ending::failed(kind, status, &headers, body, rule, arrival)
+                }
+                (Origin::NeverSent, None | Some(503)) => {
+                    Ending::unreachable(kind, self.next_attempt(rule), rule)
+                }
+                // Envoy has answered for its own reasons, such as a missing route or a rate limit.
+                (Origin::NeverSent, Some(status)) => {
+                    Ending::failed(kind, status, &headers, body, rule, arrival)
+                }
+                (Origin::Unknown, _) => Ending::unknown(status, next_attempt, rule),
+            },
+        };
+
+        // Client libraries retry some statuses by themselves. That is useless if no retry can run.
+        let completes = matches!(ending.report, Report::Complete(_));
+        let holds_key = ending.report.is_unknown() && !reexecutes;
+        if (completes || holds_key) && status.is_some_and(responses::libraries_retry) {
+            ending.response = ending.response.without_retry();
+        }
+        ending
+    }
+
+    /// Who has sent `answer`, and what it means for the key.
+    fn classify(
+        &self,
+        rule: &Rule,
+        answer: &CallResult,
+        on_ambiguous: OnAmbiguous,
+    ) -> (Origin, Meaning) {
+        let mut response = answer.classified();
+        response.redirected |= self.redirected;
+        if self.has_payment || response.redirected {
+            // The upstream may have done its work before this 402.
+            response.is_challenge = false;
+        }
+        response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
+        let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
+        let origin =
+            if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
+        let meaning_by_rule = meaning(origin, &response, on_ambiguous, &rule.statuses);
+        (origin, self.claim.terms.meaning(meaning_by_rule, response.status))
+    }
+
+    /// How long a client should wait before the next attempt.
+    fn next_attempt(&self, rule: &Rule) -> RetryAfter {
+        rule.retry.backoff.after(self.ticket().map_or(1, |ticket| ticket.attempt))
+    }
+}
+
+impl Ending {
+    /// The response is final. The state stores it, or a tombstone if the body cannot be kept.
+    fn completed(
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: Vec<u8>,
+        rule: &Rule,
+        arrival: Arrival,
+    ) -> Self {
+        let body_to_store = (arrival.is_whole && arrival.has_room).then_some(body.as_slice());
+        let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
+        let response = match rule.execute {
+            Execute::Attached => FreshResponse::PausedInEnvoy { no_retry: false },
+            Execute::Detached { .. } => {
+                let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
+                let own_body = if is_body_in_outcome { Vec::new() } else { body };
+                let answer = HttpResponse::fresh(status, headers, own_body, &rule.responses);
+                FreshResponse::FromFilter { answer, is_body_in_outcome }
+            }
+        };
+        Self { report: Report::Complete(outcome), response }
+    }
+
+    /// The attempt has failed, and the client gets the response as it is.
+    fn failed(
+        kind: FailKind,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: Vec<u8>,
+        rule: &Rule,
+        arrival: Arrival,
+    ) -> Self {
+        let response = match rule.execute {
+            Execute::Attached => FreshResponse::PausedInEnvoy { no_retry: false },
+            Execute::Detached { .. } => {
+                from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
+            }
+        };
+        let (status, retry_after_us) = match kind {
+            // A route of Envoy can redirect too, and the client needs no budget to follow it.
+            FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
+            FailKind::Retryable | FailKind::SendAgain | FailKind::Ambiguous => {
+                let max_s = rule.retry.retry_after_max_s;
+                (Some(status), responses::retry_after_us(status, headers, max_s, arrival.at))
+            }
+        };
+        Self {
+            report: Report::Fail { kind, status, retry_after_us, has_timed_out: false },
+            response,
+        }
+    }
+
+    /// The request has not reached the upstream.
+    fn unreachable(kind: FailKind, next_attempt: RetryAfter, rule: &Rule) -> Self {
+        let problem = responses::unreachable(next_attempt);
+        Self {
+            report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out: false },
+            response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
+        }
+    }
+
+    /// The request may have run, and the upstream has not answered. `next_attempt` is `None` if the key is held.
+    fn unknown(envoys_status: Option<u16>, next_attempt: Option<RetryAfter>, rule: &Rule) -> Self {
+        let problem = responses::unknown(envoys_status == Some(504), next_attempt);
+        // Envoy answers 408 if a stream was idle for too long.
+        let has_timed_out = matches!(envoys_status, Some(408 | 504));
+        let kind = FailKind::Ambiguous;
+        Self {
+            report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out },
+            response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
+        }
+    }
+}
+
+impl FreshResponse {
+    fn without_retry(self) -> Self {
+        match self {
+            Self::FromFilter { answer, is_body_in_outcome } => {
+                Self::FromFilter { answer: answer.without_retry(), is_body_in_outcome }
+            }
+            Self::PausedInEnvoy { .. } => Self::PausedInEnvoy { no_retry: true },
+        }
+    }
+}
+
+fn from_filter(answer: HttpResponse) -> FreshResponse {
+    FreshResponse::FromFilter { answer, is_body_in_outcome: false }
+}
+
+/// How a rule's calls reach the upstream.
+fn route(rule: &Rule) -> Route {
+    match &rule.execute {
+        Execute::Detached { to: ExecuteTo::Direct, .. } => Route::Direct,
+        Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => Route::Internal,
+    }
+}

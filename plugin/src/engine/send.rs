@@ -1,0 +1,122 @@
+//! Sends a request to the upstream once its claim is granted. No other code of the engine does that.
+
+use latchkey_core::config::{Execute, Rule};
+use latchkey_core::operation::Ticket;
+use latchkey_core::request::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
+
+use super::execution::{Execution, Listening, Request, Stage};
+use super::{Call, Command, Engine, Forward};
+use crate::metric::Metric;
+use crate::request::{Send, derives_key};
+
+impl Engine {
+    /// Sends the request of execution `id`, if its claim is still valid.
+    pub(super) fn send(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        if !execution.may_send(now_us) {
+            return;
+        }
+        // The request leaves the execution here, so it cannot be sent twice.
+        let stage = std::mem::replace(&mut execution.stage, Stage::Executing);
+        let (Stage::Claiming { request, .. } | Stage::Waiting { request, .. }) = stage else {
+            execution.stage = stage;
+            return;
+        };
+        execution.listening =
+            self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
+        match execution.command_to_send(request, rule, id) {
+            Some(command) => {
+                let is_first = execution.ticket().is_some_and(|ticket| ticket.attempt == 1);
+                let metric = if is_first { Metric::FirstExecutions } else { Metric::Reexecutions };
+                out.push(Command::Count(metric));
+                out.push(command);
+            }
+            // Envoy's router has nothing to send any more: the client is gone.
+            None => execution.abandon(),
+        }
+        execution.recount(&mut self.memory);
+    }
+}
+
+impl Execution {
+    /// The command that sends the client's request, with our headers.
+    fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
+        let ticket = self.ticket()?;
+        let mut our_headers = vec![
+            (ours::ATTEMPT.to_owned(), ticket.attempt.to_string()),
+            (ours::FENCE.to_owned(), ticket.fence.0.to_string()),
+        ];
+        set_key_headers(&mut request, &mut our_headers, ticket, rule);
+        our_headers.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
+        // No router may retry the request: neither the one behind the filter, nor that of the call.
+        our_headers.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
+
+        match (request.send, &rule.execute) {
+            (
+                Send::Detached { mut headers, body },
+                Execute::Detached { timeout_ms, listen_ms, .. },
+            ) => {
+                headers.retain(|(name, _)| !has_header(&our_headers, name));
+                headers.extend(our_headers);
+                let listen_ms = if let Listening::No = self.listening { 0 } else { *listen_ms };
+                let timeout_ms = timeout_ms.saturating_add(listen_ms);
+                let call = Call { cluster: request.cluster, headers, body, timeout_ms };
+                Some(Command::CallUpstream { execution: id, call })
+            }
+            (Send::Attached { remove }, Execute::Attached) => {
+                let forward = Forward {
+                    remove,
+                    set: our_headers,
+                    attempt: ticket.attempt,
+                    response_body_max_bytes: rule.store.response_body_max_bytes,
+                };
+                Some(Command::Forward { stream: self.stream?, execution: id, forward })
+            }
+            (Send::Detached { .. }, Execute::Attached)
+            | (Send::Attached { .. }, Execute::Detached { .. }) => None,
+        }
+    }
+}
+
+/// Shows the upstream the same key in all attempts, also if the rule has changed between them.
+///
+/// Say that attempt 1 of `order-7` sent the client's own key, and the rule now sends derived keys. An
+/// upstream that removes duplicates would take a derived key for a new payment. So the record's
+/// terms decide, and attempt 2 sends `order-7` again.
+fn set_key_headers(
+    request: &mut Request,
+    our_headers: &mut Vec<(String, String)>,
+    ticket: &Ticket,
+    rule: &Rule,
+) {
+    let client_key = &request.client_key;
+    let rule_derives_key = derives_key(rule);
+    let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
+
+    // The request was prepared for the present rule. That is wrong if the record disagrees with the
+    // rule, and may be wrong if the client's key came in the header of a previous rule.
+    let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
+    if sends_derived_key != rule_derives_key || may_use_previous_header {
+        match &mut request.send {
+            Send::Detached { headers, .. } => headers.retain(|header| !client_key.contains(header)),
+            Send::Attached { remove } => {
+                remove.extend(client_key.iter().map(|(name, _)| name.clone()))
+            }
+        }
+        if !sends_derived_key {
+            our_headers.extend(client_key.iter().cloned());
+        }
+    }
+
+    let derived_key = &ticket.candidate.derived_key;
+    if sends_derived_key {
+        our_headers.extend(with_derived_key(rule, derived_key, client_key));
+    } else {
+        our_headers.push((ours::OPERATION.to_owned(), derived_key.clone()));
+    }
+}
+
+fn has_header(headers: &[(String, String)], wanted: &str) -> bool {
+    headers.iter().any(|(name, _)| name == wanted)
+}

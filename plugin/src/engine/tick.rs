@@ -1,0 +1,76 @@
+//! What the passing of time does to executions.
+
+use super::execution::{Need, OperationState, Stage};
+use super::lanes::Ready;
+use super::{CallResult, Command, Engine};
+
+/// The executions that need something after a tick.
+#[derive(Default)]
+struct Due {
+    /// The pause of their operation is over, or they have something new to ask, such as a renewal.
+    operations: Vec<Ready>,
+    /// They have nothing left to do.
+    over: Vec<u64>,
+    /// Their rule's timeout has passed, and the gateway goes on listening.
+    timed_out: Vec<u64>,
+    /// Envoy has redirected their request, and no new stream has continued it.
+    not_adopted: Vec<u64>,
+}
+
+impl Engine {
+    pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        self.end_waits(now_us, out);
+        let due = self.check_deadlines(now_us, out);
+        self.sort_slow_lanes(now_us);
+        for Ready { execution, group } in due.operations {
+            self.enqueue(execution, group, now_us);
+        }
+        for id in due.over {
+            self.drop_if_over(id);
+        }
+        for id in due.timed_out {
+            self.time_out(id, now_us, out);
+        }
+        for id in due.not_adopted {
+            // The request has reached an upstream, so its outcome is unknown.
+            let no_response =
+                CallResult::Ended { status: None, headers: Vec::new(), body: Vec::new() };
+            self.upstream_answered(id, no_response, true, now_us, out);
+        }
+    }
+
+    /// Answers the clients that have waited too long for the state, and finds what else is due.
+    fn check_deadlines(&mut self, now_us: u64, out: &mut Vec<Command>) -> Due {
+        let mut due = Due::default();
+        for (&id, execution) in &mut self.executions {
+            if execution.listening.times_out(now_us) {
+                due.timed_out.push(id);
+            }
+            if let Some(rule) = self.config.rules.get(execution.rule) {
+                execution.lose_patience(rule, now_us, out);
+            }
+            execution.recount(&mut self.memory);
+            if let Stage::Gone = execution.stage {
+                due.over.push(id);
+                continue;
+            }
+            if execution.adopt_by_us.is_some_and(|by_us| now_us >= by_us) {
+                execution.adopt_by_us = None;
+                due.not_adopted.push(id);
+            }
+            match execution.operation {
+                OperationState::Paused { until_us, group } if now_us >= until_us => {
+                    due.operations.push(Ready { execution: id, group });
+                }
+                OperationState::Idle if execution.needs(now_us) != Need::Nothing => {
+                    due.operations.push(Ready { execution: id, group: None });
+                }
+                OperationState::Idle
+                | OperationState::Queued
+                | OperationState::Sent { .. }
+                | OperationState::Paused { .. } => {}
+            }
+        }
+        due
+    }
+}
