@@ -130,7 +130,7 @@ async fn check_form_shows(page: &Page, card: Option<&str>, text: &str) -> anyhow
     page.until(text, &shows).await.map(drop)
 }
 
-/// The form is on another origin than the gateway. `tests/tests/examples/clients.rs` has its retries.
+/// The form is on another origin than the gateway. `tests/tests/examples/clients/mod.rs` has its retries.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_form_pays_once_with_a_corrected_card_more_clicks_and_reloads() {
     let change = |setup: &mut Setup| {

@@ -61,13 +61,13 @@ async fn check_libraries_give_up(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn python_libraries_give_up_after_a_final_error() {
-    let program = ("pay.py", include_str!("client_libraries/libraries.py"));
+    let program = ("pay.py", include_str!("libraries.py"));
     let libraries = ["stripe", "increase", "modern_treasury", "openai", "anthropic"];
     check_libraries_give_up(tools::python, program, &libraries).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn javascript_libraries_give_up_after_a_final_error() {
-    let program = ("pay.cjs", include_str!("client_libraries/libraries.cjs"));
+    let program = ("pay.cjs", include_str!("libraries.cjs"));
     check_libraries_give_up(tools::node, program, &["stripe", "openai"]).await;
 }

@@ -49,12 +49,12 @@ fn guards(config: &Config, method: &str, host: &str, path: &str) -> bool {
 
 /// The example of the documentation.
 fn documented() -> Value {
-    serde_json::from_str(include_str!("../../../docs/examples/filter.json")).unwrap()
+    serde_json::from_str(include_str!("../../../../docs/examples/filter.json")).unwrap()
 }
 
 #[test]
 fn the_example_of_observe_mode_is_valid() {
-    let example = include_str!("../../../docs/examples/observe.json");
+    let example = include_str!("../../../../docs/examples/observe.json");
     let config = Config::from_json(example.as_bytes()).unwrap();
     assert!(config.rules.iter().all(|rule| rule.mode == RuleMode::Observe));
 }

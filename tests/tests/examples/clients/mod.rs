@@ -35,8 +35,8 @@ fn patient(setup: &mut Setup) {
 
 #[test]
 fn the_page_shows_only_code_that_runs() {
-    let program = include_str!("../../../docs/examples/pay.rs");
-    for block in include_str!("../../../docs/clients.md").split("```").skip(1).step_by(2) {
+    let program = include_str!("../../../../docs/examples/pay.rs");
+    for block in include_str!("../../../../docs/clients.md").split("```").skip(1).step_by(2) {
         assert!(block.strip_prefix("rust\n").is_some_and(|it| program.contains(it)), "{block}");
     }
 }

@@ -101,7 +101,7 @@ fn set_up(setup: &mut Setup, token: bool) -> anyhow::Result<()> {
         setup.ingress.replace(variables, &token)?;
     }
     let state = "`latchkey serve`\n";
-    setup.inner.replace(state, &format!("{state}{}\n", include_str!("hostile/short.yaml")))
+    setup.inner.replace(state, &format!("{state}{}\n", include_str!("short.yaml")))
 }
 
 /// A client whose requests take long, and who never waits for them.

@@ -57,7 +57,7 @@ fn read(file: &str) -> Result<String> {
 /// Makes a new program in `folder`, and adds the libraries as the manual says. Returns Cargo's checkout.
 fn new_program(folder: &Path) -> Result<PathBuf> {
     fs::write(folder.join("Cargo.lock"), read("Cargo.lock")?)?;
-    fs::write(folder.join("Cargo.toml"), include_str!("git/shop.toml"))?;
+    fs::write(folder.join("Cargo.toml"), include_str!("shop.toml"))?;
     let blocks = |page| -> Result<Vec<String>> {
         let page = read(page)?;
         Ok(page
@@ -74,7 +74,7 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
             code.replace("\nasync fn", "\npub async fn").replace("\nfn", "\npub fn"),
         )?;
     }
-    fs::write(folder.join("shop.rs"), include_str!("git/shop.rs"))?;
+    fs::write(folder.join("shop.rs"), include_str!("shop.rs"))?;
     let add = commands(&read("docs/install.md")?, "Libraries for Rust")?.concat();
     output(shell(&add, folder).env("REPOSITORY", &*REPOSITORY))?;
     let metadata = output(&mut shell(

@@ -22,7 +22,7 @@ use resources::Resources;
 use updates::Listeners;
 
 /// The page with the supported versions.
-const VERSIONS: &str = include_str!("../../../docs/platforms.md");
+const VERSIONS: &str = include_str!("../../../../docs/platforms.md");
 
 /// What a control plane knows besides the manifests.
 pub(crate) struct Surroundings {

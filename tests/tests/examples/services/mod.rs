@@ -98,11 +98,11 @@ checks! {
 
 #[test]
 fn the_page_names_the_versions_that_run_and_has_only_blocks_that_compile() {
-    let page = include_str!("../../../docs/services.md");
+    let page = include_str!("../../../../docs/services.md");
     let pins = concat!(
-        include_str!("../../../xtask/pins/services.pip.txt"),
-        include_str!("../../../xtask/pins/services.npm/package.json"),
-        include_str!("../../../xtask/pins/node-22.conda.txt"),
+        include_str!("../../../../xtask/pins/services.pip.txt"),
+        include_str!("../../../../xtask/pins/services.npm/package.json"),
+        include_str!("../../../../xtask/pins/node-22.conda.txt"),
     );
     for (before_version, name) in [
         ("\ndjango==", "Django"),

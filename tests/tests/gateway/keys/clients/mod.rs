@@ -21,7 +21,7 @@ fn with_tokens(claim: &str, missing: &str) -> impl Fn(&mut Setup) -> anyhow::Res
             setup.rule(book)["client"] =
                 json!({ "jwt_claim": claim, "jwt_payload": "verified", "missing": missing });
         }
-        let filter = include_str!("clients/jwt_authn.yaml");
+        let filter = include_str!("jwt_authn.yaml");
         let filter = filter.replace("JWKS", &jwt::key_set().to_string());
         setup.ingress.insert_before("- name: latchkey", &filter)
     }

@@ -30,8 +30,7 @@ pub use setup::Setup;
 pub use side::Side;
 pub use state::{StateServer, StateStage};
 pub use store::StoreKind;
-pub use tls::GATEWAY_NAME;
-pub use tls::StateTls;
+pub use tls::{GATEWAY_NAME, StateTls};
 
 use crate::chaos::ChaosProxy;
 use crate::client::Request;
