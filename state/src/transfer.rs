@@ -20,8 +20,8 @@ const PAGE: usize = 256;
 /// A store that is not stamped for this long has no server.
 const QUIET: Duration = Duration::from_micros(3 * INTERVAL_US);
 
-/// An entry of the audit log gets its link within this time, in µs.
-const LINK_DELAY_US: u64 = 60_000_000;
+/// An entry of the audit log gets its block within this time, in µs.
+const BLOCK_DELAY_US: u64 = 60_000_000;
 
 /// All entries of a store, page by page.
 pub struct Pages<'a> {
@@ -177,29 +177,29 @@ pub async fn put(
     Ok(written)
 }
 
-/// The number of the latest link of the audit log, or 0.
+/// The number of the latest block of the audit log, or 0.
 ///
 /// # Errors
 /// If the store cannot be read.
-pub async fn latest_link_number(store: &dyn Store) -> Result<u64, StoreError> {
+pub async fn latest_block_number(store: &dyn Store) -> Result<u64, StoreError> {
     let latest = store.list(Collection::Chain, None, 1).await?;
     Ok(latest.first().map_or(0, |(name, _)| Log::number(name)))
 }
 
-/// Copies what the audit log has gained since [`latest_link_number`] returned `link_number`.
+/// Copies what the audit log has gained since [`latest_block_number`] returned `block_number`.
 ///
-/// A scan finds only some of the rows that servers write meanwhile. If it finds a link, but not its entry or
-/// the link before, the copy looks as if someone had deleted these.
+/// A scan finds only some of the rows that servers write meanwhile. If it finds a block, but not its entry or
+/// the block before, the copy looks as if someone had deleted these.
 ///
 /// # Errors
 /// If `from` cannot be read, or `to` cannot be written.
 pub async fn copy_log_since(
     from: &dyn Store,
     to: &dyn Store,
-    link_number: u64,
+    block_number: u64,
 ) -> Result<(), StoreError> {
-    let earliest = link_number.saturating_sub(LINK_DELAY_US);
-    // Links first: the entries of each link that exists now have been written.
+    let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
+    // Blocks first: the entries of each block that exists now have been written.
     for collection in [Collection::Chain, Collection::Audit] {
         let mut after = None;
         loop {

@@ -7,7 +7,7 @@ use latchkey_admin_api::FlawKind::{Restarted, Trimmed, Unchained, Unsigned};
 use latchkey_admin_api::Integrity::{Intact, NotCovered, NotIntact};
 use latchkey_admin_api::{AuditLog, GatewaySecrets, VerifyOptions, audit_expiries};
 use latchkey_api::audit::Action;
-use latchkey_state::transfer::{copy_log_since, latest_link_number};
+use latchkey_state::transfer::{copy_log_since, latest_block_number};
 use latchkey_state::{Collection, Driver, Kept, Name};
 
 use crate::history::{DAY_US, History, SECRET, digest, next_number};
@@ -239,7 +239,7 @@ async fn a_restore_into_a_chain_that_went_on_from_an_earlier_block_makes_a_secon
 #[tokio::test]
 async fn a_copy_that_caught_only_some_of_the_latest_rows_is_completed() {
     let history = History::of_days(3).await;
-    let block_number = latest_link_number(&*history.store).await.unwrap();
+    let block_number = latest_block_number(&*history.store).await.unwrap();
     let mut scanned = history.backup().await;
     for _ in 0..300 {
         history.append(1).await;

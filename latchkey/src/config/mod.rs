@@ -10,6 +10,7 @@ use latchkey_state::endpoint::Tokens;
 use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile};
 
 mod deprecated;
+mod deprecated_modules;
 mod settings;
 mod sso;
 pub(crate) mod table;
@@ -139,7 +140,7 @@ pub fn resolve(
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
         tls,
         logs: Logs {
-            filter: deprecated::with_new_modules(
+            filter: deprecated_modules::with_new_modules(
                 &settings.get(table::LOG).parse(value::log_filter)?,
             ),
             json: settings.get(table::LOG_FORMAT).parse(value::is_json)?,

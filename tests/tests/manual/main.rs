@@ -3,4 +3,5 @@
 mod addresses;
 mod conformance;
 mod first_screen;
+mod map;
 mod nothing_left;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_state::transfer::{
-    Filling, copy_log_since, is_served, latest_link_number, put, whole_stamp,
+    Filling, copy_log_since, is_served, latest_block_number, put, whole_stamp,
 };
 use latchkey_state::{Collection, Entry, StoreUrl};
 use serde_json::json;
@@ -107,9 +107,9 @@ async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize),
         keys += written.iter().filter(|it| it.collection == Collection::Records).count();
         Ok(())
     };
-    let link_number = from.ask(latest_link_number(&*from.store)).await?;
+    let block_number = from.ask(latest_block_number(&*from.store)).await?;
     from.read("Copying", write).await?;
-    from.ask(copy_log_since(&*from.store, &*to.store, link_number)).await?;
+    from.ask(copy_log_since(&*from.store, &*to.store, block_number)).await?;
     to.take_counts(from).await?;
     Ok((filling, keys))
 }

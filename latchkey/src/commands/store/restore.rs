@@ -151,10 +151,10 @@ async fn add(
         page.retain(|it| {
             it.collection != Collection::Sessions && !removed.contains(&format!("{:?}", it.name))
         });
-        let mut displaced_links = Vec::new();
+        let mut displaced_blocks = Vec::new();
         let decide = |entry: &Entry, present: &Value| {
             if entry.collection == Collection::Chain {
-                displaced_links.push(entry.clone());
+                displaced_blocks.push(entry.clone());
             }
             let Some(old) = record(entry) else { return false };
             let Ok(present) = decode_record(&present.bytes) else { return true };
@@ -168,9 +168,9 @@ async fn add(
             let open = record(&entry).filter(Record::unresolved);
             report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
         }
-        // Without them, the backup's part of the audit log would look as if someone had deleted links.
-        for link in &displaced_links {
-            to.ask(driver.side_data().audit_blocks().add_displaced(link)).await?;
+        // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
+        for block in &displaced_blocks {
+            to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;
         }
         Ok(())
     };
