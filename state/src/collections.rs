@@ -72,8 +72,8 @@ collections! {
     /// One for each server and minute.
     Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
 
-    /// What operators did.
-    Audit: "audit", Log, SweptByHook { in_doubt: InDoubt::Wait };
+    /// What operators did. The audit log records each deletion in its chain, which can take minutes.
+    Audit: "audit", Log, ByOwner;
 
     /// Operators' tokens. Expired ones stay, so that their users learn why they are rejected. A new token
     /// deletes the oldest of them if there are many.
@@ -104,7 +104,7 @@ collections! {
     /// Files that settle stuck keys, and their results. The progress is listed, and the store drops the parts.
     Settlements: "settlements", Table, SweptByField {
         ends: &[End::after("started_at_us", SETTLEMENT_KEPT_US)],
-        in_doubt: InDoubt::Delete,
+        in_doubt: InDoubt::Wait,
         if_damaged: IfDamaged::Keep,
     };
 
@@ -133,7 +133,7 @@ collections! {
     /// The ids of revoked tokens, in one entry.
     Revoked: "revoked", Table, Never;
 
-    /// The blocks that chain the audit log. The hook of the audit log deletes them after their entries.
+    /// The blocks that chain the audit log. The audit log deletes them after their entries.
     Chain: "chain", Log, ByOwner;
 
     /// Changes of keys that wait for a second operator.

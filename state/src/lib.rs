@@ -2,6 +2,7 @@
 //!
 //! These are its rooms, from the lowest to the highest. A room imports only from the rooms before it.
 //!
+//! * [`collections`]: the list of all collections, with their expiry.
 //! * [`stores`]: the contract of a [`Store`], and SQLite, Postgres, Redis and memory. A store keeps versioned
 //!   values, and decides nothing.
 //! * [`clocks`]: what a server knows of the store's clocks.

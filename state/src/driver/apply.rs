@@ -32,7 +32,8 @@ impl Driver {
     /// request. That makes two turns, one for each key, and both go to the store in one request. The record
     /// of `order-1` is written once: its first claim is granted, and its second one finds the key running.
     ///
-    /// Most batches need only step 4, and that step takes one round trip.
+    /// Most batches reach the store only in step 4. That step takes one round trip, if this server has
+    /// guessed each record: a claimed key is new, and a completed key is as this server has granted it.
     ///
     /// # Errors
     /// If the store has answered for none of the operations.

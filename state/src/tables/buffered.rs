@@ -29,6 +29,9 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
     /// All buffers share one collection. This text is a part of each name, and keeps their entries apart.
     const KIND: &str;
 
+    /// Where the entries are. Several kinds can share a collection.
+    const COLLECTION: Collection = Collection::Rejections;
+
     /// Adds what happened later, and drops what is too old or too much.
     fn merge(&mut self, later: &Self, now: StoreTime);
 
@@ -161,8 +164,8 @@ impl<T: Mergeable> Buffered<T> {
     }
 }
 
-fn table<T>(side_data: &SideData) -> Table<T> {
-    Table::new(side_data, Collection::Rejections)
+fn table<T: Mergeable>(side_data: &SideData) -> Table<T> {
+    Table::new(side_data, T::COLLECTION)
 }
 
 fn name<T: Mergeable>(subject: &[u8]) -> Name {

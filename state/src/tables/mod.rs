@@ -25,5 +25,5 @@ pub use encoding::{Encoding, Json, PlainText};
 pub use log::{Log, LogRow};
 pub use revoked_tokens::RevokedTokens;
 pub use side_data::SideData;
-pub use sweep::{Sweep, SweepRound};
+pub use sweep::Sweep;
 pub use table::{ListedRow, RowChange, Table};

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use latchkey_core::time::StoreTime;
 
 use super::SideData;
 use super::expiry::{EntryEnd, time_in_name};
@@ -28,16 +27,8 @@ const PAGES_MAX: usize = 10;
 /// each server adds only one a minute.
 const OLDEST_PAGE: usize = 8;
 
-/// What a hook knows of the round that calls it.
-#[derive(Clone, Copy, Debug)]
-pub struct SweepRound {
-    /// Counts from 0, so that a hook can take the parts of its layout in turn.
-    pub number: u64,
-    /// The store's time. If the collection waits while the clock is in doubt, this time is not in doubt.
-    pub now: StoreTime,
-}
-
-type Hook = Box<dyn Fn(SweepRound) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
+/// A hook gets the number of the round, so that it can take the parts of its layout in turn.
+type Hook = Box<dyn Fn(u64) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
 
 /// The sweep of one server.
 pub struct Sweep {
@@ -66,7 +57,7 @@ impl Sweep {
     pub fn with_hook<F>(
         mut self,
         collection: Collection,
-        hook: impl Fn(SweepRound) -> F + Send + Sync + 'static,
+        hook: impl Fn(u64) -> F + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Result<(), StoreError>> + Send + 'static,
@@ -108,7 +99,7 @@ impl Sweep {
                 self.sweep_oldest(collection, cursor, after_us).await
             }
             ExpiryRule::SweptByHook { .. } => match self.hooks.get(&collection) {
-                Some(hook) => hook(SweepRound { number: round, now: moment.now }).await,
+                Some(hook) => hook(round).await,
                 None => Ok(()),
             },
             ExpiryRule::Never | ExpiryRule::StoreDrops | ExpiryRule::ByOwner => Ok(()),

@@ -91,6 +91,16 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.update(name, |row, _| (None, row)).await
     }
 
+    /// The row of this name, also if it looks expired. Use it to end a right for good: if the store's
+    /// clock is wrong and then corrected, an expired row counts again.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, or the entry is unreadable.
+    pub async fn get_even_if_expired(&self, name: Name) -> Result<Option<T>, StoreError> {
+        let text = self.side_data.text(self.collection, name).await?;
+        Ok(text.and_then(|text| self.encoding.decode(name, &text)))
+    }
+
     /// The rows of these names in their order, with one call to the store.
     pub async fn get_all(&self, names: &[Name]) -> Vec<Result<Option<T>, StoreError>> {
         self.update_all(names, |_, row, _| (None, row)).await

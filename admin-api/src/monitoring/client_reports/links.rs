@@ -266,8 +266,8 @@ pub(crate) async fn revoke(
     let reason = audit::reason(&reason)?.to_owned();
     let digest = hex::decode(&id).and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
     let name = Name(digest.ok_or_else(not_found)?);
-    let link = table(&admin).get(name).await?.filter(|link| actor.changes().covers(&link.scope));
-    let link = link.ok_or_else(not_found)?;
+    let link = table(&admin).get_even_if_expired(name).await?;
+    let link = link.filter(|link| actor.changes().covers(&link.scope)).ok_or_else(not_found)?;
     let markers = Table::with_encoding(admin.driver.side_data(), Collection::Links, RevokedMarker);
     let revoking = markers.put(name, &RevokedMarker, Kept::Until(StoreTime(link.expires_at_us)));
     audited_as(&admin, entry(&admin, &actor, Action::RevokeReportLink, &link, reason), revoking)

@@ -182,3 +182,13 @@ async fn a_report_escapes_characters_that_reorder_text() {
     }
     assert_eq!(latchkey_api::settlements::csv_line(&["70\u{202e}21"], ','), r"70\u{202e}21");
 }
+
+/// The store's clock may be wrong. Once it is corrected, the link would work again.
+#[tokio::test]
+async fn a_link_that_looks_expired_can_still_be_revoked() {
+    let anna = two_namespaces().await;
+    let link = share(&anna, Some("payroll")).await.json();
+    anna.clock.advance(WEEK_US + SECOND_US);
+    anna.driver.ping().await.unwrap();
+    assert_eq!(revoke(&anna, link["id"].as_str().unwrap()).await.json()["client"], "acme");
+}

@@ -61,6 +61,7 @@ pub(super) const TASKS: &[Row] = &[
     row::<sweep::open_keys::SweepOpenKeys>("sweep_open_keys", After(SWEEP_INTERVAL), Admin),
     row::<sweep::waiting_keys::SweepWaitingKeys>("sweep_waiting_keys", After(SWEEP_INTERVAL), Admin),
     row::<sweep::side_data::SweepSideData>("sweep_side_data", After(SWEEP_INTERVAL), Admin),
+    row::<sweep::audit_log::SweepAuditLog>("sweep_audit_log", After(SWEEP_INTERVAL), Admin),
     row::<sweep::clock_doubt::LogClockDoubt>("clock_doubt", After(SWEEP_INTERVAL), Admin),
     row::<trim_strangers::TrimStrangers>("trim_strangers", Every(seconds(1)), Admin),
     // The work of the admin plane.

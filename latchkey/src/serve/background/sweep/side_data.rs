@@ -1,4 +1,4 @@
-//! Runs the one sweep of side data, and gives it the hooks of the audit log and the search index.
+//! Runs the one sweep of side data, and gives it the hook of the search index.
 
 use latchkey_state::Collection;
 use latchkey_state::tables::Sweep;
@@ -13,22 +13,18 @@ pub(crate) struct SweepSideData(Sweep);
 
 impl Task for SweepSideData {
     fn new(context: &Context) -> Option<Self> {
-        let (driver, audit_log) = (context.driver.clone(), context.audit_log.clone());
-        let audit_retention_us = context.audit_retention.as_secs() * 1_000_000;
-        let sweep = Sweep::new(context.driver.side_data())
-            .with_hook(Collection::Audit, move |round| {
-                let audit_log = audit_log.clone();
-                // Entries have their time as their number.
-                let oldest = round.now.0.saturating_sub(audit_retention_us);
-                async move { audit_log.trim(oldest).await }
-            })
-            .with_hook(Collection::Index, move |round| {
-                let driver = driver.clone();
-                let first_page = round.number * SWEPT_PAGES;
-                // After page 255 comes page 0.
-                let pages = (first_page..first_page + SWEPT_PAGES).map(|page| page as u8);
-                async move { driver.bookkeeping().search.sweep(pages).await }
-            });
+        let driver = context.driver.clone();
+        // Servers that restart often would never reach the last pages if they all began at page 0.
+        let start = u64::from(getrandom::u32().unwrap_or(0));
+        let sweep_index = move |round: u64| {
+            let driver = driver.clone();
+            let first_page = start + round * SWEPT_PAGES;
+            // After page 255 comes page 0.
+            let pages = (first_page..first_page + SWEPT_PAGES).map(|page| page as u8);
+            async move { driver.bookkeeping().search.sweep(pages).await }
+        };
+        let sweep =
+            Sweep::new(context.driver.side_data()).with_hook(Collection::Index, sweep_index);
         Some(Self(sweep))
     }
 

@@ -1,0 +1,36 @@
+//! Deletes the entries of the audit log that are older than `audit_retention_days`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use latchkey_admin_api::AuditLog;
+use latchkey_state::Driver;
+
+use crate::serve::background::context::Context;
+use crate::serve::background::runner::{Task, TaskError};
+
+pub(crate) struct SweepAuditLog {
+    driver: Arc<Driver>,
+    log: Arc<AuditLog>,
+    retention: Duration,
+}
+
+impl Task for SweepAuditLog {
+    fn new(context: &Context) -> Option<Self> {
+        Some(Self {
+            driver: context.driver.clone(),
+            log: context.audit_log.clone(),
+            retention: context.audit_retention,
+        })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        let moment = self.driver.moment();
+        if moment.is_clock_in_doubt {
+            return Ok(());
+        }
+        // Entries have their time as their number.
+        let oldest = moment.now.0.saturating_sub(self.retention.as_secs() * 1_000_000);
+        Ok(self.log.trim(oldest).await?)
+    }
+}
