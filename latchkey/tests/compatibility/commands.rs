@@ -7,7 +7,7 @@ use crate::facts::{Facts, needs};
 use crate::read;
 
 /// The sources that read variables without a flag.
-const SOURCES: [&str; 3] = ["config.rs", "config/settings.rs", "commands/shared/address.rs"];
+const SOURCES: [&str; 3] = ["config/mod.rs", "config/settings.rs", "commands/shared/address.rs"];
 
 pub(crate) fn all() -> Facts {
     let (cli, mut facts) = (Cli::command(), Facts::new());

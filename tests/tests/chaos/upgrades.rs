@@ -51,9 +51,10 @@ async fn upgrade(store: StoreKind, old: &Tools, new: &Tools) -> anyhow::Result<(
             let (request, gateway) =
                 (pay("/payments", &format!("{name}-{nth}")), fleet.sides[side].gateway().address());
             let passes = async || {
-                let passes = request.send(gateway).await?.status == 201;
-                errors += u32::from(!passes);
-                Ok(passes.then_some(()))
+                let response = request.send(gateway).await?;
+                errors += u32::from(response.status != 201);
+                anyhow::ensure!(response.status == 201, "{} {:?}", response.status, response.body);
+                Ok(Some(()))
             };
             until("payments pass", passes).await?;
         }

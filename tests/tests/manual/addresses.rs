@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_tests::manual::{ROOT, pages};
 
+use crate::map::source_paths;
+
 /// Tests have no internet. Open an address before you add it here.
 const PUBLIC: [&str; 27] = [
     "https://crates.io/crates/idempotent-proxy-server",
@@ -137,9 +139,15 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
     let words = text.split(|it: char| it.is_whitespace() || "()[]<>\"'`\\".contains(it));
     let words = words.map(|it| it.trim_end_matches(['.', ',', ':', ';']));
     let readme = Path::new(ROOT).join("README.md");
+    // The map names files and folders by the ends of their paths.
+    let map_paths = if page.ends_with("architecture.md") { source_paths() } else { Vec::new() };
     let named = words.filter(|word| match host(word) {
         Some(host) => !is_own(host) && !PUBLIC.iter().any(|it| word.ends_with(it)),
-        None => is_path(word, is_page) && !exists(&readme, word),
+        None => {
+            is_path(word, is_page)
+                && !exists(&readme, word)
+                && !map_paths.iter().any(|path| path.ends_with(word))
+        }
     });
     let prose = text.split("```").step_by(2).collect::<String>();
     let links = ["](", "src=\"", "srcset=\""].into_iter().flat_map(|it| prose.split(it).skip(1));

@@ -11,6 +11,10 @@ const MAP: &str = include_str!("../../../docs/architecture.md");
 /// The source folders for which the map has a table.
 const SOURCES: [&str; 5] = ["core/src", "plugin/src", "state/src", "admin-api/src", "latchkey/src"];
 
+/// The other source folders.
+const OTHER_SOURCES: [&str; 4] =
+    ["admin-api/types/src", "dashboard/src", "latchkey/check/src", "tests/src"];
+
 /// A reader can still take in a folder of this size at a glance.
 const ENTRIES_MAX: usize = 22;
 
@@ -29,6 +33,12 @@ fn everything_in(path: &Path) -> Vec<PathBuf> {
         found.extend(entries(path).iter().flat_map(|entry| everything_in(entry)));
     }
     found
+}
+
+/// All source files and their folders.
+pub(crate) fn source_paths() -> Vec<PathBuf> {
+    let sources = SOURCES.into_iter().chain(OTHER_SOURCES);
+    sources.flat_map(|source| everything_in(&root().join(source))).collect()
 }
 
 /// The row of each module in the map's table for `source`.
@@ -98,12 +108,9 @@ fn no_module_imports_from_a_higher_row_of_the_map() {
 
 #[test]
 fn no_source_folder_is_crowded() {
-    let others = ["admin-api/types/src", "dashboard/src", "latchkey/check/src", "tests/src"];
-    for source in SOURCES.into_iter().chain(others) {
-        for folder in everything_in(&root().join(source)).iter().filter(|it| it.is_dir()) {
-            let count = entries(folder).len();
-            assert!(count <= ENTRIES_MAX, "{folder:?} has {count} entries. Group some of them");
-        }
+    for folder in source_paths().iter().filter(|path| path.is_dir()) {
+        let count = entries(folder).len();
+        assert!(count <= ENTRIES_MAX, "{folder:?} has {count} entries. Group some of them");
     }
 }
 
