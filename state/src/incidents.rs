@@ -6,6 +6,12 @@ use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::transition::Step;
 use tracing::warn;
 
+/// The most rules with numbers of their own. Further rules count under [`NO_RULE`].
+pub const RULES_MAX: usize = 256;
+
+/// The name for unknown rules, and those that are not counted separately. No rule may have it.
+pub const NO_RULE: &str = "";
+
 /// Something that went wrong with a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Incident {

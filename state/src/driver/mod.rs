@@ -44,11 +44,9 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
 
 use crate::bookkeeping::Bookkeeping;
+use crate::clocks::Moment;
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
-pub use crate::clocks::{Moment, SILENCE_US};
-pub(crate) use crate::tables::side_data::value as text_value;
-pub use crate::tables::side_data::{ListedText, Text};
 pub use apply::Applied;
 pub use open_keys::{OpenRecords, ReadLimits};
 pub use sweep::Swept;
@@ -93,7 +91,7 @@ impl Driver {
         }
     }
 
-    /// Asks every part of the store for its clock. A server that had no answer for [`SILENCE_US`]
+    /// Asks every part of the store for its clock. A server that had no answer for [`SILENCE_US`](crate::clocks::SILENCE_US)
     /// treats all leases as live for a while, so it has to ask more often than that.
     ///
     /// # Errors
@@ -178,7 +176,7 @@ impl Driver {
         self.clocks.latest()
     }
 
-    /// How often the store's clock has jumped by more than [`SILENCE_US`].
+    /// How often the store's clock has jumped by more than [`SILENCE_US`](crate::clocks::SILENCE_US).
     #[must_use]
     pub fn clock_jumps(&self) -> u64 {
         self.clocks.jumps()

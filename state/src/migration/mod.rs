@@ -12,11 +12,11 @@ use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{FirstRecord, encode_record};
 
-use crate::driver::text_value;
 use crate::formats::records::kept;
 use crate::formats::stamps::stamp_entry;
 use crate::statistics::{Row, minute};
 use crate::tables::Log;
+use crate::tables::side_data::value as text_value;
 use crate::{Collection, Entry, Kept, Name, StoreError, Value};
 
 /// How often a long migration says how far it is.

@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use super::NO_RULE;
+use super::{NO_RULE, RULES_MAX};
 use crate::{Incident, IncidentKind};
-
-/// The most rules with numbers of their own. Further rules count under [`NO_RULE`].
-pub const RULES_MAX: usize = 256;
 
 /// What happened under one rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

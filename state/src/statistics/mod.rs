@@ -23,8 +23,9 @@ pub use latchkey_statistics::Statistic;
 
 use crate::collections::STATISTICS_KEPT_US;
 
+pub use crate::incidents::{NO_RULE, RULES_MAX};
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
-pub use incidents::{IncidentCounts, RULES_MAX};
+pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
 pub use kept::{Counted, each, read};
 pub(crate) use note::{CountedOperation, Note, Who};
@@ -35,9 +36,6 @@ pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// The name for all clients of a rule that are not counted separately. No client has it: a request
 /// without a client is rejected or not guarded.
 pub const OTHERS: &str = "";
-
-/// The name for unknown rules, and those that are not counted separately. No rule may have it.
-pub const NO_RULE: &str = "";
 
 /// What something counts under: its namespace, rule and client. The namespace is empty if it is unknown.
 pub type Names<'a> = [&'a str; 3];

@@ -27,18 +27,13 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
 
 use crate::allowances::{Allowances, Share};
+use crate::incidents::{NO_RULE, RULES_MAX};
 use crate::labels::Labels;
 use crate::stores::KEPT_LONGER_US;
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::tables::side_data::SideData;
 use crate::{Name, StoreError, Version};
 use queue::{Batch, Item, ItemLabel, Queue, QueueId};
-
-/// The most rules with their own numbers of dropped keys. Further rules count under [`NO_RULE`].
-const RULES_MAX: usize = 256;
-
-/// No rule may have this name.
-const NO_RULE: &str = "";
 
 /// The most items that wait for the store. While it fails, it takes no new keys either.
 const UNWRITTEN_MAX: usize = 200_000;

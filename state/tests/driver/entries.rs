@@ -1,6 +1,6 @@
 //! Texts: tokens, sessions, and the audit log.
 
-use latchkey_state::driver::Text;
+use latchkey_state::tables::side_data::Text;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, StoreError, Value, Write};
 use tokio::task::JoinSet;
 

@@ -15,7 +15,7 @@ use latchkey_core::record::{Fence, OnAmbiguous, REST_US, Record, Terms};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition;
 use latchkey_state::budgets::Accounts;
-use latchkey_state::driver::SILENCE_US;
+use latchkey_state::clocks::SILENCE_US;
 use latchkey_state::{Driver, Moment};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};

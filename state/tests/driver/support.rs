@@ -13,7 +13,7 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::record::{ExecutionId, OnAmbiguous, REST_US, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
-use latchkey_state::driver::SILENCE_US;
+use latchkey_state::clocks::SILENCE_US;
 use latchkey_state::faulty::{Fault, Faulty};
 use latchkey_state::{Driver, StoreClock, StoreError};
 

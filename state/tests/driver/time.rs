@@ -2,7 +2,7 @@
 
 use latchkey_core::operation::{FailKind, Reply};
 use latchkey_core::record::OnAmbiguous;
-use latchkey_state::driver::SILENCE_US;
+use latchkey_state::clocks::SILENCE_US;
 
 use crate::support::{
     HELD_TTL_US, LEASE_US, SECOND_US, TTL_US, World, claim_under, in_progress, mismatched, response,
