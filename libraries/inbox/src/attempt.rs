@@ -43,6 +43,12 @@ impl Attempt {
     }
 }
 
+/// The key of the row that says that a step of this operation has begun. It is a row and not a column, so that
+/// existing tables need no migration. `inbox.py` and `inbox.js` use the same key.
+pub(crate) fn step_mark(key: &str) -> String {
+    format!("latchkey:step-began:{key}")
+}
+
 #[cfg(feature = "axum")]
 mod extract {
     use axum::extract::FromRequestParts;

@@ -5,7 +5,10 @@ pub trait Database: sqlx::Database {
     /// Begins a transaction that writes.
     #[doc(hidden)]
     const BEGIN: &'static str;
-    /// Deletes some keys that are older than this many seconds.
+    /// Limits how long the rest of the transaction waits for a lock, if the database can.
+    #[doc(hidden)]
+    const LIMIT_LOCK_WAIT: Option<&'static str>;
+    /// Deletes some keys that are older than `$1` seconds, unless their fence is between `$2` and `$3`.
     #[doc(hidden)]
     const DELETE: &'static str;
     /// Returns a row if [`MIGRATION`] has run.
@@ -28,8 +31,11 @@ pub const MIGRATION: &str = include_str!("../schema/migration.sql");
 #[cfg(feature = "postgres")]
 impl Database for sqlx::Postgres {
     const BEGIN: &'static str = "BEGIN";
+    const LIMIT_LOCK_WAIT: Option<&'static str> = Some("SET LOCAL lock_timeout = '1s'");
+    // After it has waited for a row, Postgres checks only the outer condition again.
     const DELETE: &'static str = "DELETE FROM inbox WHERE key IN (SELECT key FROM inbox \
-         WHERE created_at < now() - $1 * interval '1 second' LIMIT 1000) RETURNING key";
+         WHERE created_at < now() - $1 * interval '1 second' AND fence NOT BETWEEN $2 AND $3 LIMIT 1000) \
+         AND fence NOT BETWEEN $2 AND $3 RETURNING key";
     const MIGRATED: &'static str = "SELECT 1 FROM pg_attribute WHERE attrelid = to_regclass('outbox') AND attname = 'retry_at'";
 }
 
@@ -37,8 +43,9 @@ impl Database for sqlx::Postgres {
 impl Database for sqlx::Sqlite {
     // A transaction that reads first and writes later fails if another one wrote in between.
     const BEGIN: &'static str = "BEGIN IMMEDIATE";
+    const LIMIT_LOCK_WAIT: Option<&'static str> = None;
     const DELETE: &'static str = "DELETE FROM inbox WHERE key IN (SELECT key FROM inbox \
-         WHERE created_at < unixepoch() - $1 LIMIT 1000) RETURNING key";
+         WHERE created_at < unixepoch() - $1 AND fence NOT BETWEEN $2 AND $3 LIMIT 1000) RETURNING key";
     const MIGRATED: &'static str =
         "SELECT 1 FROM pragma_table_info('outbox') WHERE name = 'retry_at'";
 }

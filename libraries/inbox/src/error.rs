@@ -11,7 +11,7 @@ pub enum Error {
     /// The transaction was rolled back. Attempts with a lower fence can no longer run.
     #[error("the operation failed and was rolled back: {0}")]
     RolledBack(#[source] BoxError),
-    /// An attempt with a higher fence came first.
+    /// An attempt with a higher fence came first, or a question from Latchkey has closed this attempt.
     #[error("a newer attempt of this operation has started")]
     Superseded,
     /// The database or a provider did not say what happened. A retry finds out.

@@ -6,8 +6,9 @@ mod attempt;
 mod database;
 mod error;
 mod outbox;
+mod questions;
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,6 +18,7 @@ pub use attempt::Attempt;
 pub use database::*;
 pub use error::{BoxError, Error};
 pub use outbox::{Event, FailedEvent};
+pub use questions::{InvalidSecret, Question, QuestionSettings, WebhookSecret};
 
 /// Adds a key, or waits for the attempt that has it. Either way the transaction then holds the key.
 const CLAIM: &str = "INSERT INTO inbox (key, fence) VALUES ($1, $2) ON CONFLICT (key) DO UPDATE \
@@ -27,6 +29,9 @@ const CLAIM: &str = "INSERT INTO inbox (key, fence) VALUES ($1, $2) ON CONFLICT 
 const ADOPT: &str = "INSERT INTO inbox (key, fence, consumer) SELECT $1, 0, $2 \
      WHERE NOT EXISTS (SELECT 1 FROM inbox WHERE key = $3) \
      ON CONFLICT (key) DO UPDATE SET consumer = inbox.consumer RETURNING fence, consumer";
+
+/// A fence that is further in the future does not come from a gateway, and says nothing about a key's age.
+const FENCE_AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 const NOT_MIGRATED: &str = "the tables of latchkey-inbox lack columns that this call needs. Add \
                             `latchkey_inbox::MIGRATION` to your migrations";
@@ -104,6 +109,8 @@ where
     /// `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost
     /// runs again.
     ///
+    /// Once a step has begun, [`answer`](Self::answer) never says `not_done` for this key.
+    ///
     /// # Errors
     /// If there is no result yet.
     pub async fn step<T: Serialize + DeserializeOwned>(
@@ -113,10 +120,9 @@ where
         work: impl AsyncFnOnce(&str) -> Result<T, BoxError>,
     ) -> Result<T, Error> {
         let step = attempt.step(name);
-        if let Some(stored) = self.look(&step).await? {
+        if let Some(stored) = self.begin_step(attempt, &step).await? {
             return read(&stored);
         }
-        self.look(attempt).await?;
         let result = work(&step.key).await.map_err(Error::Unknown)?;
         self.once(&step, async |_| Ok(result)).await
     }
@@ -147,13 +153,22 @@ where
     /// Deletes keys that are older than `age`. A retry that comes later runs again, so keep keys for longer
     /// than the gateway does.
     ///
+    /// A key stays if the gateway began an attempt for it within `age`.
+    ///
     /// # Errors
     /// If the database fails.
     pub async fn delete_older_than(&self, age: Duration) -> sqlx::Result<()> {
         let seconds = i64::try_from(age.as_secs()).unwrap_or(i64::MAX);
+        // The gateway's fence is the time of its attempt, in microseconds. Suppose that a client uses a key again
+        // a month after a failure. The row is old, but a question needs what the new attempt has left in it.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let fence_at = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
+        let recent_from = fence_at(now.saturating_sub(age));
+        let recent_until = fence_at(now + FENCE_AHEAD_MAX);
         loop {
+            let delete = sqlx::query_as(DB::DELETE).bind(seconds);
             let deleted: Vec<(String,)> =
-                sqlx::query_as(DB::DELETE).bind(seconds).fetch_all(&self.pool).await?;
+                delete.bind(recent_from).bind(recent_until).fetch_all(&self.pool).await?;
             if deleted.is_empty() {
                 return Ok(());
             }
@@ -173,6 +188,47 @@ where
         Ok(result?)
     }
 
+    /// Returns the step's stored result, or else commits the mark that a step has begun.
+    ///
+    /// The transaction holds the operation's key, as that of a question does. So either the question sees the
+    /// mark, or the step sees that the question has closed its attempt.
+    async fn begin_step(&self, attempt: &Attempt, step: &Attempt) -> Result<Option<String>, Error> {
+        loop {
+            let (mut tx, stored) = self.claim(step).await?;
+            if stored.is_some() {
+                return Ok(stored);
+            }
+            let marked = async {
+                let (fence, _) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
+                // Unlike `claim`, this also stops a closed attempt after a newer one has stored a result.
+                if fence > attempt.fence {
+                    return Ok(false);
+                }
+                Self::hold(&mut tx, &attempt::step_mark(&attempt.key), attempt.fence).await?;
+                sqlx::Result::Ok(true)
+            };
+            let committed = match marked.await {
+                Ok(true) => tx.commit().await,
+                Ok(false) => return Err(Error::Superseded),
+                Err(error) => Err(error),
+            };
+            match committed {
+                Ok(()) => return Ok(None),
+                Err(error) if is_conflict(&error) => {}
+                Err(error) => return Err(Error::RolledBack(error.into())),
+            }
+        }
+    }
+
+    /// Runs [`CLAIM`], and returns the key's highest fence and its stored result.
+    async fn hold(
+        tx: &mut DB::Connection,
+        key: &str,
+        fence: i64,
+    ) -> sqlx::Result<(i64, Option<String>)> {
+        sqlx::query_as(CLAIM).bind(key.to_owned()).bind(fence).fetch_one(tx).await
+    }
+
     /// Returns the stored result. From now on, attempts with a lower fence do nothing.
     async fn look(&self, attempt: &Attempt) -> Result<Option<String>, Error> {
         let (tx, stored) = self.claim(attempt).await?;
@@ -188,12 +244,7 @@ where
         loop {
             let begun = self.pool.begin_with(DB::BEGIN).await;
             let mut tx = begun.map_err(|error| Error::RolledBack(error.into()))?;
-            let claimed: sqlx::Result<(i64, Option<String>)> = sqlx::query_as(CLAIM)
-                .bind(attempt.key.clone())
-                .bind(attempt.fence)
-                .fetch_one(&mut *tx)
-                .await;
-            match claimed {
+            match Self::hold(&mut tx, &attempt.key, attempt.fence).await {
                 Ok((fence, None)) if fence > attempt.fence => return Err(Error::Superseded),
                 Ok((_, stored)) => return Ok((tx, stored)),
                 // Above `read committed`, Postgres does not show what the other attempt has just committed.

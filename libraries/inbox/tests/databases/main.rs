@@ -1,7 +1,9 @@
 //! The inbox on real databases.
 
 mod lost_commits;
+mod open_transactions;
 mod queue;
+mod signing;
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -51,6 +53,10 @@ mod postgres {
 
     include!("suite.rs");
     include!("events.rs");
+
+    mod questions {
+        include!("questions.rs");
+    }
 }
 
 mod postgres_serializable {
@@ -66,6 +72,10 @@ mod postgres_serializable {
 
     include!("suite.rs");
     include!("events.rs");
+
+    mod questions {
+        include!("questions.rs");
+    }
 }
 
 mod sqlite {
@@ -89,4 +99,8 @@ mod sqlite {
 
     include!("suite.rs");
     include!("events.rs");
+
+    mod questions {
+        include!("questions.rs");
+    }
 }
