@@ -4,7 +4,11 @@
 //   `db`                              the effect                          `once` and `adoptEvent` return
 //   a Pool of pg                      gets a client, and can be async     a promise
 //   a DatabaseSync of node:sqlite     gets `db`, and must not be async    the result
+//
+// `step` and `answer` always return a promise.
 "use strict";
+
+const { createHash, createHmac, timingSafeEqual } = require("node:crypto");
 
 const TABLE = "CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY, fence bigint NOT NULL, response text);";
 // Only `adoptEvent` needs this.
@@ -32,6 +36,11 @@ const BLOCKED = "blocked";
 const TRANSACTION_CONTROL = /^\s*(BEGIN|START|COMMIT|END|ABORT|ROLLBACK(?!.*\bTO\b))\b/is;
 const NO_ASYNC = "With node:sqlite, the effect must not be async. Await other work before you call `once`.";
 const UNFINISHED = "The effect returned a promise or a generator. Finish all work first. With node:sqlite, do not use async.";
+const SUPERSEDED = "A newer attempt has started, or a question has closed this attempt.";
+// How far Latchkey's clock may be from ours. The libraries of Standard Webhooks allow the same.
+const TOLERANCE_S = 5 * 60;
+// How long a question waits for a lock. Latchkey asks again later.
+const WAIT_MS = 1000;
 
 /** There is no result yet. Return 503, with `outcome` in the header `Idempotency-Outcome`. */
 class InboxError extends Error {
@@ -66,13 +75,15 @@ function adoptEvent(db, consumer, id) {
  */
 function once(db, key, fence, effect) {
   return drive(db, function* () {
-    check(db, key, fence, effect);
+    check(key, fence);
+    // While it waits, the rest of the program would write in its transaction.
+    if (isSqlite(db) && effect[Symbol.toStringTag] === "AsyncFunction") throw new UsageError(NO_ASYNC);
     fence = BigInt(fence);
     const attempt = { started: false, escaped: false };
     while (true) {
       try {
         const response = yield* transaction(db, (tx) => claimAndRun(tx, key, fence, effect, attempt));
-        return result(key, response, "A newer attempt has started.");
+        return result(key, response, SUPERSEDED);
       } catch (cause) {
         if (attempt.started) return yield* recover(db, key, fence, attempt.escaped, cause);
         if (cause instanceof UsageError || cause instanceof InboxError) throw cause;
@@ -82,7 +93,159 @@ function once(db, key, fence, effect) {
   });
 }
 
-function check(db, key, fence, effect) {
+/**
+ * Runs `work`, such as a call to a provider, and returns its result as JSON keeps it. Call it before `once`.
+ * `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost runs again.
+ * Once a step has begun, `answer` never says not_done for `key`.
+ */
+async function step(db, key, fence, name, work) {
+  check(key, fence);
+  const stepKey = uuidV5(`${key}/${name}`);
+  let stored;
+  try {
+    stored = await drive(db, () => retried(db, (tx) => beginStep(tx, key, BigInt(fence), stepKey)));
+  } catch (cause) {
+    if (cause instanceof UsageError || cause instanceof InboxError) throw cause;
+    throw new RolledBack(`The step did not start: ${cause}`, { cause });
+  }
+  if (stored !== null) return result(stepKey, stored);
+  try {
+    const value = await work(stepKey);
+    return await once(db, stepKey, fence, () => value);
+  } catch (cause) {
+    throw new Unknown(`The outcome of the step ${name} is unknown: ${cause}`, { cause });
+  }
+}
+
+/** Returns the step's stored result, or else marks that a step has begun. */
+function* beginStep({ sql }, key, fence, stepKey) {
+  // This holds the key, as a question does. So either the question sees the mark, or we see its fence.
+  const row = yield sql(CLAIM, key, fence, null);
+  if (row.response === BLOCKED) throw blocked(key);
+  const stored = (yield sql("SELECT response FROM inbox WHERE key = ?", stepKey))?.response ?? null;
+  if (stored !== null) return stored;
+  if (fence < BigInt(row.highest)) throw new RolledBack(SUPERSEDED);
+  yield sql(CLAIM, stepMark(key), fence, null);
+  return null;
+}
+
+/** The row with this key says that a step has begun. It is no column, so that existing tables need no migration. */
+const stepMark = (key) => `latchkey:step-began:${key}`;
+
+/** In the namespace for OIDs, so that a step has the same key as in Rust and Python. */
+function uuidV5(name) {
+  const bytes = createHash("sha1").update("6ba7b8129dad11d180b400c04fd430c8", "hex").update(name).digest();
+  bytes[6] = (bytes[6] & 0x0f) | 0x50;
+  bytes[8] = (bytes[8] & 0x3f) | 0x80;
+  return bytes.toString("hex", 0, 16).replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+/**
+ * Answers a question from Latchkey. Pass the headers and the unchanged body. Returns the status and the JSON to send.
+ * `respond(result, question)` makes the response for retries: { status: 201, headers: {...}, body: "text" }.
+ * `retentionS` is how long you keep the rows of the table at least. An older key never gets not_done.
+ */
+async function answer(db, secret, headers, body, respond, retentionS = 24 * 60 * 60) {
+  if (!isSigned(secret, headers, body, Date.now() / 1000)) {
+    return [401, { error: "Invalid or expired signature. Check the webhook secret and the clocks." }];
+  }
+  const question = parseQuestion(body);
+  if (!question) return [400, { error: "Invalid question. Send a latchkey.question with a key and a fence." }];
+  const reply = (members) => [200, { key: question.key, fence: question.fence, ...members }];
+  const stillWorking = (detail) => reply({ answer: "still_working", detail });
+
+  let found;
+  try {
+    found = await withShortWaits(db, () => retried(db, (tx) => findOrClose(tx, question, retentionS)));
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    return stillWorking(`A transaction is still open, or the database is busy or down: ${error}`);
+  }
+  if (found.isClosed) return reply({ answer: "not_done" });
+  if (found.doubt) return stillWorking(found.doubt);
+  try {
+    return reply({ answer: "done", response: await respond(JSON.parse(found.response), question) });
+  } catch (error) {
+    return stillWorking(`The inbox has a result, but the service cannot make a response of it: ${error}`);
+  }
+}
+
+/**
+ * Whether the call is recent and has a signature from `secret`: whsec_BASE64, or several with spaces between. See
+ * "Verifying signatures" in https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md
+ */
+function isSigned(secret, headers, body, nowS) {
+  const secrets = (secret ?? "").trim().split(/\s+/);
+  if (!secrets.every((text) => /^whsec_[A-Za-z0-9+/]{2,}={0,2}$/.test(text))) {
+    throw new UsageError("Invalid webhook secret. Use the one of your Latchkey server: whsec_ and then Base64.");
+  }
+  if (typeof body !== "string" && !Buffer.isBuffer(body)) {
+    throw new UsageError("Invalid body. Pass a Buffer or a string as it arrived, and not parsed JSON.");
+  }
+  const header = (name) => (headers instanceof Headers ? headers.get(name) : headers[name]) ?? "";
+  const [id, timestamp] = [header("webhook-id"), header("webhook-timestamp")];
+  if (!id || !/^[0-9]{1,19}$/.test(timestamp) || Math.abs(nowS - Number(timestamp)) > TOLERANCE_S) return false;
+  for (const text of secrets) {
+    const hmac = createHmac("sha256", Buffer.from(text.slice("whsec_".length), "base64"));
+    const expected = Buffer.from(`v1,${hmac.update(`${id}.${timestamp}.`).update(body).digest("base64")}`);
+    for (const signature of header("webhook-signature").split(" ")) {
+      const given = Buffer.from(signature);
+      if (given.length === expected.length && timingSafeEqual(given, expected)) return true;
+    }
+  }
+  return false;
+}
+
+function parseQuestion(body) {
+  try {
+    const { type, data } = JSON.parse(body);
+    // A rounded fence would close the wrong attempts. Latchkey's fences stay below 2^53 until the year 2255.
+    const isValid = typeof data.key === "string" && data.key && Number.isSafeInteger(data.fence) && data.fence >= 0;
+    return type === "latchkey.question" && isValid ? data : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the stored `response`, or the `doubt` that means still_working, or that the attempt `isClosed`. */
+function* findOrClose({ sql, connection }, question, retentionS) {
+  const { key, fence } = question;
+  if (!isSqlite(connection)) yield sql(`SET LOCAL lock_timeout = ${WAIT_MS}`);
+  // This waits for an open transaction. It leaves the fence, so that an attempt between two steps can finish.
+  const { response } = yield sql(CLAIM, key, 0n, null);
+  if (response === BLOCKED) return { doubt: blocked(key).message };
+  if (response !== null) return { response };
+  if (yield sql("SELECT 1 FROM inbox WHERE key = ?", stepMark(key))) {
+    return { doubt: "A step at a provider has begun, and the operation has no result. Check it at the provider." };
+  }
+  const ageS = (Date.now() - Date.parse(question.first_attempt_at)) / 1000;
+  const isRetained = ageS + TOLERANCE_S < retentionS; // False for an invalid time.
+  if (!isRetained) return { doubt: "The inbox has no result, but may have deleted it: the first attempt is too old." };
+  // All versions of this file run an attempt only if its fence is at least the stored one.
+  // So 8 stops the attempts up to fence 7, and lets the next one run.
+  yield sql(CLAIM, key, BigInt(fence) + 1n, null);
+  return { isClosed: true };
+}
+
+/** Like `drive`. Otherwise a question could wait for as long as the effects of other requests run. */
+async function withShortWaits(db, generator) {
+  if (isSqlite(db)) {
+    const usualMs = db.prepare("PRAGMA busy_timeout").get().timeout;
+    db.exec(`PRAGMA busy_timeout = ${WAIT_MS}`);
+    try {
+      return drive(db, generator);
+    } finally {
+      db.exec(`PRAGMA busy_timeout = ${usualMs}`);
+    }
+  }
+  // A pool cannot cancel a wait for a connection. If the attempt is closed later, the next question gets not_done.
+  const finished = drive(db, generator);
+  let timer;
+  const timeout = new Promise((_, reject) => (timer = setTimeout(reject, 2 * WAIT_MS, new Error("timeout"))));
+  return Promise.race([finished, timeout]).finally(() => clearTimeout(timer));
+}
+
+function check(key, fence) {
   if (!(typeof key === "string" ? key : typeof key === "bigint" || Number.isSafeInteger(key))) {
     throw new UsageError("Invalid key. Pass the text of the header Idempotency-Key.");
   }
@@ -90,8 +253,6 @@ function check(db, key, fence, effect) {
   if (isRounded || !/^[0-9]{1,19}$/.test(fence) || BigInt(fence) >= 2n ** 63n) {
     throw new UsageError("Invalid fence. Pass the text of the header Idempotency-Fence, or 0 for an event.");
   }
-  // While it waits, the rest of the program would write in its transaction.
-  if (isSqlite(db) && effect[Symbol.toStringTag] === "AsyncFunction") throw new UsageError(NO_ASYNC);
 }
 
 function* claimAndRun({ sql, connection }, key, fence, effect, attempt) {
@@ -148,7 +309,11 @@ function* recover(db, key, fence, escaped, cause) {
 function result(key, response, reason, cause) {
   if (response === null) throw new RolledBack(reason, { cause });
   if (response !== BLOCKED) return JSON.parse(response);
-  throw new Unknown(
+  throw blocked(key, cause);
+}
+
+function blocked(key, cause) {
+  return new Unknown(
     `Key ${key} is blocked, because its effect left the transaction. Check what it wrote. ` +
       "Then set inbox.response to the result as JSON, or to NULL to run it again, and release the key at the gateway." +
       (cause ? ` Cause: ${cause}` : ""),
@@ -173,12 +338,17 @@ function guarded(connection, guard) {
 const isConflict = (error) => error.code === "40001";
 const isSqlite = (db) => typeof db?.prepare === "function" && typeof db.createSession === "function";
 
-function* query(db, ...statement) {
+function query(db, ...statement) {
+  return retried(db, function* ({ sql }) {
+    return yield sql(...statement);
+  });
+}
+
+/** A transaction that starts again after a conflict. */
+function* retried(db, work) {
   while (true) {
     try {
-      return yield* transaction(db, function* ({ sql }) {
-        return yield sql(...statement);
-      });
+      return yield* transaction(db, work);
     } catch (error) {
       if (!isConflict(error)) throw error;
     }
@@ -251,4 +421,6 @@ function drive(db, generator) {
   return Promise.resolve().then(() => resume(steps.next()));
 }
 
-module.exports = { TABLE, MIGRATION, InboxError, RolledBack, Unknown, UsageError, eventFor, adoptEvent, once };
+module.exports = {
+  TABLE, MIGRATION, InboxError, RolledBack, Unknown, UsageError, eventFor, adoptEvent, once, step, answer, isSigned,
+};

@@ -9,14 +9,21 @@
 Threads can share a connection if they use it only through this file.
 """
 
+import base64
+import hmac
 import inspect
 import json
 import re
 import sqlite3
 import sys
 import threading
+import time
+import uuid
 import weakref
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, nullcontext
+from datetime import datetime
+from typing import Any
 
 TABLE = "CREATE TABLE IF NOT EXISTS inbox (key text PRIMARY KEY, fence bigint NOT NULL, response text);"
 # Only `adopt_event` needs this.
@@ -42,6 +49,13 @@ ON CONFLICT (key) DO UPDATE SET consumer = inbox.consumer RETURNING consumer
 # The response while the effect runs. If the effect commits, it commits this too, and no retry runs it again.
 _BLOCKED = "blocked"
 _NO_ASYNC = "The effect must not be async. From async code, call `once` with `asyncio.to_thread`."
+# The row with this key says that a step has begun. It is no column, so that existing tables need no migration.
+_STEP_MARK = "latchkey:step-began:{key}"
+_SUPERSEDED = "A newer attempt has started, or a question has closed this attempt."
+# How far Latchkey's clock may be from ours. The libraries of Standard Webhooks allow the same.
+_TOLERANCE_S = 5 * 60
+# How long a question waits for a connection or a lock. Latchkey asks again later.
+_WAIT_MS = 1000
 
 
 class InboxError(Exception):
@@ -64,6 +78,14 @@ class UsageError(TypeError):
     """The call is unsafe, so nothing has started."""
 
 
+class InvalidQuestion(Exception):
+    """The call gets no answer. Return `status`."""
+
+    def __init__(self, status: int, message: str) -> None:
+        super().__init__(message)
+        self.status = status
+
+
 def event_for(consumer, id):
     """The key of an event, so that each consumer runs it: `once(db, event_for("mail", id), 0, effect)`."""
     return json.dumps([consumer, str(id)], separators=(",", ":"), ensure_ascii=False)
@@ -81,13 +103,7 @@ def once(db, key, fence, effect):
 
     The effect must write only through its argument. Pass `fence` as the header's text, or as an int.
     """
-    if key is None or key == "" or isinstance(key, bytes):
-        raise UsageError("Invalid key. Pass the text of the header Idempotency-Key.")
-    if not re.fullmatch("[0-9]{1,19}", str(fence)) or int(fence) >= 2**63:
-        raise UsageError("Invalid fence. Pass the text of the header Idempotency-Fence, or 0 for an event.")
-    if inspect.iscoroutinefunction(effect):
-        raise UsageError(_NO_ASYNC)
-    key, fence = str(key), int(fence)
+    key, fence = _checked(key, fence, effect)
     started, escaped, cause = False, False, None
     while not started:
         try:
@@ -120,7 +136,7 @@ def once(db, key, fence, effect):
                 raise RolledBack(f"The effect did not start: {error}") from error
         else:
             if not started:
-                return _result(key, response, "A newer attempt has started.", None)
+                return _result(key, response, _SUPERSEDED, None)
 
     # Only the table knows. A COMMIT can fail after it worked, and Postgres and Django can silently roll back instead.
     try:
@@ -133,16 +149,193 @@ def once(db, key, fence, effect):
     return _result(key, row[1], f"The effect was rolled back: {cause or 'its transaction failed'}", cause)
 
 
+def step(db: Any, key: str, fence: int | str, name: str, work: Callable[[str], Any]) -> Any:
+    """Runs `work`, such as a call to a provider, and returns its result as JSON keeps it. Call it before `once`.
+
+    `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost runs again.
+    Once a step has begun, `answer` never says not_done for `key`.
+    """
+    key, fence = _checked(key, fence, work)
+    step_key = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{key}/{name}"))
+    while True:
+        try:
+            # This holds the key, as a question does. So either the question sees the mark, or we see its fence.
+            with _transaction(db) as (sql, _):
+                highest, response = sql(_CLAIM, key, fence, None)
+                stored = sql("SELECT response FROM inbox WHERE key = ?", step_key)
+                if fence >= highest:
+                    sql(_CLAIM, _STEP_MARK.format(key=key), fence, None)
+            break
+        except UsageError:
+            raise
+        except Exception as error:
+            if not _is_conflict(error):
+                raise RolledBack(f"The step did not start: {error}") from error
+    if response == _BLOCKED:
+        raise _blocked(key, None)
+    if stored and stored[0] is not None:
+        return _result(step_key, stored[0], _SUPERSEDED, None)
+    if fence < highest:
+        raise RolledBack(_SUPERSEDED)
+    try:
+        result = work(step_key)
+        return once(db, step_key, fence, lambda _: result)
+    except Exception as error:
+        raise Unknown(f"The outcome of the step {name} is unknown: {error}") from error
+
+
+def answer(
+    db: Any,
+    secret: str,
+    headers: Mapping[str, str],
+    body: bytes,
+    respond: Callable[[Any, dict[str, Any]], dict[str, Any]],
+    retention_s: float = 24 * 60 * 60,
+) -> tuple[int, dict[str, Any]]:
+    """Answers a question from Latchkey. Pass the unchanged body. Returns the status and the JSON to send.
+
+    `respond(result, question)` makes the response for retries: {"status": 201, "headers": {...}, "body": "text"}.
+    `retention_s` is how long you keep the rows of the table at least. An older key never gets not_done.
+    """
+    try:
+        question = read_question(secret, headers, body)
+    except InvalidQuestion as error:
+        return error.status, {"error": str(error)}
+    reply = {"key": question["key"], "fence": question["fence"]}
+    while True:
+        try:
+            with _short_waits(db) as ready, _transaction(ready, limits_lock_wait=True) as (sql, _):
+                response, doubt = _find_or_close(sql, question, retention_s)
+            break
+        except UsageError:
+            raise
+        except Exception as error:  # noqa: BLE001 - Each driver has its own errors.
+            if not _is_conflict(error):
+                response, doubt = None, f"A transaction is still open, or the database is busy or down: {error}"
+                break
+    if doubt:
+        return 200, reply | {"answer": "still_working", "detail": doubt}
+    if response is None:
+        return 200, reply | {"answer": "not_done"}
+    try:
+        return 200, reply | {"answer": "done", "response": respond(json.loads(response), question)}
+    except Exception as error:  # noqa: BLE001 - The key's page shows any error of `respond`.
+        detail = f"The inbox has a result, but the service cannot make a response of it: {error!r}"
+        return 200, reply | {"answer": "still_working", "detail": detail}
+
+
+def read_question(secret: str, headers: Mapping[str, str], body: bytes) -> dict[str, Any]:
+    """Returns the `data` of a signed question, or raises InvalidQuestion."""
+    if not is_signed(secret, headers, body, time.time()):
+        raise InvalidQuestion(401, "Invalid or expired signature. Check the webhook secret and the clocks.")
+    try:
+        call = json.loads(body)
+    except ValueError:
+        call = None
+    match call:
+        # To close an attempt, the inbox stores the next fence.
+        case {"type": "latchkey.question", "data": {"key": str(key), "fence": fence}}:
+            if key and type(fence) is int and 0 <= fence < 2**63 - 1:
+                return call["data"]
+    raise InvalidQuestion(400, "Invalid question. Send a latchkey.question with a key and a fence.")
+
+
+def is_signed(secret: str, headers: Mapping[str, str], body: bytes, now: float) -> bool:
+    """Whether the call is recent and has a signature from `secret`: whsec_BASE64, or several with spaces between.
+
+    See "Verifying signatures" in
+    https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md
+    """
+    secrets = (secret or "").split()
+    if not secrets or not all(re.fullmatch("whsec_[A-Za-z0-9+/]{2,}={0,2}", text) for text in secrets):
+        raise UsageError("Invalid webhook secret. Use the one of your Latchkey server: whsec_ and then Base64.")
+    header = {name.lower(): value for name, value in headers.items()}
+    message_id, timestamp = header.get("webhook-id"), header.get("webhook-timestamp", "")
+    if not message_id or not re.fullmatch("[0-9]{1,19}", timestamp) or abs(now - int(timestamp)) > _TOLERANCE_S:
+        return False
+    content = f"{message_id}.{timestamp}.".encode() + body
+    for text in secrets:
+        digest = hmac.digest(base64.b64decode(text.removeprefix("whsec_")), content, "sha256")
+        for signature in header.get("webhook-signature", "").encode().split():
+            if hmac.compare_digest(signature, b"v1," + base64.b64encode(digest)):
+                return True
+    return False
+
+
+def _find_or_close(
+    sql: Callable[..., Any], question: dict[str, Any], retention_s: float
+) -> tuple[str | None, str | None]:
+    """Returns the stored result, and the reason for still_working. With neither, it has closed the attempt."""
+    key = question["key"]
+    # This waits for an open transaction. It leaves the fence, so that an attempt between two steps can finish.
+    _, response = sql(_CLAIM, key, 0, None)
+    if response == _BLOCKED:
+        return None, str(_blocked(key, None))
+    if response is not None:
+        return response, None
+    if sql("SELECT 1 FROM inbox WHERE key = ?", _STEP_MARK.format(key=key)):
+        return None, "A step at a provider has begun, and the operation has no result. Check it at the provider."
+    if not _is_retained(question, retention_s):
+        return None, "The inbox has no result, but may have deleted it: the first attempt is too old."
+    # All versions of this file run an attempt only if its fence is at least the stored one.
+    # So 8 stops the attempts up to fence 7, and lets the next one run.
+    sql(_CLAIM, key, question["fence"] + 1, None)
+    return None, None
+
+
+def _is_retained(question: dict[str, Any], retention_s: float) -> bool:
+    try:
+        first_attempt = datetime.fromisoformat(question["first_attempt_at"]).timestamp()
+    except (KeyError, TypeError, ValueError):
+        return False
+    return time.time() - first_attempt + _TOLERANCE_S < retention_s
+
+
+@contextmanager
+def _short_waits(db: Any) -> Iterator[Any]:
+    """Yields what to use as `db`. Otherwise a question could wait for as long as another thread's effect runs."""
+    with ExitStack() as stack:
+        is_sqlite_engine = _is(db, "sqlalchemy", "Engine") and db.dialect.name == "sqlite"
+        if _is(db, "psycopg_pool", "ConnectionPool"):
+            db = stack.enter_context(db.connection(timeout=_WAIT_MS / 1000))
+        elif isinstance(db, sqlite3.Connection) or _is(db, "psycopg", "Connection") or is_sqlite_engine:
+            lock = _lock(db)
+            if not lock.acquire(timeout=_WAIT_MS / 1000):
+                raise TimeoutError("another thread has the connection")
+            stack.callback(lock.release)
+        if isinstance(db, sqlite3.Connection):
+            cursor = db.cursor()
+            cursor.row_factory = None
+            [(usual_ms,)] = cursor.execute("PRAGMA busy_timeout")
+            db.execute(f"PRAGMA busy_timeout = {_WAIT_MS}")
+            stack.callback(db.execute, f"PRAGMA busy_timeout = {usual_ms}")
+        yield db
+
+
+def _checked(key: Any, fence: Any, function: Callable[..., Any]) -> tuple[str, int]:
+    if key is None or key == "" or isinstance(key, bytes):
+        raise UsageError("Invalid key. Pass the text of the header Idempotency-Key.")
+    if not re.fullmatch("[0-9]{1,19}", str(fence)) or int(fence) >= 2**63:
+        raise UsageError("Invalid fence. Pass the text of the header Idempotency-Fence, or 0 for an event.")
+    if inspect.iscoroutinefunction(function):
+        raise UsageError(_NO_ASYNC)
+    return str(key), int(fence)
+
+
 def _result(key, response, reason, cause):
     if response is None:
         raise RolledBack(reason) from cause
     if response == _BLOCKED:
-        raise Unknown(
-            f"Key {key} is blocked, because its effect left the transaction. Check what it wrote. "
-            "Then set inbox.response to the result as JSON, or to NULL to run it again, and release the key at the gateway."
-            + (f" Cause: {cause}" if cause else "")
-        ) from cause
+        raise _blocked(key, cause) from cause
     return json.loads(response)
+
+
+def _blocked(key: str, cause: Exception | None) -> Unknown:
+    return Unknown(
+        f"Key {key} is blocked, because its effect left the transaction. Check what it wrote. "
+        "Then set inbox.response to the result as JSON, or to NULL to run it again, and release the key at the gateway."
+        + (f" Cause: {cause}" if cause else "")
+    )
 
 
 def _has_ended(sql):
@@ -184,7 +377,7 @@ def _lock(db):
 
 
 @contextmanager
-def _transaction(db):
+def _transaction(db, limits_lock_wait=False):
     """Yields a function that runs SQL, and a context manager for the effect's argument."""
     with ExitStack() as stack:
         if _is(db, "psycopg_pool", "ConnectionPool"):
@@ -208,6 +401,8 @@ def _transaction(db):
             cursor.row_factory = None
         elif _is(driver, "psycopg", "Connection"):
             cursor, mark = driver.cursor(row_factory=sys.modules["psycopg"].rows.tuple_row), "%s"
+            if limits_lock_wait:
+                cursor.execute(f"SET LOCAL lock_timeout = {_WAIT_MS}")
         else:
             raise UsageError("Unsupported driver. Use psycopg 3 or sqlite3.")
 

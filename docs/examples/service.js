@@ -2,12 +2,15 @@
 //
 //   node service.js 8081 shop.sqlite
 //   node service.js 8081 postgres://shop@127.0.0.1/shop
+//
+// With LATCHKEY_WEBHOOK_SECRET, it answers Latchkey's questions at POST /latchkey/questions.
 const { randomUUID } = require("node:crypto");
 const { createServer } = require("node:http");
-const { json } = require("node:stream/consumers");
-const { TABLE, once } = require("./inbox.js");
+const { buffer, json } = require("node:stream/consumers");
+const { TABLE, answer, once } = require("./inbox.js");
 
 const PAYMENTS = "CREATE TABLE IF NOT EXISTS payments (id text, order_id text, amount bigint);";
+const QUESTION_BYTES_MAX = 64 * 1024;
 const [port, database] = process.argv.slice(2);
 
 async function postgres() {
@@ -33,7 +36,29 @@ async function sqlite() {
   return { db, pay };
 }
 
-async function handle({ db, pay }, request) {
+const statusOf = (receipt) => (receipt.declined ? 402 : 201);
+
+async function handleQuestion({ db }, request) {
+  const secret = process.env.LATCHKEY_WEBHOOK_SECRET;
+  if (!secret) return [503, { error: "This service answers no questions. Set LATCHKEY_WEBHOOK_SECRET." }];
+  if (!(request.headers["content-length"] <= QUESTION_BYTES_MAX)) {
+    return [413, { error: "Send a Content-Length of at most 64 KiB." }];
+  }
+  // Retries get what the lost response had.
+  const respond = (receipt) => ({
+    status: statusOf(receipt),
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(receipt),
+  });
+  try {
+    return await answer(db, secret, request.headers, await buffer(request), respond);
+  } catch (error) {
+    console.error(error.message);
+    return [500, { error: "The question failed. See the service's log." }];
+  }
+}
+
+async function handlePayment({ db, pay }, request) {
   const key = request.headers["idempotency-operation"] ?? request.headers["idempotency-key"];
   const fence = request.headers["idempotency-fence"];
   const { order, amount } = (await json(request).catch(() => null)) ?? {};
@@ -46,7 +71,7 @@ async function handle({ db, pay }, request) {
   const decline = () => ({ order, declined: "The amount is above the limit." });
   try {
     const receipt = await once(db, key, fence, amount > 100_000 ? decline : pay(order, amount));
-    return [receipt.declined ? 402 : 201, receipt];
+    return [statusOf(receipt), receipt];
   } catch (error) {
     console.error(`${key}: ${error.message}`);
     return [503, { error: "Retry with the same key." }, { "Idempotency-Outcome": error.outcome ?? "ambiguous" }];
@@ -55,7 +80,8 @@ async function handle({ db, pay }, request) {
 
 (/^postgres(ql)?:\/\//.test(database) ? postgres() : sqlite()).then((shop) => {
   createServer(async (request, response) => {
-    const [status, body, headers] = await handle(shop, request);
+    const isQuestion = request.method === "POST" && request.url === "/latchkey/questions";
+    const [status, body, headers] = await (isQuestion ? handleQuestion : handlePayment)(shop, request);
     response.writeHead(status, { "Content-Type": "application/json", ...headers }).end(JSON.stringify(body));
   }).listen(Number(port), "127.0.0.1");
 });

@@ -5,6 +5,8 @@ import sys
 import uuid
 
 import libraries
+
+os.environ["SHOP_DATABASE"] = sys.argv[2]
 import service
 
 library, real_once = sys.argv[3], service.once
@@ -46,4 +48,4 @@ if library != "example":
     service.db, insert = getattr(libraries, library)(sys.argv[2])
     service.pay = pay
 service.once = once
-service.server.serve_forever()
+service.serve(int(sys.argv[1]))

@@ -92,6 +92,16 @@ checks! {
     sqlalchemy_is_safe_on_postgres: "checks.py", SERIALIZABLE, "sqlalchemy";
     node_is_safe_on_sqlite: "checks.js", SQLITE, "";
     node_is_safe_on_postgres: "checks.js", REPEATABLE_READ, "";
+    sqlite3_answers_questions: "questions.py", SQLITE, "driver";
+    a_psycopg_connection_answers_questions: "questions.py", READ_COMMITTED, "driver";
+    a_psycopg_pool_answers_questions: "questions.py", SERIALIZABLE, "pool";
+    django_answers_questions_on_sqlite: "questions.py", SQLITE, "django";
+    django_answers_questions_on_postgres: "questions.py", REPEATABLE_READ, "django";
+    sqlalchemy_answers_questions_on_sqlite: "questions.py", SQLITE, "sqlalchemy";
+    sqlalchemy_answers_questions_on_postgres: "questions.py", SERIALIZABLE, "sqlalchemy";
+    node_answers_questions_on_sqlite: "questions.js", SQLITE, "";
+    node_answers_questions_on_postgres: "questions.js", REPEATABLE_READ, "";
+    only_a_final_status_at_the_provider_decides_a_question: "provider.py", SQLITE, "";
     the_sql_files_run_on_sqlite: "sql.py", SQLITE, EXAMPLES;
     the_sql_files_run_on_postgres: "sql.py", READ_COMMITTED, EXAMPLES;
 }
