@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::identity::Identity;
 use crate::label::{Standing, is_success};
-use crate::record::{OnAmbiguous, Record, State};
+use crate::record::{Record, State};
 use crate::time::StoreTime;
 
 /// How long a service may go on working on a request that nobody waits for, in µs. By default, a
@@ -171,10 +171,26 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     }
 }
 
+/// What speaks against the decision in `case` if the service itself has answered for the key.
+///
+/// The question names the upstream's key, so "done" is about this very request. And an answer ends the
+/// service's work on it. But the service does not know that another key has paid the same order.
+#[must_use]
+pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
+    if matches!(case.decision, Decision::Resolve { status } if is_success(status)) {
+        return Vec::new();
+    }
+    let mut doubts = doubts(case, now);
+    if case.record.listening.until(now).is_none() {
+        doubts.retain(|doubt| !matches!(doubt, Doubt::StillWorking { .. }));
+    }
+    doubts
+}
+
 /// Whether the key's next retry runs even without a release.
 fn next_retry_runs(record: &Record) -> bool {
     let State::Retryable { unknown, released, .. } = record.state else { return false };
-    let would_be_held = unknown && record.terms.on_ambiguous == OnAmbiguous::Hold;
+    let would_be_held = unknown && record.terms.on_ambiguous.holds();
     released || (record.sent < record.terms.attempts_max && !would_be_held)
 }
 

@@ -13,7 +13,8 @@
 //!    [`operation`] what gateways and operators can ask of a record.
 //! 4. **Facts of HTTP.** [`http`] says what a response means, and writes the errors that clients get.
 //! 5. **How long a record stays.** [`strangers`] limits what requests without authentication leave in
-//!    the store, and [`retention`] says when a record expires.
+//!    the store, and [`retention`] says when a record expires. [`questions`] says when a server asks the
+//!    service about a held key.
 //! 6. **What happens to a record.** [`transition`] decides every operation. [`label`] remembers the keys of
 //!    an order, and [`doubt`] says what speaks against an operator's decision.
 //! 7. **Bytes.** [`wire`] has the messages between filter and server, and the stored formats. Its
@@ -40,6 +41,7 @@ pub mod label;
 pub mod network;
 pub mod observe;
 pub mod operation;
+pub mod questions;
 pub mod record;
 pub mod request;
 pub mod retention;

@@ -248,6 +248,11 @@ pub enum OperatorEvent {
         /// For at least this long from now, in µs.
         for_us: u64,
     },
+    /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike
+    /// a release, this gives the key no attempts back, and the rule's budget pays for the retry.
+    Close,
+    /// Leaves the key to a person: it is no longer asked about.
+    StopAsking,
 }
 
 /// The reply to an operation.
@@ -340,6 +345,11 @@ pub enum Verdict<O = Sealed> {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
     },
+    /// The outcome is unknown, and the server asks the service for it. A later retry gets the result, or runs.
+    Asking {
+        /// The upstream's last status, if it gave one.
+        last_status: Option<u16>,
+    },
     /// The key belongs to another request.
     Mismatch,
     /// The key was stored with a name, a secret or a fingerprint that the gateway does not know.
@@ -374,6 +384,7 @@ impl<O> Verdict<O> {
             Self::RetryLater { after_us } => Verdict::RetryLater { after_us },
             Self::Exhausted { last_status } => Verdict::Exhausted { last_status },
             Self::Held { last_status } => Verdict::Held { last_status },
+            Self::Asking { last_status } => Verdict::Asking { last_status },
             Self::Mismatch => Verdict::Mismatch,
             Self::RuleChanged => Verdict::RuleChanged,
             Self::Observed { status } => Verdict::Observed { status },
@@ -400,6 +411,8 @@ pub enum OperatorReply {
     Forgotten,
     /// The record stays for at least as long as the operator asked.
     Kept,
+    /// The key is no longer asked about.
+    StoppedAsking,
     /// An execution is running, and `force` was not given.
     Live,
     /// The record's state does not allow it.

@@ -12,7 +12,7 @@
 //! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
 
 use crate::record::mark::Stored;
-use crate::record::{CompletedBy, OnAmbiguous, Record, State};
+use crate::record::{CompletedBy, Record, State};
 use crate::time::StoreTime;
 
 /// A key whose next retry runs, so that it needs no operator.
@@ -72,7 +72,7 @@ impl Record {
             State::InProgress { .. } | State::Held { .. } => true,
             State::Completed { .. } | State::Retryable { released: true, .. } => false,
             // If attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1.
-            State::Retryable { unknown, .. } => unknown || self.sent > 0,
+            State::Retryable { unknown, .. } => unknown || self.sent > self.closed,
         }
     }
 
@@ -130,7 +130,7 @@ impl Record {
     fn is_held_or_would_be(&self) -> bool {
         match self.state {
             State::Held { .. } => true,
-            State::InProgress { .. } => self.terms.on_ambiguous == OnAmbiguous::Hold,
+            State::InProgress { .. } => self.terms.on_ambiguous.holds(),
             State::Completed { .. } | State::Retryable { .. } => false,
         }
     }

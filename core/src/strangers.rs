@@ -10,7 +10,7 @@
 use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
 use crate::operation::FailKind;
-use crate::record::{CompletedBy, OnAmbiguous, REST_US, Record, State, Strangers, Terms};
+use crate::record::{CompletedBy, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
 
 /// The default of `stranger_keys_max`. With the longest keys, each kind then takes about 15 MB.
@@ -93,7 +93,7 @@ impl Record {
                 let is_out_of_attempts = self.has_used_all_attempts();
                 if !unknown && !self.may_have_acted() {
                     Leftover::Refused
-                } else if self.terms.on_ambiguous == OnAmbiguous::Hold || is_out_of_attempts {
+                } else if self.terms.on_ambiguous.holds() || is_out_of_attempts {
                     Leftover::Held
                 } else {
                     Leftover::Failed

@@ -3,7 +3,7 @@
 use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse, What};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
+use latchkey_core::record::{CompletedBy, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
@@ -128,10 +128,7 @@ impl View {
         KeyDetail {
             summary: self.summary(identity, record),
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
-            on_ambiguous: match record.terms.on_ambiguous {
-                OnAmbiguous::Hold => "hold".to_owned(),
-                OnAmbiguous::Reexecute => "reexecute".to_owned(),
-            },
+            on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
             timeline,
             rejected_retries: blocked.retries,
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),

@@ -52,8 +52,32 @@ pub enum OnAmbiguous {
     /// At least once: a retry runs. For upstreams that roll back, or remove duplicates by the
     /// derived key.
     Reexecute,
+    /// Like `hold`, but the server first asks the service what became of the request, and follows
+    /// its answer. The server's setting `ask` has the address.
+    Ask,
     /// At most once: nothing runs until an operator resolves or releases the key.
     Hold,
+}
+
+impl OnAmbiguous {
+    /// Whether an unknown outcome keeps retries from running.
+    #[must_use]
+    pub const fn holds(self) -> bool {
+        match self {
+            Self::Ask | Self::Hold => true,
+            Self::Reexecute => false,
+        }
+    }
+
+    /// Its name in a rule.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Reexecute => "reexecute",
+            Self::Ask => "ask",
+            Self::Hold => "hold",
+        }
+    }
 }
 
 /// What a rule asks for its keys.
@@ -267,6 +291,9 @@ pub struct Record {
     pub timed_out_at: Option<StoreTime>,
     /// An operator has asked that the key stays at least until then. 0 if nobody has.
     pub kept_until: StoreTime,
+    /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
+    /// They still count towards `attempts_max`.
+    pub closed: u32,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.
@@ -411,8 +438,7 @@ impl Record {
     #[must_use]
     pub fn needs_decision(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_lost = self.lease_until(resumed_at).is_some_and(|until| until <= now);
-        matches!(self.state, State::Held { .. })
-            || is_lost && self.terms.on_ambiguous == OnAmbiguous::Hold
+        matches!(self.state, State::Held { .. }) || is_lost && self.terms.on_ambiguous.holds()
     }
 
     /// Whether the outcome is still open.

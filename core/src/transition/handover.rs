@@ -21,7 +21,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
         return None;
     }
     let candidate = candidate_with_same_secret(record, claim)?;
-    let mut handed_over = Record { subject: claim.subject.clone(), sent: 0, ..record.clone() };
+    let mut handed_over =
+        Record { subject: claim.subject.clone(), sent: 0, closed: 0, ..record.clone() };
     if env.holds(Safeguard::FingerprintReplaced) {
         handed_over.candidate = candidate.clone();
     }

@@ -46,7 +46,7 @@ use crate::operation::{Event, FilterEvent, Reply, Timing, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::listening::Listening;
 use crate::record::mark::Mark;
-use crate::record::{OnAmbiguous, Record, State};
+use crate::record::{Record, State};
 use crate::time::StoreTime;
 
 /// What a transition needs to know of the store.
@@ -182,6 +182,9 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
         State::Retryable { not_before, .. } => {
             Verdict::RetryLater { after_us: not_before.since(env.now) }
         }
+        State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
+            Verdict::Asking { last_status: *last_status }
+        }
         State::Held { last_status, .. } => Verdict::Held { last_status: *last_status },
     }
 }
@@ -279,9 +282,6 @@ impl Record {
     }
 
     fn holds_on_ambiguous(&self) -> bool {
-        match self.terms.on_ambiguous {
-            OnAmbiguous::Hold => true,
-            OnAmbiguous::Reexecute => false,
-        }
+        self.terms.on_ambiguous.holds()
     }
 }

@@ -1,8 +1,9 @@
-//! Release, Resolve, Forget and Keep: what operators do.
+//! What operators do: Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
+//! is an operator too, and also has Close and `StopAsking`.
 
 use super::{Env, Safeguard, Step, lease_left_us};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
-use crate::record::{CompletedBy, REST_US, Record, Sealed, State};
+use crate::record::{CompletedBy, OnAmbiguous, REST_US, Record, Sealed, State};
 use crate::time::StoreTime;
 
 pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, env: &Env) -> Step {
@@ -14,6 +15,8 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Resolve { outcome, force } => resolve(record, seen, outcome, *force, env),
         OperatorEvent::Forget => forget(record, seen, env),
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
+        OperatorEvent::Close => close(record, seen, env),
+        OperatorEvent::StopAsking => stop_asking(record, seen, env),
     }
 }
 
@@ -34,9 +37,49 @@ fn release(mut record: Record, seen: Seen, force: bool, env: &Env) -> Step {
         State::Held { last_status, .. } => (*last_status, true),
     };
     record.sent = 0;
+    record.closed = 0;
     let not_before = StoreTime(0);
     record.enter(State::Retryable { last_status, not_before, unknown, released: true }, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
+}
+
+/// Lets the next retry run, as if the attempts so far had never reached the service. But they stay counted,
+/// so a payment that always fails runs out of attempts.
+fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
+    let is_as_seen = is_as_seen(&record, seen, env);
+    match &record.state {
+        State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
+        _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
+        State::InProgress { .. } if lease_left_us(&record, env) > 0 => {
+            return unchanged(record, OperatorReply::Live);
+        }
+        State::Retryable { .. } => return unchanged(record, OperatorReply::WrongState),
+        State::InProgress { .. } | State::Held { .. } => {}
+    }
+    record.closed = record.sent;
+    record.timed_out_at = None;
+    // The service knows the key with this request, so the key never passes to another request.
+    record.note_effect();
+    let not_before = StoreTime(0);
+    let retryable =
+        State::Retryable { last_status: None, not_before, unknown: false, released: false };
+    record.enter(retryable, env);
+    Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
+}
+
+/// The revision stays, so that the server's proposal for the key remains valid.
+fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
+    if !record.unresolved() {
+        return unchanged(record, OperatorReply::AlreadyCompleted);
+    }
+    if !is_as_seen(&record, seen, env) {
+        return unchanged(record, OperatorReply::Changed);
+    }
+    if record.terms.on_ambiguous != OnAmbiguous::Ask {
+        return unchanged(record, OperatorReply::StoppedAsking);
+    }
+    record.terms.on_ambiguous = OnAmbiguous::Hold;
+    Step::changed(Some(record), Reply::Operator(OperatorReply::StoppedAsking))
 }
 
 /// Stores the operator's `outcome` as the result of the key.

@@ -232,5 +232,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         listening: Listening::default(),
         timed_out_at: None,
         kept_until: StoreTime(0),
+        closed: 0,
     }
 }

@@ -241,10 +241,11 @@ pub(super) fn decode_candidate(candidate: Option<wire::Candidate>) -> Decoded<Ca
 pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
     let on_ambiguous = match terms.on_ambiguous {
         OnAmbiguous::Reexecute => wire::OnAmbiguous::Reexecute,
-        OnAmbiguous::Hold => wire::OnAmbiguous::Hold,
+        OnAmbiguous::Ask | OnAmbiguous::Hold => wire::OnAmbiguous::Hold,
     };
     wire::Terms {
         on_ambiguous: on_ambiguous.into(),
+        asks: terms.on_ambiguous == OnAmbiguous::Ask,
         attempts_max: terms.attempts_max,
         lease_us: terms.lease_us,
         ttl_us: terms.ttl_us,
@@ -288,6 +289,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
     let on_ambiguous = match terms.on_ambiguous() {
         wire::OnAmbiguous::Unspecified => return Err(WireError::OutOfRange("on_ambiguous")),
         wire::OnAmbiguous::Reexecute => OnAmbiguous::Reexecute,
+        wire::OnAmbiguous::Hold if terms.asks => OnAmbiguous::Ask,
         wire::OnAmbiguous::Hold => OnAmbiguous::Hold,
     };
     if terms.attempts_max == 0 || terms.lease_us == 0 {
@@ -498,9 +500,14 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
         Verdict::Exhausted { last_status } => {
             wire::verdict::Kind::Exhausted(wire::Exhausted { last_status: status(last_status) })
         }
-        Verdict::Held { last_status } => {
-            wire::verdict::Kind::Held(wire::Held { last_status: status(last_status) })
-        }
+        Verdict::Held { last_status } => wire::verdict::Kind::Held(wire::Held {
+            last_status: status(last_status),
+            is_asking: false,
+        }),
+        Verdict::Asking { last_status } => wire::verdict::Kind::Held(wire::Held {
+            last_status: status(last_status),
+            is_asking: true,
+        }),
         Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
         Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
         Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
@@ -521,6 +528,9 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::RetryLater(it) => Verdict::RetryLater { after_us: it.after_us },
         wire::verdict::Kind::Exhausted(it) => {
             Verdict::Exhausted { last_status: optional_status(it.last_status)? }
+        }
+        wire::verdict::Kind::Held(it) if it.is_asking => {
+            Verdict::Asking { last_status: optional_status(it.last_status)? }
         }
         wire::verdict::Kind::Held(it) => {
             Verdict::Held { last_status: optional_status(it.last_status)? }

@@ -38,6 +38,9 @@ pub struct Record {
     /// Until when an operator keeps the key. Older servers drop it, and honour the raised terms.
     #[prost(uint64, tag = "21")]
     pub kept_until_us: u64,
+    /// How many of the sent attempts the service has closed. Older servers drop it, and then count them as unknown.
+    #[prost(uint32, tag = "22")]
+    pub closed: u32,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }

@@ -279,6 +279,9 @@ pub struct Terms {
     /// Absent if the client is authenticated. Older servers drop it, and keep such keys like others.
     #[prost(message, optional, tag = "9")]
     pub strangers: ::core::option::Option<Strangers>,
+    /// With HOLD: the server asks the service first. Older servers drop it, and hold.
+    #[prost(bool, tag = "10")]
+    pub asks: bool,
 }
 /// The terms for requests that may come from anyone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -548,6 +551,9 @@ pub struct Exhausted {
 pub struct Held {
     #[prost(uint32, tag = "1")]
     pub last_status: u32,
+    /// Whether the server is asking the service, so that the client should come back.
+    #[prost(bool, tag = "2")]
+    pub is_asking: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mismatch {

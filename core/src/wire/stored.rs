@@ -77,6 +77,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         listening: record.listening.calls().iter().map(open_call).collect(),
         timed_out_at_us: record.timed_out_at.map_or(0, |at| at.0),
         kept_until_us: record.kept_until.0,
+        closed: record.closed,
     };
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
@@ -135,6 +136,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         listening: record.listening.into_iter().map(open_call).collect(),
         timed_out_at: Some(StoreTime(record.timed_out_at_us)).filter(|at| at.0 > 0),
         kept_until: StoreTime(record.kept_until_us),
+        closed: record.closed,
     })
 }
 

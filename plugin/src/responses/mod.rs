@@ -219,7 +219,7 @@ impl HttpResponse {
                 return (answer, Metric::OverBudget);
             }
             Verdict::Exhausted { last_status } => (exhausted(last_status), Metric::Exhausted),
-            Verdict::Held { .. } => (held(), Metric::Held),
+            Verdict::Held { .. } | Verdict::Asking { .. } => (held(), Metric::Held),
             Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };

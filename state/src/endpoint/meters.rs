@@ -192,7 +192,7 @@ impl ResultKind {
         match reply {
             Reply::Claimed(_) => Self::Claimed,
             Reply::NotClaimed(verdict) => match verdict {
-                Verdict::InProgress { .. } => Self::InProgress,
+                Verdict::InProgress { .. } | Verdict::Asking { .. } => Self::InProgress,
                 Verdict::Completed(_) | Verdict::Observed { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,

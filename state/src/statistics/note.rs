@@ -185,7 +185,7 @@ fn granted(claimed: &Claimed) -> Option<Statistic> {
 
 fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
-        Verdict::InProgress { .. } => Statistic::Conflicts,
+        Verdict::InProgress { .. } | Verdict::Asking { .. } => Statistic::Conflicts,
         Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,

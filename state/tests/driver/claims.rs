@@ -41,6 +41,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         listening: Listening::default(),
         timed_out_at: None,
         kept_until: StoreTime::default(),
+        closed: 0,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

@@ -42,6 +42,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         listening: Listening::default(),
         timed_out_at: None,
         kept_until: StoreTime(0),
+        closed: 0,
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)

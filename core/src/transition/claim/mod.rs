@@ -56,7 +56,7 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
                 // The old terms allowed a re-execution, but this claim has made them stricter.
                 return hold(record, State::Held { last_status, lost_lease: false }, env);
             }
-            let has_waited_for_the_failure = claim.waited && !released;
+            let has_waited_for_the_failure = claim.waited && !released && !record.is_closed();
             let is_too_early = env.now < not_before;
             if has_waited_for_the_failure || is_too_early {
                 return not_claimed(record, env);

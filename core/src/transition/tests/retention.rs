@@ -91,7 +91,7 @@ fn expiry_on_older_server(store: &Store) -> StoreTime {
     match record.state {
         State::InProgress { lease_until, .. } => match record.terms.on_ambiguous {
             OnAmbiguous::Reexecute => lease_until.plus(record.terms.ttl_us),
-            OnAmbiguous::Hold => lease_until.plus(record.terms.held_ttl_us),
+            OnAmbiguous::Ask | OnAmbiguous::Hold => lease_until.plus(record.terms.held_ttl_us),
         },
         State::Completed { .. } | State::Retryable { .. } => {
             record.changed_at.plus(record.terms.ttl_us)

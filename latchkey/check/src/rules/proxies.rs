@@ -1,7 +1,6 @@
 //! Whether a header that the gateway adds lets a proxy behind it repeat a request.
 
 use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
-use latchkey_core::record::OnAmbiguous;
 use latchkey_core::request::headers::REPEATED_BY_GO;
 
 use crate::finding::{Findings, Place};
@@ -10,7 +9,7 @@ use crate::lint::Lint;
 /// If the client sends such a header itself, the proxy repeats its request without Latchkey too.
 /// Envoy's configuration does not show a proxy, so a finding for all those rules would help nobody.
 pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
-    let holds = rule.terms.on_ambiguous == OnAmbiguous::Hold;
+    let holds = rule.terms.on_ambiguous.holds();
     if holds && rule.key.upstream == UpstreamKey::Derived && is_in_other_headers(&rule.key) {
         let what = format!(
             "the rule `{}` adds `Idempotency-Key` to requests that have their key in another header",

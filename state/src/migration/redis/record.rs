@@ -37,6 +37,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         listening: Vec::new(),
         timed_out_at_us: 0,
         kept_until_us: 0,
+        closed: 0,
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),
@@ -64,6 +65,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
 
 fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Option<Terms> {
     Some(Terms {
+        asks: false,
         on_ambiguous: if on_ambiguous == "r" { OnAmbiguous::Reexecute } else { OnAmbiguous::Hold }
             .into(),
         attempts_max: number(attempts_max)?,

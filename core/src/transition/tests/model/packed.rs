@@ -97,6 +97,7 @@ impl Packed {
             listening: Listening::default(),
             timed_out_at: None,
             kept_until: StoreTime(0),
+            closed: 0,
         }
     }
 

@@ -1,0 +1,111 @@
+//! When a server asks the service what became of a request, under `on_ambiguous: ask`.
+//!
+//! The key `order-7` gets a 503 at 12:00, and is held. The server asks at once, and then with growing
+//! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the server
+//! leaves the key to a person, and retries hear that the outcome is unknown.
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::{OnAmbiguous, Record, State};
+use crate::time::StoreTime;
+
+/// How long a server goes on asking about one attempt, in µs.
+pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
+
+const FIRST_PAUSE_US: u64 = 1_000_000;
+
+/// Short enough that clients have their result within a minute after the service is back.
+const LONGEST_PAUSE_US: u64 = 20_000_000;
+
+/// Why the outcome of a key is unknown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reason {
+    /// The gateway, or a proxy behind it, stopped waiting for the service.
+    Timeout,
+    /// The gateway stopped renewing its lease.
+    GatewayLost,
+    /// The response has a status that can hide a success, such as 500.
+    UnclearStatus,
+    /// The connection ended without a response.
+    NoResponse,
+}
+
+/// A key whose outcome is unknown, and that no retry may run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnknownOutcome {
+    /// Why the outcome is unknown.
+    pub reason: Reason,
+    /// The upstream's last status, if it gave one.
+    pub last_status: Option<u16>,
+    /// Since when the outcome is unknown.
+    pub since: StoreTime,
+    /// No question is sent before this time, because a gateway still listens for a late answer.
+    pub ask_from: StoreTime,
+}
+
+impl UnknownOutcome {
+    /// Whether a server may ask at `now`.
+    #[must_use]
+    pub fn may_ask(&self, now: StoreTime) -> bool {
+        now >= self.ask_from
+    }
+
+    /// After this time, the next question that decides nothing leaves the key to a person.
+    #[must_use]
+    pub fn give_up_at(&self) -> StoreTime {
+        self.ask_from.plus(PATIENCE_US)
+    }
+}
+
+/// The pause after `count` questions that have decided nothing, in µs: 1 s, 2 s, 4 s, and at most 20 s.
+#[must_use]
+pub fn pause_us(count: u32) -> u64 {
+    let factor = 2_u64.saturating_pow(count.saturating_sub(1));
+    FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
+}
+
+impl Record {
+    /// `None` unless the key [needs a decision](Self::needs_decision), whatever its rule says about asking.
+    #[must_use]
+    pub fn unknown_outcome(&self, now: StoreTime, resumed_at: StoreTime) -> Option<UnknownOutcome> {
+        if !self.needs_decision(now, resumed_at) {
+            return None;
+        }
+        let (reason, last_status, since) = match self.state {
+            State::InProgress { lease_until, .. } => (Reason::GatewayLost, None, lease_until),
+            State::Held { last_status, lost_lease } => {
+                let reason = if lost_lease {
+                    Reason::GatewayLost
+                } else if self.timed_out_at.is_some() {
+                    Reason::Timeout
+                } else if last_status.is_some() {
+                    Reason::UnclearStatus
+                } else {
+                    Reason::NoResponse
+                };
+                (reason, last_status, self.changed_at)
+            }
+            State::Completed { .. } | State::Retryable { .. } => return None,
+        };
+        let listens_until = self.listening.calls().iter().map(|call| call.until).max();
+        let ask_from = since.max(listens_until.unwrap_or_default());
+        Some(UnknownOutcome { reason, last_status, since, ask_from })
+    }
+
+    /// Whether the key waits for the service's answer, and not for a person. That ends in time even if
+    /// no server asks. A server without an address for the key's rule must not rely on this.
+    #[must_use]
+    pub fn is_being_asked_about(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
+        self.terms.on_ambiguous == OnAmbiguous::Ask
+            && self.unknown_outcome(now, resumed_at).is_some_and(|it| now < it.give_up_at())
+    }
+
+    /// Whether the key waits for a retry because the service has closed its attempts.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        let is_without_effect =
+            matches!(self.state, State::Retryable { last_status: None, unknown: false, .. });
+        is_without_effect && self.closed > 0 && self.closed == self.sent
+    }
+}
