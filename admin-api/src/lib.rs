@@ -22,6 +22,7 @@
 //! | `openapi`, this file | Join the handlers into one router, and into one document. |
 //! | `monitoring`, `settlements` | What operators watch, and decisions from a provider's file. |
 //! | `keys`, `access`, `dashboard` | Keys and their changes; signing in; the dashboard's files. |
+//! | `questions` | What a server asks a service about a key, and the stored answers. |
 //! | `audit`, `statistics`, `middleware` | The audit log; sums of requests; the guard around all handlers. |
 //! | `auth` | Who sends a request, and what they may do. |
 //! | `settings` | How the server is set up. |
@@ -50,6 +51,7 @@ mod middleware;
 mod monitoring;
 pub mod namespaces;
 mod openapi;
+mod questions;
 mod secrets;
 mod settings;
 mod settlements;

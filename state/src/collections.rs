@@ -153,6 +153,9 @@ collections! {
 
     /// Keys that have expired undecided, on their way into the audit log.
     Expired: "expired", OwnLayout, ByOwner;
+
+    /// For each key that a server has asked the service about: the next question, and the answers.
+    Questions: "questions", Table, StoreDrops;
 }
 
 /// What the writers of a collection promise.

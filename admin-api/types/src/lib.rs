@@ -19,6 +19,7 @@ pub mod observations;
 pub mod outages;
 pub mod overview;
 pub mod problem;
+pub mod questions;
 pub mod refused_events;
 pub mod settlements;
 pub mod statistics;

@@ -1,0 +1,89 @@
+//! What a service has answered when a server asked it about a key.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// The questions about one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyQuestions {
+    /// The latest answers, oldest first. Equal answers in a row are one entry.
+    #[serde(default)]
+    pub answers: Vec<AnsweredQuestion>,
+    /// The earliest time of the next question, in µs since the Unix epoch. None if no question is planned.
+    #[serde(default)]
+    pub next_at_us: Option<u64>,
+    /// Why the server has stopped asking about the latest attempt without deciding the key, in sentences.
+    #[serde(default)]
+    pub stopped_because: Option<String>,
+}
+
+/// An answer of the service, or the lack of one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AnsweredQuestion {
+    /// When the server last got this answer, in µs since the Unix epoch.
+    pub at_us: u64,
+    /// How many questions in a row got this answer.
+    pub count: u32,
+    /// The fence of the attempt that the question was about.
+    #[cfg_attr(feature = "openapi", schema(format = "uint64", maximum = 18446744073709551615u64))]
+    pub fence: u64,
+    /// The number of that attempt.
+    pub attempt: u32,
+    /// What the service said.
+    pub answer: Answer,
+    /// With `done`, the status for retries.
+    #[serde(default)]
+    pub status: Option<u16>,
+    /// The service's own text. With `no_answer`, what went wrong. Can be empty.
+    #[serde(default)]
+    pub detail: String,
+    /// What the server did with the answer, in sentences. Empty if it only asks again.
+    #[serde(default)]
+    pub result: String,
+    /// Whether the server asked in trial mode, in which answers change nothing.
+    #[serde(default)]
+    pub is_trial: bool,
+}
+
+/// What a service says about a request.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    EnumIter,
+)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum Answer {
+    /// The request has taken effect.
+    Done,
+    /// No attempt up to this fence has taken effect, or ever will.
+    NotDone,
+    /// The service does not know yet.
+    StillWorking,
+    /// The call failed, or its response was not a valid answer.
+    NoAnswer,
+}
+
+impl Answer {
+    /// How people see it.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Done => "Done",
+            Self::NotDone => "Not done",
+            Self::StillWorking => "Still working",
+            Self::NoAnswer => "No answer",
+        }
+    }
+}
