@@ -3,6 +3,7 @@
 use axum::body::Bytes;
 use latchkey_core::data_loss::SeenStamp;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
+use latchkey_core::questions::AskedRules;
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, Gateway, Operation as OperationMessage, Result as ResultMessage,
@@ -32,7 +33,14 @@ pub(super) struct Batch {
 
 /// What is kept of a batch while the store applies it: each operation's kind and owner, or why it
 /// is invalid.
-pub(super) struct Pending(Vec<Result<(OperationKind, CountedOperation), WireError>>);
+pub(super) struct Pending(Vec<Result<PendingOperation, WireError>>);
+
+struct PendingOperation {
+    kind: OperationKind,
+    counted: CountedOperation,
+    /// Whether this server lets the service decide the keys of the operation's rule.
+    is_rule_asked: bool,
+}
 
 /// A result's frame in the reply: its field's number, and its length in up to four bytes, which
 /// is enough for everything under [`REPLY_BYTES_MAX`].
@@ -67,11 +75,15 @@ impl Batch {
     }
 
     /// The operations for the store, and what is kept meanwhile.
-    pub(super) fn split(self) -> (Pending, Vec<Operation>) {
+    pub(super) fn split(self, asked_rules: &AskedRules) -> (Pending, Vec<Operation>) {
         let mut good = Vec::with_capacity(self.operations.len());
         let remember = |operation: Result<Operation, WireError>| {
             operation.map(|operation| {
-                let what = (OperationKind::of(&operation), CountedOperation::of(&operation));
+                let what = PendingOperation {
+                    kind: OperationKind::of(&operation),
+                    counted: CountedOperation::of(&operation),
+                    is_rule_asked: is_rule_asked(&operation, asked_rules),
+                };
                 good.push(operation);
                 what
             })
@@ -85,6 +97,12 @@ fn subjects(operation: &Operation) -> Option<impl Iterator<Item = &Subject>> {
     let Event::Filter { event, .. } = &operation.event else { return None };
     let previous = if let FilterEvent::Claim(claim) = event { &claim.previous[..] } else { &[] };
     Some(previous.iter().chain([event.subject()]))
+}
+
+fn is_rule_asked(operation: &Operation, asked_rules: &AskedRules) -> bool {
+    let Event::Filter { event, .. } = &operation.event else { return false };
+    let subject = event.subject();
+    asked_rules.decides(&subject.namespace, &subject.rule)
 }
 
 fn decode_one(bytes: Bytes) -> Result<Operation, WireError> {
@@ -112,8 +130,11 @@ impl Pending {
         let mut notes = Vec::with_capacity(count);
         for (at, pending) in self.0.into_iter().enumerate() {
             let (kind, note, (result_kind, message)) = match pending {
-                Ok((kind, counted)) => {
+                Ok(PendingOperation { kind, counted, is_rule_asked }) => {
                     let mut result = applied_results.next();
+                    if !is_rule_asked && let Some(Ok(reply)) = &mut result {
+                        reply.hold_instead_of_asking();
+                    }
                     // A renewal has no use for the response, which may be too large for a slow network.
                     if let (OperationKind::Renew, Some(Ok(Reply::Fenced(Verdict::Completed(it))))) =
                         (kind, &mut result)

@@ -23,6 +23,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use latchkey_core::data_loss::SeenStamp;
+use latchkey_core::questions::AskedRules;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::Gateway;
@@ -112,6 +113,7 @@ struct Inner {
     observations: Observations,
     budgets: Budgets,
     tokens: RwLock<Tokens>,
+    asked_rules: RwLock<AskedRules>,
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
@@ -142,6 +144,7 @@ impl Endpoint {
             client_reports: ClientReports::default(),
             observations: Observations::default(),
             tokens: RwLock::new(tokens),
+            asked_rules: RwLock::default(),
             gateways: Gateways::default(),
             meters: Meters::default(),
             statistics: Statistics::default(),
@@ -150,6 +153,14 @@ impl Endpoint {
             last_ping: LastPing::default(),
             going_away: watch::Sender::new(false),
         }))
+    }
+
+    /// Tells the endpoint which rules this server asks the service about. All other rules with
+    /// `on_ambiguous: ask` behave as `hold`.
+    #[must_use]
+    pub fn with_asked_rules(self, asked_rules: AskedRules) -> Self {
+        *self.0.asked_rules.write().unwrap_or_else(PoisonError::into_inner) = asked_rules;
+        self
     }
 
     /// The routes, to be merged with others.
@@ -348,7 +359,8 @@ impl Endpoint {
             self.0.gateways.note(gateway, Instant::now());
         }
         self.reject_while_store_is_lost().await?;
-        let (pending, operations) = batch.split();
+        let (pending, operations) =
+            batch.split(&self.0.asked_rules.read().unwrap_or_else(PoisonError::into_inner));
         let heartbeat = operations.is_empty().then(|| self.heartbeat_from_last_ping()).flatten();
         let (applied, took) = if let Some(heartbeat) = heartbeat {
             (Ok(Ok(heartbeat)), Duration::ZERO)

@@ -4,6 +4,10 @@
 //! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the server
 //! leaves the key to a person, and retries hear that the outcome is unknown.
 
+mod asked_rules;
+
+pub use asked_rules::{AskedRule, AskedRuleError, AskedRules};
+
 use serde::{Deserialize, Serialize};
 
 use crate::record::{OnAmbiguous, Record, State};

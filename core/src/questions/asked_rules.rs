@@ -1,0 +1,197 @@
+//! Which rules a server asks about, and at which addresses.
+
+use crate::operation::{Reply, Verdict};
+use crate::record::OnAmbiguous;
+
+/// Where a server asks about the keys of one rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AskedRule {
+    /// The address that gets the questions.
+    pub url: String,
+    /// Whether answers are only shown, and decide nothing.
+    pub is_trial: bool,
+}
+
+/// A server's settings `ask` and `ask_trial`. By default, the server asks about no rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AskedRules {
+    entries: Vec<Entry>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    /// `None` stands for all namespaces that have no entry of their own for the rule.
+    namespace: Option<String>,
+    rule: String,
+    asked: AskedRule,
+}
+
+/// Why a value of `ask` or `ask_trial` is invalid. It never repeats an address, which can contain a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AskedRuleError {
+    /// The value does not begin with a rule's name and `=`.
+    #[error(
+        "a value does not begin with the name of a rule. Write `RULE=URL`, or `NAMESPACE/RULE=URL` for one \
+         namespace"
+    )]
+    InvalidName,
+    /// The address of this rule is not a URL for HTTP.
+    #[error(
+        "the address for `{0}` is invalid. Write a URL that begins with `https://` or `http://`"
+    )]
+    InvalidUrl(String),
+    /// This rule has an address already.
+    #[error("`{0}` has two addresses. Name each rule once, either for asking or for a trial")]
+    Repeated(String),
+}
+
+impl AskedRules {
+    /// Reads the values of `ask` and of `ask_trial`. Each is `RULE=URL` or `NAMESPACE/RULE=URL`.
+    ///
+    /// # Errors
+    /// If a value has another form, or a rule is named twice.
+    pub fn parse(
+        deciding: &[impl AsRef<str>],
+        trials: &[impl AsRef<str>],
+    ) -> Result<Self, AskedRuleError> {
+        let mut rules = Self::default();
+        for value in deciding {
+            rules.add(value.as_ref(), false)?;
+        }
+        for value in trials {
+            rules.add(value.as_ref(), true)?;
+        }
+        Ok(rules)
+    }
+
+    /// Adds one value. The first `/` ends the namespace, so the rule `v1/pay` is written `default/v1/pay=URL`.
+    ///
+    /// # Errors
+    /// If the value has another form, or its rule has an address already.
+    pub fn add(&mut self, value: &str, is_trial: bool) -> Result<(), AskedRuleError> {
+        let (name, url) = value.split_once('=').ok_or(AskedRuleError::InvalidName)?;
+        let (namespace, rule) = match name.split_once('/') {
+            Some((namespace, rule)) => (Some(namespace), rule),
+            None => (None, name),
+        };
+        // A URL without a rule can have `=` in its query.
+        let is_url = name.contains("://");
+        if is_url || !is_word(rule) || !namespace.is_none_or(is_word) {
+            return Err(AskedRuleError::InvalidName);
+        }
+        let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+        if !after_scheme.is_some_and(|rest| is_word(rest) && !rest.starts_with(['/', '?', '#'])) {
+            return Err(AskedRuleError::InvalidUrl(name.to_owned()));
+        }
+        if self.entry(namespace, rule).is_some() {
+            return Err(AskedRuleError::Repeated(name.to_owned()));
+        }
+        self.entries.push(Entry {
+            namespace: namespace.map(str::to_owned),
+            rule: rule.to_owned(),
+            asked: AskedRule { url: url.to_owned(), is_trial },
+        });
+        Ok(())
+    }
+
+    /// Where to ask about `rule` in `namespace`. An address for that namespace comes before one for all.
+    #[must_use]
+    pub fn find(&self, namespace: &str, rule: &str) -> Option<&AskedRule> {
+        self.entry(Some(namespace), rule).or_else(|| self.entry(None, rule))
+    }
+
+    /// Whether the service's answers decide the keys of `rule` in `namespace`.
+    #[must_use]
+    pub fn decides(&self, namespace: &str, rule: &str) -> bool {
+        self.find(namespace, rule).is_some_and(|asked| !asked.is_trial)
+    }
+
+    /// Whether the server asks about no rule, not even as a trial.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// All addresses, in the order of the settings.
+    pub fn addresses(&self) -> impl Iterator<Item = &AskedRule> {
+        self.entries.iter().map(|entry| &entry.asked)
+    }
+
+    fn entry(&self, namespace: Option<&str>, rule: &str) -> Option<&AskedRule> {
+        let is_wanted =
+            |entry: &&Entry| entry.rule == rule && entry.namespace.as_deref() == namespace;
+        self.entries.iter().find(is_wanted).map(|entry| &entry.asked)
+    }
+}
+
+impl Reply {
+    /// Makes this the reply of a rule with `hold`, for a server that does not [decide](AskedRules::decides)
+    /// the key's rule. Otherwise a client would come back for an answer that nobody asks for.
+    ///
+    /// The record keeps its terms, so the server asks about the key once it has an address.
+    pub fn hold_instead_of_asking(&mut self) {
+        if let Self::NotClaimed(verdict) | Self::Fenced(verdict) = self
+            && let Verdict::Asking { last_status } = *verdict
+        {
+            *verdict = Verdict::Held { last_status };
+        }
+        // The gateway chooses the first response to an unknown outcome by these terms.
+        if let Self::Claimed(claimed) = self
+            && claimed.terms.on_ambiguous == OnAmbiguous::Ask
+        {
+            claimed.terms.on_ambiguous = OnAmbiguous::Hold;
+        }
+    }
+}
+
+fn is_word(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(deciding: &[&str], trials: &[&str]) -> Result<AskedRules, AskedRuleError> {
+        AskedRules::parse(deciding, trials)
+    }
+
+    #[test]
+    fn an_address_for_one_namespace_comes_before_one_for_all() {
+        let rules =
+            parse(&["pay=http://127.0.0.1/all?a=b"], &["eu/pay=https://127.0.0.2/eu"]).unwrap();
+        assert_eq!(rules.find("us", "pay").unwrap().url, "http://127.0.0.1/all?a=b");
+        assert_eq!(rules.find("eu", "pay").unwrap().url, "https://127.0.0.2/eu");
+        assert!(rules.decides("us", "pay"));
+        assert!(!rules.decides("eu", "pay"), "a trial decides nothing");
+        assert!(!rules.decides("us", "refund"));
+    }
+
+    #[test]
+    fn a_rule_with_a_slash_in_its_name_is_written_with_its_namespace() {
+        let rules = parse(&["default/v1/pay=http://127.0.0.1/"], &[]).unwrap();
+        assert!(rules.decides("default", "v1/pay"));
+        assert!(!rules.decides("other", "v1/pay"));
+    }
+
+    #[test]
+    fn invalid_values_are_rejected_without_repeating_the_address() {
+        let url = "http://127.0.0.1/?token=secret";
+        for name in ["", "=", "/pay=", "eu/=", "p y="] {
+            let error = parse(&[&format!("{name}{url}")], &[]);
+            assert_eq!(error, Err(AskedRuleError::InvalidName), "{name}");
+        }
+        for url in
+            ["", "127.0.0.1", "ftp://127.0.0.1", "http://", "http:///a", "http://127.0.0.1/a b"]
+        {
+            let error = parse(&[&format!("pay={url}")], &[]);
+            assert_eq!(error, Err(AskedRuleError::InvalidUrl("pay".to_owned())), "{url}");
+        }
+    }
+
+    #[test]
+    fn a_rule_has_only_one_address() {
+        let error = parse(&["pay=http://127.0.0.1/a"], &["pay=http://127.0.0.1/b"]);
+        assert_eq!(error, Err(AskedRuleError::Repeated("pay".to_owned())));
+    }
+}
