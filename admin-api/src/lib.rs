@@ -26,7 +26,7 @@
 //! | `audit`, `statistics`, `middleware` | The audit log; sums of requests; the guard around all handlers. |
 //! | `auth` | Who sends a request, and what they may do. |
 //! | `settings` | How the server is set up. |
-//! | `secrets` | The gateways' secrets: signatures and encryption. |
+//! | `secrets`, `webhooks` | The gateways' secrets: signatures and encryption; signed calls to users' addresses. |
 //! | `http`, `namespaces`, `time_text` | Helpers that know no feature. |
 
 #![forbid(unsafe_code)]
@@ -57,6 +57,7 @@ mod settings;
 mod settlements;
 mod statistics;
 mod time_text;
+mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -85,6 +86,7 @@ pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
 pub use settlements::{
     SettlementWorker, WorkerError, encode_file, restore_columns, run_as_file_reader,
 };
+pub use webhooks::{WebhookSecrets, WebhookSettings, WebhookUrl, host_of};
 
 #[cfg(feature = "sso")]
 use access::sso::Provider;
@@ -119,6 +121,7 @@ pub(crate) struct Admin {
     live_updates: Events,
     audit_exports: Slots,
     settlements: settlements::Settlements,
+    webhooks: webhooks::Caller,
     #[cfg(feature = "sso")]
     sso: Option<Provider>,
 }
@@ -144,6 +147,7 @@ impl AdminPlane {
         let access = Access::new(&settings);
         Self(Arc::new(Admin {
             log: AuditLog::new(Arc::clone(&driver), settings.secrets.clone()),
+            webhooks: webhooks::Caller::new(settings.webhooks.secrets.clone()),
             statistics: StatisticsReader::new(Arc::clone(&driver)),
             driver,
             endpoint,

@@ -7,6 +7,7 @@ use latchkey_api::access::{LinkTemplate, Role};
 use serde::{Deserialize, Serialize};
 
 use crate::secrets::GatewaySecrets;
+use crate::webhooks::WebhookSettings;
 
 /// The default of [`AdminSettings::redact`].
 pub const REDACTED: &str = "account_number,authorization,card,card_number,cvc,cvv,iban,number,othr,pan,password,secret,token";
@@ -88,4 +89,6 @@ pub struct AdminSettings {
     pub secure: bool,
     /// Single sign-on, if there is any.
     pub sso: Option<SsoSettings>,
+    /// Questions and notifications.
+    pub webhooks: WebhookSettings,
 }

@@ -66,6 +66,7 @@ pub(super) fn defaults() -> AdminSettings {
         },
         secure: false,
         sso: None,
+        webhooks: crate::WebhookSettings::default(),
     }
 }
 

@@ -213,6 +213,7 @@ fn admin(
         secure,
         dashboard: crate::embedded::DASHBOARD,
         sso: sso::resolve(settings)?,
+        webhooks: latchkey_admin_api::WebhookSettings::default(),
     };
     Ok(listen.map(|listen| AdminConfig { listen, settings }))
 }

@@ -80,6 +80,7 @@ fn defaults_use_a_file_in_the_home_directory() {
                     dashboard: Dashboard { .. },
                     secure: false,
                     sso: None,
+                    webhooks: WebhookSettings { .. },
                 },
             },
         ),

@@ -1,0 +1,126 @@
+//! Makes one signed call, with limits on its time and on the size of its response.
+
+use std::io::ErrorKind;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use latchkey_state::stores::tls::system_authorities;
+use ureq::Agent;
+
+use super::{WebhookSecrets, host_of};
+use crate::http::tls::trusting;
+
+/// The limit for a whole call, from looking up the host to the last byte of the response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
+const RESPONSE_BYTES_MAX: u64 = 4 << 20;
+
+/// Services close idle connections, gunicorn after 2 s. A call that meets such a close fails.
+const IDLE_MAX: Duration = Duration::from_secs(1);
+
+/// Calls addresses from the settings. It follows no redirects, and uses no proxy.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    secrets: WebhookSecrets,
+    timeout: Duration,
+    /// Made for the first call, because most servers never need the system's certificates.
+    agent: Arc<OnceLock<Agent>>,
+}
+
+/// A response with any status, also a redirect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CallResponse {
+    pub(crate) status: u16,
+    pub(crate) body: Vec<u8>,
+}
+
+/// Why a call has no complete response. Of the URL, it has only the host.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CallError {
+    #[error("{host} did not respond within {} s", TIMEOUT.as_secs())]
+    Timeout { host: String },
+    #[error("the response of {host} is larger than {} MiB", RESPONSE_BYTES_MAX >> 20)]
+    TooLarge { host: String },
+    #[error("the call to {host} failed: {why}")]
+    Failed { host: String, why: String },
+}
+
+impl Caller {
+    pub(crate) fn new(secrets: WebhookSecrets) -> Self {
+        Self { secrets, timeout: TIMEOUT, agent: Arc::default() }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Posts the JSON in `body`, with `id` as its `webhook-id`.
+    ///
+    /// Each call takes a thread until it ends, also if you drop the future. So limit how many run at once.
+    pub(crate) async fn post(
+        &self,
+        url: &str,
+        id: &str,
+        body: Vec<u8>,
+    ) -> Result<CallResponse, CallError> {
+        let host = host_of(url);
+        let (caller, url, id) = (self.clone(), url.to_owned(), id.to_owned());
+        match tokio::task::spawn_blocking(move || caller.post_blocking(&url, &id, &body)).await {
+            Ok(result) => result.map_err(|error| CallError::new(host, &error)),
+            Err(_) => Err(CallError::Failed { host, why: "it was interrupted".to_owned() }),
+        }
+    }
+
+    fn post_blocking(&self, url: &str, id: &str, body: &[u8]) -> Result<CallResponse, ureq::Error> {
+        let agent = self.agent.get_or_init(|| new_agent(self.timeout));
+        // The receiver compares this time with its own clock, so the store's clock is of no use.
+        let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut request = agent
+            .post(url)
+            .header("content-type", "application/json")
+            .header("webhook-id", id)
+            .header("webhook-timestamp", now_s.to_string());
+        if let Some(signature) = self.secrets.sign(id, now_s, body) {
+            request = request.header("webhook-signature", signature);
+        }
+        let (head, mut body) = request.send(body)?.into_parts();
+        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()?;
+        Ok(CallResponse { status: head.status.as_u16(), body })
+    }
+}
+
+fn new_agent(timeout: Duration) -> Agent {
+    Agent::config_builder()
+        .http_status_as_error(false)
+        .max_redirects(0)
+        .max_redirects_will_error(false)
+        .proxy(None)
+        .user_agent(concat!("latchkey/", env!("CARGO_PKG_VERSION")))
+        .tls_config(trusting(&system_authorities()))
+        .timeout_global(Some(timeout))
+        .max_idle_age(IDLE_MAX)
+        .build()
+        .new_agent()
+}
+
+impl CallError {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors can quote the URL")]
+    fn new(host: String, error: &ureq::Error) -> Self {
+        let why = match error {
+            ureq::Error::Timeout(_) => return Self::Timeout { host },
+            ureq::Error::Io(error) if error.kind() == ErrorKind::TimedOut => {
+                return Self::Timeout { host };
+            }
+            ureq::Error::BodyExceedsLimit(_) => return Self::TooLarge { host },
+            ureq::Error::Io(error) => error.to_string(),
+            ureq::Error::Rustls(error) => error.to_string(),
+            ureq::Error::Tls(why) => (*why).to_owned(),
+            ureq::Error::HostNotFound => "the host is unknown".to_owned(),
+            ureq::Error::ConnectionFailed => "cannot connect".to_owned(),
+            _ => "the request or its response is not valid HTTP".to_owned(),
+        };
+        Self::Failed { host, why }
+    }
+}

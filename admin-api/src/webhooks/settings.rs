@@ -1,0 +1,38 @@
+//! Whom the server calls.
+
+use latchkey_core::questions::AskedRules;
+
+use super::{WebhookSecrets, WebhookUrl};
+
+/// The settings of questions and notifications.
+#[derive(Clone)]
+pub struct WebhookSettings {
+    /// The secrets that sign all calls.
+    pub secrets: WebhookSecrets,
+    /// The rules whose services the server asks about held keys.
+    pub asked: AskedRules,
+    /// The most questions a second that one address gets.
+    pub ask_rate: u32,
+    /// Where notifications go.
+    pub notify_url: Option<WebhookUrl>,
+    /// Where people open the dashboard, without a final `/`.
+    pub dashboard_url: Option<String>,
+}
+
+impl Default for WebhookSettings {
+    fn default() -> Self {
+        Self {
+            secrets: WebhookSecrets::default(),
+            asked: AskedRules::default(),
+            ask_rate: 50,
+            notify_url: None,
+            dashboard_url: None,
+        }
+    }
+}
+
+impl std::fmt::Debug for WebhookSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WebhookSettings").finish_non_exhaustive()
+    }
+}
