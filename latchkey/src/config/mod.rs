@@ -7,7 +7,7 @@ use std::time::Duration;
 use latchkey_state::StoreUrl;
 use latchkey_state::endpoint::Tokens;
 
-use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile};
+use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile, WebhookSettings};
 
 mod deprecated;
 mod deprecated_modules;
@@ -18,12 +18,14 @@ pub(crate) mod table;
 mod tests;
 mod tls;
 mod value;
+mod webhooks;
 
 use settings::Settings;
 pub use settings::{Flags, Variables, process_variables, unknown_variables};
 pub use tls::TlsFiles;
 use value::Part;
 pub(crate) use value::store as parse_store;
+pub(crate) use webhooks::SECRET_VARIABLE as WEBHOOK_SECRET_VARIABLE;
 
 /// The SQLite file in the data directory.
 const SQLITE_FILE: &str = "state.sqlite";
@@ -39,6 +41,8 @@ pub struct Config {
     pub admin: Option<AdminConfig>,
     /// The gateways' secrets, which a migration needs.
     pub secrets: GatewaySecrets,
+    /// Questions and notifications. The state endpoint needs to know which rules are asked about.
+    pub webhooks: WebhookSettings,
     /// How long the audit log is kept.
     pub audit_retention: Duration,
     /// Whether the server keeps statistics.
@@ -120,10 +124,14 @@ pub fn resolve(
     let metrics = settings.get(table::METRICS_LISTEN);
     let metrics_listen = metrics.parse(value::address_or_off)?;
     let secrets = secrets(&settings, variables)?;
-    let admin =
-        admin(&settings, secrets.clone(), tls.is_some())?.filter(|_| only != Some(Part::State));
+    let webhooks = webhooks::resolve(&settings, variables)?;
+    let admin = admin(&settings, secrets.clone(), webhooks.clone(), tls.is_some())?
+        .filter(|_| only != Some(Part::State));
     if only == Some(Part::Admin) && admin.is_none() {
         return Err(settings.get(table::ONLY).error("the admin API is off. Set admin_listen."));
+    }
+    if only != Some(Part::State) {
+        webhooks::check_can_call(&settings, admin.as_ref())?;
     }
     Ok(Config {
         listen,
@@ -131,6 +139,7 @@ pub fn resolve(
         metrics_listen: metrics_listen.filter(|_| listen.is_some() || metrics.is_set()),
         admin,
         secrets,
+        webhooks,
         audit_retention: audit_retention(&settings)?,
         statistics: settings.get(table::STATISTICS).parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
@@ -192,6 +201,7 @@ fn audit_retention(settings: &Settings) -> Result<Duration, ConfigError> {
 fn admin(
     settings: &Settings,
     secrets: GatewaySecrets,
+    webhooks: WebhookSettings,
     secure: bool,
 ) -> Result<Option<AdminConfig>, ConfigError> {
     let listen = settings.get(table::ADMIN_LISTEN).parse(value::address_or_off)?;
@@ -213,7 +223,7 @@ fn admin(
         secure,
         dashboard: crate::embedded::DASHBOARD,
         sso: sso::resolve(settings)?,
-        webhooks: latchkey_admin_api::WebhookSettings::default(),
+        webhooks,
     };
     Ok(listen.map(|listen| AdminConfig { listen, settings }))
 }

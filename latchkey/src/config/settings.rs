@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use toml::Spanned;
 
 use super::ConfigError;
@@ -21,8 +21,17 @@ pub fn process_variables() -> Variables {
 }
 
 /// The variables that other commands and gateways read, or that hold secrets.
-const OTHER_VARIABLES: [&str; 8] =
-    ["ADMIN_TOKEN", "API_KEYS", "CA_FILE", "CONFIG", "ENVOY", "SECRET", "SERVER", "TOKEN"];
+const OTHER_VARIABLES: [&str; 9] = [
+    "ADMIN_TOKEN",
+    "API_KEYS",
+    "CA_FILE",
+    "CONFIG",
+    "ENVOY",
+    "SECRET",
+    "SERVER",
+    "TOKEN",
+    "WEBHOOK_SECRET",
+];
 
 /// The variables that look like settings, but are unknown. A misspelt one can turn a protection off.
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {
@@ -54,7 +63,10 @@ impl Flags {
 impl FromArgMatches for Flags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let names = all_rows().map(|row| row.name);
-        let flag = |name| Some((name, matches.get_one::<String>(name)?.clone()));
+        let flag = |name| {
+            let values: Vec<String> = matches.get_many::<String>(name)?.cloned().collect();
+            Some((name, values.join(" ")))
+        };
         Ok(Self(names.filter_map(flag).collect()))
     }
 
@@ -88,6 +100,8 @@ fn argument(Row { name, kind, default, help }: Row) -> Arg {
         }
         Kind::Seconds => argument.value_name("SECONDS"),
         Kind::Days => argument.value_name("DAYS"),
+        Kind::Count => argument.value_name("NUMBER"),
+        Kind::List(value_name) => argument.value_name(value_name).action(ArgAction::Append),
         Kind::Text(value_name) => argument.value_name(value_name),
     }
 }
@@ -144,6 +158,10 @@ impl Setting {
         self.origin != Origin::Default
     }
 
+    pub(super) fn is_blank(&self) -> bool {
+        self.text.trim().is_empty()
+    }
+
     pub(super) fn is_flag(&self) -> bool {
         self.origin == Origin::Flag
     }
@@ -196,7 +214,12 @@ fn read_file(path: &Path) -> Result<BTreeMap<&'static str, Setting>, ConfigError
         };
         let text = match (value.into_inner(), row.kind) {
             (toml::Value::String(text), _) => text,
-            (toml::Value::Integer(number), Kind::Seconds | Kind::Days) => number.to_string(),
+            (toml::Value::Integer(number), Kind::Seconds | Kind::Days | Kind::Count) => {
+                number.to_string()
+            }
+            (toml::Value::Array(items), Kind::List(_)) if items.iter().all(toml::Value::is_str) => {
+                items.iter().filter_map(toml::Value::as_str).collect::<Vec<_>>().join(" ")
+            }
             (toml::Value::Boolean(yes), Kind::Boolean) => yes.to_string(),
             _ => return Err(ConfigError(format!("{place}: `{name}` must be a string in quotes."))),
         };

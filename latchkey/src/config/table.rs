@@ -19,6 +19,10 @@ pub(crate) enum Kind {
     Days,
     /// A string, with the word that stands for it in the help.
     Text(&'static str),
+    /// A number that is not a time.
+    Count,
+    /// Strings that are separated by white space. The flag can be repeated, and the field can be an array.
+    List(&'static str),
 }
 
 /// Defines a constant for each row, and a list of all these rows.
@@ -130,6 +134,43 @@ table! {
         kind: Kind::Text("GROUPS"),
         default: "",
         help: "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
+    };
+    ASK = Row {
+        name: "ask",
+        kind: Kind::List("RULE=URL"),
+        default: "",
+        help: "Ask this address about the unknown outcomes of a rule with `on_ambiguous: ask`. \
+               `NAMESPACE/RULE=URL` is for one namespace. Repeatable",
+    };
+    ASK_TRIAL = Row {
+        name: "ask_trial",
+        kind: Kind::List("RULE=URL"),
+        default: "",
+        help: "Like `ask`, but answers are only shown, and keys wait for a person. Repeatable",
+    };
+    ASK_RATE = Row {
+        name: "ask_rate",
+        kind: Kind::Count,
+        default: "50",
+        help: "The most questions a second that one address gets",
+    };
+    NOTIFY_URL = Row {
+        name: "notify_url",
+        kind: Kind::Text("URL"),
+        default: "",
+        help: "Address for notifications, for example an incoming webhook of Slack",
+    };
+    DASHBOARD_URL = Row {
+        name: "dashboard_url",
+        kind: Kind::Text("URL"),
+        default: "",
+        help: "Address at which people open the dashboard, for the links in notifications",
+    };
+    WEBHOOK_SECRET_FILE = Row {
+        name: "webhook_secret_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "File with the secret that signs questions and notifications",
     };
     AUDIT_RETENTION_DAYS = Row {
         name: "audit_retention_days",

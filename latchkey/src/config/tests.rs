@@ -85,6 +85,7 @@ fn defaults_use_a_file_in_the_home_directory() {
             },
         ),
         secrets: no secrets,
+        webhooks: WebhookSettings { .. },
         audit_retention: 34560000s,
         statistics: true,
         store: /home/ada/.local/share/latchkey/state.sqlite,
@@ -163,6 +164,7 @@ fn every_setting_is_a_flag_a_variable_and_a_field() {
     let mut names = values.map(|(name, _)| name).to_vec();
     names.extend(TLS_SETTINGS);
     names.extend(SSO_SETTINGS);
+    names.extend(WEBHOOK_SETTINGS);
     names.sort();
     assert_eq!(fields(), names, "all of them");
     let default = format!("{:?}", config(&[], &[], None).unwrap());
@@ -355,8 +357,8 @@ fn errors_in_the_file_name_the_line() {
         error(&[], &[("LATCHKEY_CONFIG", "/nowhere/latchkey.toml")], None),
     ];
     insta::assert_snapshot!(wrong.join("\n"), @r#"
-    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
-    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, ask, ask_trial, ask_rate, notify_url, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, ask, ask_trial, ask_rate, notify_url, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
     store_wait_s (from /etc/latchkey.toml:1): invalid value "4000". Write a number of seconds from 0 to 3600.
     /etc/latchkey.toml:1: `admin_redact` must be a string in quotes.
     /etc/latchkey.toml:2: invalid literal string, expected `'`
@@ -422,4 +424,88 @@ fn sqlite_synchronous_sets_the_option_of_the_url() {
     let redis = config(&[&flag(name), "normal", "--store", "redis://127.0.0.1"], &[], None);
     assert_eq!(redis.unwrap().store.scheme, "redis");
     assert!(error(&[&flag(name), "off"], &[], None).contains("Write full or normal"));
+}
+
+/// `Debug` hides their values, so they have their own tests.
+const WEBHOOK_SETTINGS: [&str; 6] =
+    ["ask", "ask_rate", "ask_trial", "dashboard_url", "notify_url", "webhook_secret_file"];
+
+const WEBHOOK_SECRET: (&str, &str) =
+    ("LATCHKEY_WEBHOOK_SECRET", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
+
+#[test]
+fn webhook_settings_are_flags_variables_and_fields() {
+    let secret = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&secret, format!("{}\n", WEBHOOK_SECRET.1)).unwrap();
+    let (pay, refund) = ("pay=http://127.0.0.1:1/a?b=c", "eu/refund=https://127.0.0.2/");
+    let others = [
+        ("ask_trial", "order=http://127.0.0.3/"),
+        ("ask_rate", "7"),
+        ("notify_url", "https://127.0.0.4/hunter2"),
+        ("dashboard_url", "https://127.0.0.5/ops/"),
+        ("webhook_secret_file", secret.path().to_str().unwrap()),
+    ];
+    let mut flags = vec![format!("--ask={pay}"), format!("--ask={refund}")];
+    let mut variables = vec![(variable("ask"), format!("{pay} {refund}"))];
+    let mut file = format!("ask = [{pay:?}, {refund:?}]\n");
+    for (name, value) in others {
+        flags.push(format!("{}={value}", flag(name)));
+        variables.push((variable(name), value.to_owned()));
+        let quote = if name == "ask_rate" { "" } else { "'" };
+        file += &format!("{name} = {quote}{value}{quote}\n");
+    }
+    let flags: Vec<_> = flags.iter().map(String::as_str).collect();
+    let variables: Vec<_> =
+        variables.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    for config in
+        [config(&flags, &[], None), config(&[], &variables, None), config(&[], &[], Some(&file))]
+    {
+        let config = config.unwrap();
+        assert!(!format!("{config:?}").contains("hunter2"));
+        for webhooks in [config.webhooks, config.admin.unwrap().settings.webhooks] {
+            assert_eq!(webhooks.asked.find("us", "pay").unwrap().url, "http://127.0.0.1:1/a?b=c");
+            assert!(webhooks.asked.decides("eu", "refund"));
+            assert!(webhooks.asked.find("us", "order").unwrap().is_trial);
+            assert_eq!(webhooks.ask_rate, 7);
+            assert_eq!(webhooks.notify_url.unwrap().expose(), "https://127.0.0.4/hunter2");
+            assert_eq!(webhooks.dashboard_url.unwrap(), "https://127.0.0.5/ops");
+            assert!(!webhooks.secrets.is_empty());
+        }
+    }
+}
+
+#[test]
+fn webhook_errors_say_what_to_do_and_quote_no_url_or_secret() {
+    let ask = "--ask=pay=http://127.0.0.1/hunter2";
+    let notify = "--notify-url=http://127.0.0.1/hunter2";
+    let signed = |flags: &[&str]| error(flags, &[WEBHOOK_SECRET], None);
+    for (message, wanted) in [
+        (
+            error(&[ask], &[], None),
+            "ask (from --ask): questions are signed, and there is no secret.",
+        ),
+        (error(&[ask], &[(WEBHOOK_SECRET.0, "hunter2")], None), "invalid secret"),
+        (error(&[ask, "--webhook-secret-file=/nowhere"], &[], None), "cannot read /nowhere"),
+        (signed(&["--webhook-secret-file=/nowhere"]), "Remove one of them."),
+        (signed(&["--ask=http://127.0.0.1/?hunter2=a"]), "RULE=URL"),
+        (signed(&["--ask=pay=127.0.0.1/hunter2"]), "`pay`"),
+        (signed(&["--ask=pay=http://127.0.0.1:99999/hunter2"]), "invalid"),
+        (signed(&[ask, ask]), "two addresses"),
+        (signed(&[ask, "--ask-trial=pay=http://127.0.0.1/hunter2"]), "(from --ask-trial)"),
+        (signed(&[ask, "--admin-read-only"]), "Turn off admin_read_only"),
+        (signed(&[ask, "--admin-listen=off"]), "Set admin_listen"),
+        (signed(&[notify, "--admin-listen=off"]), "Set admin_listen"),
+        (signed(&["--notify-url=127.0.0.1/hunter2"]), "does not begin with http"),
+        (signed(&["--dashboard-url=http://ada:hunter2@127.0.0.1"]), "more than a host and a path"),
+        (signed(&["--ask-rate=0"]), "from 1 to 1000"),
+    ] {
+        assert!(message.contains(wanted) && !message.contains("hunter2"), "{message}");
+    }
+}
+
+#[test]
+fn only_a_process_that_asks_needs_the_webhook_secret() {
+    let state = config(&["--only=state", "--ask=pay=http://127.0.0.1/"], &[], None).unwrap();
+    assert!(state.admin.is_none() && state.webhooks.asked.decides("default", "pay"));
+    assert!(config(&["--notify-url=http://127.0.0.1/"], &[], None).is_ok());
 }

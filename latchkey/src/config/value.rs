@@ -61,6 +61,14 @@ pub(super) fn days(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<Durati
     move |text| number(text, "days", &range).map(|days| Duration::from_secs(days * 86_400))
 }
 
+pub(super) fn count(
+    unit: &'static str,
+    range: RangeInclusive<u32>,
+) -> impl Fn(&str) -> Result<u32, String> {
+    let range = u64::from(*range.start())..=u64::from(*range.end());
+    move |text| number(text, unit, &range).map(|count| u32::try_from(count).unwrap_or(u32::MAX))
+}
+
 fn number(text: &str, unit: &str, range: &RangeInclusive<u64>) -> Result<u64, String> {
     text.parse().ok().filter(|number| range.contains(number)).ok_or_else(|| {
         let (start, end) = (range.start(), range.end());

@@ -103,6 +103,11 @@ async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), Ser
     if admin.is_some_and(|it| matches!(it.settings.secrets, GatewaySecrets::None)) {
         info!("operators can release keys, but neither resolve nor read them: set LATCHKEY_SECRET");
     }
+    if admin.is_none() && !config.webhooks.asked.is_empty() {
+        info!(
+            "this process asks no questions. Give the process with `only = admin` the same `ask`"
+        );
+    }
     let for_gateways = config.tls.clone().map(CertificateSource::read).transpose()?;
     let for_others = config.tls.as_ref().map(TlsFiles::without_caller_authority);
     let for_others = for_others.map(CertificateSource::read).transpose()?;
@@ -184,7 +189,8 @@ impl Server {
         certificate_sources: Vec<CertificateSource>,
         others: &Handle,
     ) -> Self {
-        let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics);
+        let endpoint = Endpoint::with(driver.clone(), config.tokens.clone(), config.statistics)
+            .with_asked_rules(config.webhooks.asked.clone());
         let health = Arc::new(StoreHealth::up());
         let plane = |admin: &AdminConfig| {
             AdminPlane::new(driver.clone(), endpoint.clone(), admin.settings.clone())

@@ -32,6 +32,26 @@ pub struct UpArguments {
     /// Directory for keys, the secret and Envoy's files [default: ~/.local/share/latchkey/up]
     #[arg(long, value_name = "DIRECTORY")]
     pub data_dir: Option<PathBuf>,
+
+    /// Ask this address about the unknown outcomes of a rule with `on_ambiguous: ask`. Repeatable
+    #[arg(long, value_name = "RULE=URL")]
+    pub ask: Vec<String>,
+
+    /// Like --ask, but answers are only shown, and keys wait for a person. Repeatable
+    #[arg(long, value_name = "RULE=URL")]
+    pub ask_trial: Vec<String>,
+
+    /// The most questions a second that one address gets [default: 50]
+    #[arg(long, value_name = "NUMBER")]
+    pub ask_rate: Option<u32>,
+
+    /// Address for notifications, for example an incoming webhook of Slack
+    #[arg(long, value_name = "URL")]
+    pub notify_url: Option<String>,
+
+    /// File with the secret that signs questions and notifications [default: the variable `LATCHKEY_WEBHOOK_SECRET`]
+    #[arg(long, value_name = "FILE")]
+    pub webhook_secret_file: Option<PathBuf>,
 }
 
 /// Also reads what a development server prints: its URL, or only its port.

@@ -30,7 +30,7 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let mut signalled =
         async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
     let start = async {
-        let (server, dashboard) = server::start(&gateway).await?;
+        let (server, dashboard) = server::start(arguments, &gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
         print(&invitation(arguments, &gateway, &dashboard));
         anyhow::Ok((server, envoy))

@@ -3,13 +3,18 @@
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result};
+use latchkey_admin_api::LOCAL_NAME;
 use tokio::io::AsyncReadExt as _;
+use tokio::process::Command;
 
+use super::addresses::reachable;
+use super::arguments::UpArguments;
 use super::child::{Child, command};
 use super::gateway::Gateway;
+use crate::config::WEBHOOK_SECRET_VARIABLE;
 
 /// Returns the server when it is ready, and how to open its dashboard.
-pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
+pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<(Child, String)> {
     let mut command = command(&std::env::current_exe()?);
     command
         .args(["serve", "--metrics-listen", "off", "--log", "warn", "--data-dir"])
@@ -20,6 +25,7 @@ pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
         "--admin-listen",
         &gateway.dashboard.to_string(),
     ]);
+    pass_webhook_settings(&mut command, arguments, gateway);
     let mut secrets: Vec<_> = gateway.variables.iter().map(|(_, value)| value.as_str()).collect();
     command.envs(secrets.pop().map(|token| ("LATCHKEY_TOKEN", token)));
     command.env("LATCHKEY_SECRET", secrets.join(" ")).stdout(Stdio::piped());
@@ -36,6 +42,24 @@ pub(super) async fn start(gateway: &Gateway) -> Result<(Child, String)> {
         false => "Sign in with your token.",
     };
     Ok((server, format!("{sign_in_link}\n           {hint}")))
+}
+
+/// Passes on the settings of questions and notifications, which the server checks.
+fn pass_webhook_settings(command: &mut Command, arguments: &UpArguments, gateway: &Gateway) {
+    command.args(arguments.ask.iter().map(|value| format!("--ask={value}")));
+    command.args(arguments.ask_trial.iter().map(|value| format!("--ask-trial={value}")));
+    command.args(arguments.ask_rate.map(|rate| format!("--ask-rate={rate}")));
+    if let Some(url) = &arguments.notify_url {
+        // The browser has signed in under this name.
+        let dashboard = format!("http://{}", reachable(gateway.dashboard))
+            .replace("http://127.0.0.1:", &format!("http://{LOCAL_NAME}:"));
+        command.args([format!("--notify-url={url}"), format!("--dashboard-url={dashboard}")]);
+    }
+    if let Some(file) = &arguments.webhook_secret_file {
+        command.arg("--webhook-secret-file").arg(file);
+    } else if let Some(secret) = std::env::var_os(WEBHOOK_SECRET_VARIABLE) {
+        command.env(WEBHOOK_SECRET_VARIABLE, secret);
+    }
 }
 
 fn shorten(line: &str) -> &str {

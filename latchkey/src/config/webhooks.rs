@@ -1,0 +1,113 @@
+//! The settings of questions and notifications. Their errors never quote a URL, which can contain a secret.
+
+use std::path::Path;
+
+use latchkey_admin_api::{WebhookSecrets, WebhookSettings, WebhookUrl};
+use latchkey_core::questions::AskedRules;
+
+use super::settings::Settings;
+use super::table::{self, Row};
+use super::{AdminConfig, ConfigError, Variables, value};
+
+/// The variable that can replace `webhook_secret_file`.
+pub(crate) const SECRET_VARIABLE: &str = "LATCHKEY_WEBHOOK_SECRET";
+
+pub(super) fn resolve(
+    settings: &Settings,
+    variables: &Variables,
+) -> Result<WebhookSettings, ConfigError> {
+    let mut asked = AskedRules::default();
+    for (row, is_trial) in [(table::ASK, false), (table::ASK_TRIAL, true)] {
+        asked = settings.get(row).parse(|text| with_rules(asked.clone(), text, is_trial))?;
+    }
+    Ok(WebhookSettings {
+        secrets: secrets(settings, variables)?,
+        asked,
+        ask_rate: settings.get(table::ASK_RATE).parse(value::count("questions", 1..=1_000))?,
+        notify_url: settings.get(table::NOTIFY_URL).parse(notify_url)?,
+        dashboard_url: settings.get(table::DASHBOARD_URL).parse(dashboard_url)?,
+    })
+}
+
+/// Fails if this server cannot make the calls that its settings ask for. The admin plane makes them.
+///
+/// Do not check a server with `only = state`. It leaves the calls to the process with `only = admin`, and needs
+/// `ask` only to tell clients to come back.
+pub(super) fn check_can_call(
+    settings: &Settings,
+    admin: Option<&AdminConfig>,
+) -> Result<(), ConfigError> {
+    let first_in_use = |rows: &[Row]| {
+        rows.iter().map(|row| settings.get(*row)).find(|setting| !setting.is_blank())
+    };
+    let Some(admin) = admin else {
+        return match first_in_use(&[table::ASK, table::ASK_TRIAL, table::NOTIFY_URL]) {
+            Some(setting) => Err(setting.error(
+                "the admin API makes these calls, and it is off. Set admin_listen, for example to \
+                 127.0.0.1:7072. If another process runs the admin API, set `only` to state.",
+            )),
+            None => Ok(()),
+        };
+    };
+    let Some(ask) = first_in_use(&[table::ASK, table::ASK_TRIAL]) else { return Ok(()) };
+    if admin.settings.read_only {
+        return Err(ask.error(
+            "this server is read-only, so it cannot store answers or change keys. Turn off \
+             admin_read_only, or let another server ask.",
+        ));
+    }
+    if admin.settings.webhooks.secrets.is_empty() {
+        return Err(ask.error(format!(
+            "questions are signed, and there is no secret. Set webhook_secret_file or \
+             {SECRET_VARIABLE}. Create a secret with `echo \"whsec_$(openssl rand -base64 32)\"`."
+        )));
+    }
+    Ok(())
+}
+
+/// Adds the values in `text`, which are separated by white space.
+fn with_rules(mut rules: AskedRules, text: &str, is_trial: bool) -> Result<AskedRules, String> {
+    for value in text.split_whitespace() {
+        rules.add(value, is_trial).map_err(|error| format!("{error}."))?;
+        let (rule, url) = value.split_once('=').unwrap_or_default();
+        WebhookUrl::parse(url).map_err(|why| {
+            format!("{why}. Write for example {rule}=https://payments.example/latchkey.")
+        })?;
+    }
+    Ok(rules)
+}
+
+fn notify_url(text: &str) -> Result<Option<WebhookUrl>, String> {
+    if text.trim().is_empty() {
+        return Ok(None);
+    }
+    WebhookUrl::parse(text.trim())
+        .map(Some)
+        .map_err(|why| format!("{why}. Write for example https://chat.example/hooks/abc."))
+}
+
+fn dashboard_url(text: &str) -> Result<Option<String>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let how = "Write the address that you open in a browser, for example https://latchkey.example.";
+    WebhookUrl::parse(text).map_err(|why| format!("{why}. {how}"))?;
+    // Messages show this URL, and add a path to it. Slack ends a link at `|`.
+    if text.contains(['?', '#', '@', '|']) {
+        return Err(format!("the URL has more than a host and a path. {how}"));
+    }
+    Ok(Some(text.trim_end_matches('/').to_owned()))
+}
+
+fn secrets(settings: &Settings, variables: &Variables) -> Result<WebhookSecrets, ConfigError> {
+    let file = settings.get(table::WEBHOOK_SECRET_FILE);
+    match variables.get(SECRET_VARIABLE) {
+        Some(_) if file.is_set() => {
+            Err(file.error(format!("{SECRET_VARIABLE} is set too. Remove one of them.")))
+        }
+        Some(text) => WebhookSecrets::parse(text)
+            .map_err(|why| ConfigError(format!("webhook secret (from {SECRET_VARIABLE}): {why}"))),
+        None if file.is_set() => file.parse(|path| WebhookSecrets::open(Path::new(path))),
+        None => Ok(WebhookSecrets::default()),
+    }
+}
