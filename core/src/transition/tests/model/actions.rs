@@ -5,6 +5,7 @@ use super::actors::driver::{Answer, At};
 use super::execution::{End, Phase};
 use super::message::{Clock, Expected, Message, Operation, Stage};
 use super::packed::PackedState;
+use super::question::{Effect, STATEMENTS, Statement};
 use super::safeguards::{GatewaySafeguard, ServerSafeguard};
 use super::view::{ACTS, Act, Acting};
 use super::world::World;
@@ -32,6 +33,12 @@ pub(super) enum Action {
     OperatorLooks,
     OperatorAsks(Acting),
     ActArrives,
+    /// A request takes effect at the service of a rule that asks.
+    ServiceCommits(u8),
+    ServerAsks,
+    ServiceAnswers(Statement),
+    AnswerArrives,
+    ServerStopsAsking,
     Tick,
     StoreGoes,
     StoreReturns,
@@ -57,6 +64,9 @@ impl Config {
                 }
             }
         }
+        if self.asks {
+            self.question_actions(world, into);
+        }
         into.push(Action::Tick);
         if world.down.is_some() {
             into.push(Action::StoreReturns);
@@ -79,6 +89,10 @@ impl Config {
         if self.may_forward(world, number) {
             into.push(Action::Forward(by));
         }
+        let ends = ENDS
+            .into_iter()
+            .filter(|end| self.may_end(&world.executions[number], *end))
+            .map(|end| Action::UpstreamEnds(by, end));
         match world.executions[number].phase {
             Phase::Idle => {
                 // Equal executions start in order.
@@ -87,7 +101,9 @@ impl Config {
                         && self.plan(other) == self.plan(number)
                 };
                 let is_up = world.dead & 1 << self.plan(number).gateway == 0;
-                if is_up && !(0..number).any(is_alike) {
+                let must_wait =
+                    self.in_turn && world.executions.iter().any(|other| other.phase.is_live());
+                if is_up && !must_wait && !(0..number).any(is_alike) {
                     into.push(Action::Claim(by));
                 }
             }
@@ -110,7 +126,7 @@ impl Config {
                 }
             }
             Phase::Running => {
-                into.extend(ENDS.map(|end| Action::UpstreamEnds(by, end)));
+                into.extend(ends);
                 if world.left.timeouts > 0 {
                     into.push(Action::UpstreamEnds(by, End::TimedOut));
                 }
@@ -118,13 +134,32 @@ impl Config {
                     into.push(Action::Renew(by));
                 }
             }
-            Phase::Listening => into.extend(ENDS.map(|end| Action::UpstreamEnds(by, end))),
+            Phase::Listening => into.extend(ends),
             Phase::Reporting(_) => {
                 if !self.keeps(GatewaySafeguard::OutcomesAreRepeated) {
                     into.push(Action::StopReporting(by));
                 }
             }
             Phase::Over(_) | Phase::Dead => {}
+        }
+    }
+
+    fn question_actions(&self, world: &World, into: &mut Vec<Action>) {
+        for (number, execution) in world.executions.iter().enumerate() {
+            if execution.facts.effect == Effect::Pending {
+                into.push(Action::ServiceCommits(number as u8));
+            }
+        }
+        let statements = STATEMENTS.into_iter().filter(|it| world.service_may_say(*it));
+        into.extend(statements.map(Action::ServiceAnswers));
+        if world.down.is_some() {
+            return;
+        }
+        if self.may_ask(world) {
+            into.extend([Action::ServerAsks, Action::ServerStopsAsking]);
+        }
+        if world.questions.answer.is_some() {
+            into.push(Action::AnswerArrives);
         }
     }
 

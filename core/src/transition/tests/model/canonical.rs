@@ -8,8 +8,8 @@ use super::time::{PackedFence, TICK_US};
 use super::world::{EXECUTIONS, World};
 use crate::record::REST_US;
 
-/// How many fences a world has: of executions, records, the past and the operator's view.
-const FENCES: usize = EXECUTIONS + 5;
+/// How many fences a world has: of executions, records, the past, the operator's view and questions.
+const FENCES: usize = EXECUTIONS + 8;
 /// Records are at rest after so many ticks.
 const REST: i8 = REST_US.div_ceil(TICK_US) as i8;
 
@@ -123,6 +123,7 @@ impl World {
         if let Some(view) = &mut self.view {
             each(&mut view.fence);
         }
+        self.questions.fences().for_each(&mut each);
         self.records(|record| each(&mut record.fence));
     }
 

@@ -26,6 +26,14 @@ pub(super) fn subject() -> Subject {
     Subject::default()
 }
 
+pub(super) const fn on_ambiguous(hold: bool, asks: bool) -> OnAmbiguous {
+    match (hold, asks) {
+        (false, _) => OnAmbiguous::Reexecute,
+        (true, true) => OnAmbiguous::Ask,
+        (true, false) => OnAmbiguous::Hold,
+    }
+}
+
 /// An outcome that says who reported it.
 pub(super) fn outcome(by: u8) -> Sealed {
     let status = 200 + u16::from(by);
@@ -53,7 +61,7 @@ impl Config {
 
     pub(super) fn terms(&self, hold: bool) -> Terms {
         Terms {
-            on_ambiguous: if hold { OnAmbiguous::Hold } else { OnAmbiguous::Reexecute },
+            on_ambiguous: on_ambiguous(hold, self.asks),
             attempts_max: u32::from(self.attempts_max),
             lease_us: u64::from(self.lease) * TICK_US,
             ttl_us: u64::from(RETENTION) * TICK_US,

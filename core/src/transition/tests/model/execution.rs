@@ -1,6 +1,7 @@
 //! An execution, as its gateway sees it, and what is true of it.
 
 use super::message::Operation;
+use super::question::Effect;
 use super::time::PackedFence;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -67,6 +68,7 @@ pub(super) struct Facts {
     /// An operator forced that while it ran, the store lost its record, or an earlier execution's late
     /// success completed the record: it may run without a claim.
     pub(super) forced: bool,
+    pub(super) effect: Effect,
 }
 
 // === impl Execution ===
@@ -92,7 +94,10 @@ impl Execution {
             self.lease_left = 0;
         }
         if !self.phase.is_live() && !has_messages {
-            self.fence = PackedFence::NONE;
+            // The service still compares the fence with those of questions.
+            if self.facts.effect == Effect::None {
+                self.fence = PackedFence::NONE;
+            }
             self.sent = 0;
             self.hold = false;
             self.is_late = false;

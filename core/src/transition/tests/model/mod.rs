@@ -10,6 +10,9 @@
 //!   may be wrong, is a choice at every step.
 //! * **Executions** keep the safeguards of gateways. Otherwise they wait, give up or retry as they like.
 //! * **Late answers** come after an execution has reported its timeout, while others claim and run.
+//! * **Questions** about a held key reach the service late, twice or never, and so do its answers. The
+//!   service says "done", "not done", "still working" or "not found". A request can reach it, or commit,
+//!   after the question. A server may stop asking at any time.
 //! * **Faults** happen as often as the [`Config`] says.
 //!
 //! # What it checks
@@ -17,6 +20,9 @@
 //! With every safeguard, no run in the worlds of `tests/every_safeguard.rs` leads to a [`Violation`].
 //! Without any single [safeguard](AnySafeguard) of the transitions, gateways, servers or stores, a
 //! run does. The worlds are small: two or three executions, and few faults of each kind.
+//!
+//! In the worlds of `tests/questions.rs`, the rule asks. There no request takes effect twice, although
+//! the service removes no duplicates, and closed attempts count towards the limit.
 //!
 //! It excuses what the guarantees allow: what an operator has forced, and a second execution after
 //! an outcome was lost under `reexecute`. `tests/limits.rs` shows what the safeguards do not cover.
@@ -36,6 +42,10 @@
 //! * **Outcomes** have a status from 200 to 299 and no body, so none is declined or streamed.
 //! * **Failures** have no status and no `Retry-After`. None is `SendAgain` or `HungUp`.
 //! * **Operators** release, resolve and delete, but never keep a key.
+//! * **Worlds that ask** have one request, exact clocks and no human operator, and their store keeps
+//!   the record. The network has only the latest question and the latest answer. A server reads the
+//!   record and applies an answer in one step, without doubts. Records do not keep `closed` or who
+//!   listens, so servers ask even while a gateway listens.
 //! * **The store's clock** is never in doubt, and no name has the mark of an observed request.
 //!
 //! Tests of single cases check these: those next to the model, and those of `state` and `plugin`.
@@ -52,6 +62,7 @@ mod faults;
 mod message;
 mod names;
 mod packed;
+mod question;
 mod safeguards;
 mod search;
 mod step;
@@ -101,6 +112,10 @@ struct Config {
     losses: u8,
     /// Whether a refused execution may claim again.
     claims_again: bool,
+    /// Whether rules that hold ask the service.
+    asks: bool,
+    /// Whether an execution starts only when the others have ended. Such worlds are much smaller.
+    in_turn: bool,
     /// The safeguard that is removed.
     without: Option<AnySafeguard>,
 }

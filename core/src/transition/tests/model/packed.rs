@@ -1,16 +1,20 @@
 //! The record, as small as this world allows, and back again.
 
 use super::Config;
-use super::events::{OPERATOR, candidate, execution_id, outcome, outcome_by, subject};
+use super::events::{
+    OPERATOR, candidate, execution_id, on_ambiguous, outcome, outcome_by, subject,
+};
 use super::time::{PackedFence, RETENTION, from_now, ticks_until};
 use crate::record::listening::Listening;
-use crate::record::{CompletedBy, History, Hop, Past, Record, State, Trail};
+use crate::record::{CompletedBy, History, Hop, OnAmbiguous, Past, Record, State, Terms, Trail};
 use crate::time::StoreTime;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Packed {
     pub(super) request: u8,
     pub(super) hold: bool,
+    /// Whether it holds, and was not left to a person.
+    pub(super) asks: bool,
     pub(super) execution: u8,
     pub(super) fence: PackedFence,
     pub(super) sent: u8,
@@ -59,6 +63,7 @@ impl Packed {
         Self {
             request: record.candidate.fingerprint.digest[0],
             hold: record.holds_on_ambiguous(),
+            asks: record.terms.on_ambiguous == OnAmbiguous::Ask,
             execution: record.execution.0[0],
             fence: PackedFence::pack(record.fence),
             sent: record.sent as u8,
@@ -80,7 +85,10 @@ impl Packed {
         Record {
             subject: subject(),
             candidate: candidate(self.request),
-            terms: config.terms(self.hold),
+            terms: Terms {
+                on_ambiguous: on_ambiguous(self.hold, self.asks),
+                ..config.terms(self.hold)
+            },
             execution: execution_id(self.execution),
             gateway: String::new(),
             fence: self.fence.unpack(),

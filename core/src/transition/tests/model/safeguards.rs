@@ -51,6 +51,12 @@ pub(super) enum ServerSafeguard {
     StartsWithLiveLeases,
     /// What a write counts is part of the write.
     CountsWithTheWrite,
+    /// Only an explicit "not done" lets a retry run. "Not found" does not.
+    OnlyNotDoneReleases,
+    /// An answer counts only while the record has the fence of its question.
+    AnswersCountForTheirFence,
+    /// After "not done", a server closes the key. A release would give the attempts back.
+    ClosedAttemptsCount,
 }
 
 /// What stores promise.

@@ -8,7 +8,7 @@ use super::execution::Phase;
 use super::message::{Message, Operation};
 use super::view::View;
 use super::world::{Outage, World};
-use crate::operation::Reply;
+use crate::operation::{OperatorEvent, Reply};
 
 impl Config {
     pub(super) fn step(&self, world: &World, action: Action) -> Result<World, Violation> {
@@ -50,6 +50,11 @@ impl Config {
             Action::OperatorLooks => next.view = next.record.map(|record| View::of(&record)),
             Action::OperatorAsks(acting) => self.operator_asks(&mut next, acting),
             Action::ActArrives => self.act_arrives(&mut next)?,
+            Action::ServiceCommits(by) => next.service_commits(by.into())?,
+            Action::ServerAsks => next.questions.asked = next.record.map(|record| record.fence),
+            Action::ServiceAnswers(statement) => next.service_answers(statement),
+            Action::AnswerArrives => self.answer_arrives(&mut next)?,
+            Action::ServerStopsAsking => self.asker_writes(&mut next, OperatorEvent::StopAsking)?,
             Action::Tick => self.tick(&mut next),
             Action::StoreGoes => {
                 next.left.outages -= 1;

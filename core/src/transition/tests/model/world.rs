@@ -4,6 +4,7 @@ use super::Config;
 use super::execution::{Execution, Phase};
 use super::message::{Message, Stage};
 use super::packed::Packed;
+use super::question::Questions;
 use super::time::PackedFence;
 use super::view::{Acting, View};
 
@@ -25,6 +26,7 @@ pub(super) struct World {
     pub(super) view: Option<View>,
     /// What the operator does about it.
     pub(super) acting: Option<Acting>,
+    pub(super) questions: Questions,
     /// The store is unreachable.
     pub(super) down: Option<Outage>,
     /// How many ticks ago it was reachable again.
@@ -85,6 +87,7 @@ impl World {
             messages: [[None; SLOTS]; EXECUTIONS],
             view: None,
             acting: None,
+            questions: Questions::default(),
             down: None,
             resumed: config.long_ago(),
             dead: 0,

@@ -87,7 +87,7 @@ impl Config {
         let phase = world.executions[number].phase;
         match (phase, message.operation) {
             (Phase::Claiming, Operation::Claim) => match reply {
-                Reply::Claimed(claimed) => self.claimed(world, number, message.age, claimed),
+                Reply::Claimed(claimed) => take_claim(world, number, message.age, claimed),
                 Reply::NotClaimed(Verdict::Spent)
                     if self.keeps(GatewaySafeguard::SpentIsReported) =>
                 {
@@ -144,15 +144,6 @@ impl Config {
             ) => {}
         }
         Ok(())
-    }
-
-    fn claimed(&self, world: &mut World, number: usize, age: u8, claimed: &Claimed) {
-        let execution = &mut world.executions[number];
-        execution.phase = Phase::Claimed;
-        execution.fence = PackedFence::pack(claimed.fence);
-        execution.sent = claimed.sent as u8;
-        execution.hold = claimed.terms == self.terms(true);
-        execution.lease_left = ticks_left(claimed.lease_left_us, age);
     }
 
     fn reported(
@@ -221,6 +212,15 @@ impl Config {
         }
         if world.past.returned.count_ones() > 1 { Err(Violation::TwoOutcomes) } else { Ok(()) }
     }
+}
+
+fn take_claim(world: &mut World, number: usize, age: u8, claimed: &Claimed) {
+    let execution = &mut world.executions[number];
+    execution.phase = Phase::Claimed;
+    execution.fence = PackedFence::pack(claimed.fence);
+    execution.sent = claimed.sent as u8;
+    execution.hold = claimed.terms.on_ambiguous.holds();
+    execution.lease_left = ticks_left(claimed.lease_left_us, age);
 }
 
 /// A lease counts from when its message was sent.

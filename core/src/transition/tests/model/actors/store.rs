@@ -30,12 +30,17 @@ impl Config {
         event: &Event,
         clock: Clock,
     ) -> Step {
+        let env = self.env_by(world, clock);
+        transition::apply(record.map(|record| record.unpack(self)), event, &env)
+    }
+
+    /// What a server with `clock` knows of the store.
+    pub(in crate::transition::tests::model) fn env_by(&self, world: &World, clock: Clock) -> Env {
         let resumed_at = match clock.resumed {
             resumed if resumed < self.long_ago() => from_now(-i32::from(resumed)),
             _ => StoreTime(0),
         };
-        let env = Env { now: read_clock(world, clock.off), resumed_at, ..self.env() };
-        transition::apply(record.map(|record| record.unpack(self)), event, &env)
+        Env { now: read_clock(world, clock.off), resumed_at, ..self.env() }
     }
 
     /// Whether the record's owner has a live lease, as other executions see it.

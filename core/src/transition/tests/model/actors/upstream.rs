@@ -2,6 +2,7 @@
 
 use crate::transition::tests::model::checks::violation::Violation;
 use crate::transition::tests::model::execution::{End, Phase};
+use crate::transition::tests::model::question::Effect;
 use crate::transition::tests::model::safeguards::GatewaySafeguard;
 use crate::transition::tests::model::world::World;
 use crate::transition::tests::model::{Config, FOLLOWER};
@@ -51,6 +52,9 @@ impl Config {
         let execution = &mut world.executions[number];
         execution.phase = Phase::Running;
         execution.facts.ran = true;
+        if self.asks && execution.fence > world.questions.closed_up_to {
+            execution.facts.effect = Effect::Pending;
+        }
         // Until it reaches the store again, its lease may end although nothing went wrong.
         execution.facts.silent = true;
         execution.facts.heard = false;
@@ -87,6 +91,7 @@ impl Config {
             End::Refused | End::NeverSent => {
                 facts.ran = false;
                 facts.binds = false;
+                facts.effect = Effect::None;
                 if !facts.excused {
                     world.past.sent = world.past.sent.saturating_sub(1);
                 }

@@ -36,12 +36,16 @@ pub(in crate::transition::tests::model) enum Violation {
     EffectForgotten,
     /// Two different requests may both have had an effect.
     TwoRequestsRan,
+    /// Two attempts took effect at the service of a rule that asks.
+    TookEffectTwice,
+    /// A key needs a decision, but the transitions refuse the server that has asked about it.
+    AskerRefused,
 }
 
 // === impl Violation ===
 
 impl Violation {
-    pub(in crate::transition::tests::model) const ALL: [Self; 17] = [
+    pub(in crate::transition::tests::model) const ALL: [Self; 19] = [
         Self::OrphanedClaim,
         Self::ConcurrentExecution,
         Self::TwoOutcomes,
@@ -59,5 +63,7 @@ impl Violation {
         Self::Miscounted,
         Self::EffectForgotten,
         Self::TwoRequestsRan,
+        Self::TookEffectTwice,
+        Self::AskerRefused,
     ];
 }

@@ -3,6 +3,7 @@
 mod every_safeguard;
 mod gateways;
 mod limits;
+mod questions;
 mod servers;
 mod stores;
 mod transitions;
@@ -31,6 +32,8 @@ const EXACT: Config = Config {
     retentions: 0,
     losses: 0,
     claims_again: false,
+    asks: false,
+    in_turn: false,
     without: None,
 };
 

@@ -1,0 +1,85 @@
+//! A server that asks the service about a held key, and follows the answer.
+
+use crate::operation::{Event, OperatorEvent, Seen};
+use crate::questions::UnknownOutcome;
+use crate::transition::tests::model::Config;
+use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::events::{OPERATOR, outcome};
+use crate::transition::tests::model::message::Clock;
+use crate::transition::tests::model::question::Statement;
+use crate::transition::tests::model::safeguards::ServerSafeguard;
+use crate::transition::tests::model::world::World;
+
+impl Config {
+    /// Whether a server may ask about the key now, or give up asking.
+    pub(in crate::transition::tests::model) fn may_ask(&self, world: &World) -> bool {
+        let now = self.env_by(world, exact_clock(world)).now;
+        world.record.is_some_and(|record| record.asks)
+            && self.unknown_outcome(world).is_some_and(|unknown| unknown.may_ask(now))
+    }
+
+    /// A server gets the service's answer. It applies the answer to the record's current revision, if
+    /// the fence is the same and the key still needs a decision.
+    pub(in crate::transition::tests::model) fn answer_arrives(
+        &self,
+        world: &mut World,
+    ) -> Result<(), Violation> {
+        let (Some(answer), Some(record)) = (world.questions.answer, world.record) else {
+            return Ok(());
+        };
+        let is_for_other_fence =
+            answer.fence != record.fence && self.keeps(ServerSafeguard::AnswersCountForTheirFence);
+        if is_for_other_fence || self.unknown_outcome(world).is_none() {
+            return Ok(());
+        }
+        match answer.statement {
+            Statement::Done => {
+                let resolve = OperatorEvent::Resolve { outcome: outcome(OPERATOR), force: false };
+                self.asker_writes(world, resolve)
+            }
+            Statement::NotDone => self.let_retry_run(world),
+            Statement::NotFound if !self.keeps(ServerSafeguard::OnlyNotDoneReleases) => {
+                self.let_retry_run(world)
+            }
+            Statement::NotFound | Statement::StillWorking => Ok(()),
+        }
+    }
+
+    fn let_retry_run(&self, world: &mut World) -> Result<(), Violation> {
+        // The server believes that nothing ran. `TookEffectTwice` shows if it is wrong.
+        for execution in &mut world.executions {
+            execution.facts.ran = false;
+        }
+        let event = if self.keeps(ServerSafeguard::ClosedAttemptsCount) {
+            OperatorEvent::Close
+        } else {
+            OperatorEvent::Release { force: false }
+        };
+        self.asker_writes(world, event)
+    }
+
+    /// Applies `event` to a key that needs a decision.
+    pub(in crate::transition::tests::model) fn asker_writes(
+        &self,
+        world: &mut World,
+        event: OperatorEvent,
+    ) -> Result<(), Violation> {
+        let Some(record) = world.record else { return Ok(()) };
+        let seen = Seen { fence: record.fence.unpack(), revision: record.revision.into() };
+        let event = Event::Operator { seen, event };
+        let step = self.decide(world, world.record, &event, exact_clock(world));
+        if !step.changed {
+            return Err(Violation::AskerRefused);
+        }
+        self.write(world, &step, true)
+    }
+
+    fn unknown_outcome(&self, world: &World) -> Option<UnknownOutcome> {
+        let env = self.env_by(world, exact_clock(world));
+        world.record?.unpack(self).unknown_outcome(env.now, env.resumed_at)
+    }
+}
+
+const fn exact_clock(world: &World) -> Clock {
+    Clock { off: 0, resumed: world.resumed }
+}

@@ -1,0 +1,51 @@
+//! The question about a held key, and the service's answer.
+
+use super::time::PackedFence;
+
+/// What servers have asked, and what the service has said. Worlds that do not ask keep the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Questions {
+    /// The fence of the latest question. The service may get it at any time, several times, or never.
+    pub(super) asked: Option<PackedFence>,
+    /// The service's latest answer. A server may get it at any time, several times, or never.
+    pub(super) answer: Option<ServiceAnswer>,
+    /// The service lets no attempt up to this fence take effect.
+    pub(super) closed_up_to: PackedFence,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ServiceAnswer {
+    pub(super) fence: PackedFence,
+    pub(super) statement: Statement,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Statement {
+    Done,
+    /// No attempt up to the fence has taken effect, and none ever will.
+    NotDone,
+    StillWorking,
+    /// A 404: nothing has taken effect so far. That promises nothing.
+    NotFound,
+}
+
+pub(super) const STATEMENTS: [Statement; 4] =
+    [Statement::Done, Statement::NotDone, Statement::StillWorking, Statement::NotFound];
+
+/// What a forwarded request has done at the service. Only worlds that ask keep track of it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Effect {
+    /// It was not forwarded, or the service has refused or closed it.
+    #[default]
+    None,
+    /// It is on its way, or the service works on it. It can commit long after its gateway has given up.
+    Pending,
+    Committed,
+}
+
+impl Questions {
+    pub(super) fn fences(&mut self) -> impl Iterator<Item = &mut PackedFence> {
+        let answered = self.answer.as_mut().map(|answer| &mut answer.fence);
+        self.asked.as_mut().into_iter().chain(answered).chain([&mut self.closed_up_to])
+    }
+}
