@@ -147,7 +147,7 @@ pub struct Ticket {
 
 impl Ticket {
     /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this
-    /// one, and a release resets it.
+    /// one, and a release resets it. Closed attempts count too: the service may still hold their locks.
     #[must_use]
     pub const fn follows_unknown(&self) -> bool {
         self.sent > 1

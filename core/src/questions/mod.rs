@@ -105,11 +105,15 @@ impl Record {
             && self.unknown_outcome(now, resumed_at).is_some_and(|it| now < it.give_up_at())
     }
 
-    /// Whether the key waits for a retry because the service has closed its attempts.
+    /// Whether the key waits for a retry because the service has closed its attempts. That ends with the
+    /// next attempt, even if that attempt is never sent.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        let is_without_effect =
-            matches!(self.state, State::Retryable { last_status: None, unknown: false, .. });
-        is_without_effect && self.closed > 0 && self.closed == self.sent
+        // A failed attempt always leaves a time in `not_before`.
+        let is_as_close_left_it = matches!(
+            self.state,
+            State::Retryable { last_status: None, not_before: StoreTime(0), unknown: false, .. }
+        );
+        is_as_close_left_it && self.closed > 0 && self.closed == self.sent
     }
 }

@@ -9,7 +9,7 @@
 //! | `claim` | Whether a request may run. |
 //! | `report` | What an execution's renewal, outcome or failure does to its key. |
 //! | `late` | The same for an answer that comes after the timeout. |
-//! | `operator` | What an operator's release, resolve, delete or keep does. |
+//! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
@@ -25,8 +25,10 @@
 //! * A re-execution under a [budget](crate::budget) is **paid** before it is claimed.
 //! * After a **loss of data**, a claim that heeds the loss does not run.
 //! * A retry does not run before the upstream's **`Retry-After`**.
+//! * The rejection of a **closed** attempt is not the key's result.
 //! * A **forged event** does not keep the real event out.
-//! * A request that ran while its rule only **observed** counts as the key's first attempt.
+//! * A request that ran while its rule only **observed** counts as the key's first attempt. The service
+//!   is not asked about it.
 //!
 //! No transition checks an operation's `void_after`. The store does.
 

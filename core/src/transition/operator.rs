@@ -58,7 +58,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     }
     record.closed = record.sent;
     record.timed_out_at = None;
-    // The service knows the key with this request, so the key never passes to another request.
+    // The service knows the key with this request, so the key is not free for another request.
     record.note_effect();
     let not_before = StoreTime(0);
     let retryable =

@@ -72,6 +72,10 @@ pub(super) fn complete(
         return Step::unchanged(Some(record), Reply::Reported);
     }
 
+    if is_rejection_of_closed_attempt(&record, ticket, outcome) {
+        return fenced(record, Some(fingerprint), env);
+    }
+
     // An outcome from an execution that has lost the key means that the request may have run twice.
     let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
     let is_newly_suspected = !is_owner && record.history.suspect(ticket.execution, ticket.fence);
@@ -86,6 +90,18 @@ pub(super) fn complete(
         step.counts.add(Counter::SuspectedDuplicates, 1);
     }
     step
+}
+
+/// The service has closed attempt 1, and rejects it with 409 when it arrives after all. That is not the
+/// result of the key: attempt 2 may run, or may have paid already.
+const fn is_rejection_of_closed_attempt(
+    record: &Record,
+    ticket: &Ticket,
+    outcome: &Sealed,
+) -> bool {
+    // An attempt that begins after a close has a higher `sent` than all closed ones.
+    let is_closed = record.closed > 0 && ticket.sent <= record.closed;
+    is_closed && outcome.status >= 400
 }
 
 /// Whether a key in `state` takes the outcome of the execution with `ticket` as its result.

@@ -4,7 +4,7 @@ use super::{attempt, decide};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Reply, Verdict};
 use crate::record::mark::MarkKind;
-use crate::record::{ExecutionId, State};
+use crate::record::{ExecutionId, OnAmbiguous, State};
 use crate::transition::{Env, Step};
 
 pub(in crate::transition) fn claim_marked_name(mark: &MarkKind, claim: &Claim, env: &Env) -> Step {
@@ -49,6 +49,11 @@ fn retry_after_unknown_result(claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = first_attempt.record.take() else { return first_attempt };
     // The observed request had no execution id, and the claim must not take that attempt for its own.
     record.execution = ExecutionId([0; 16]);
+    // The service got the observed request without this record's derived key and fence. It would answer
+    // "not done" although that request has paid, so a person decides.
+    if record.terms.on_ambiguous == OnAmbiguous::Ask {
+        record.terms.on_ambiguous = OnAmbiguous::Hold;
+    }
     record.state =
         State::Retryable { last_status: None, not_before: env.now, unknown: true, released: false };
     Step { changed: true, ..decide(record, claim, env) }

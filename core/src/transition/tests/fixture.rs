@@ -20,6 +20,7 @@ pub(super) const HELD_TTL: u64 = 24 * 3_600 * SECOND;
 pub(super) const START: StoreTime = StoreTime(1_790_000_000 * SECOND);
 
 pub(super) const REEXECUTE: OnAmbiguous = OnAmbiguous::Reexecute;
+pub(super) const ASK: OnAmbiguous = OnAmbiguous::Ask;
 pub(super) const HOLD: OnAmbiguous = OnAmbiguous::Hold;
 
 /// A store with one record. Its clock moves a microsecond with every operation, and by

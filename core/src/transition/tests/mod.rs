@@ -9,6 +9,7 @@ mod late_answers;
 mod model;
 mod operator_table;
 mod properties;
+mod questions;
 mod report_table;
 mod retention;
 mod safeguards;

@@ -5,13 +5,15 @@ use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verd
 use crate::record::{CompletedBy, Fence, REST_US, State};
 use crate::time::StoreTime;
 
-fn every_event() -> [OperatorEvent; 5] {
+fn every_event() -> [OperatorEvent; 7] {
     [
         OperatorEvent::Release { force: false },
         OperatorEvent::Release { force: true },
         OperatorEvent::Resolve { outcome: outcome(99), force: false },
         OperatorEvent::Resolve { outcome: outcome(99), force: true },
         OperatorEvent::Forget,
+        OperatorEvent::Close,
+        OperatorEvent::StopAsking,
     ]
 }
 

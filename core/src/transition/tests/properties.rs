@@ -27,6 +27,8 @@ enum Step {
     Unheard(u8),
     Look,
     Operate(OperatorEvent),
+    /// A server that has asked looks at the key, and acts at once.
+    Follow(OperatorEvent),
 }
 
 /// A key, and what was seen of it.
@@ -49,7 +51,7 @@ fn durations() -> impl Strategy<Value = u64> {
 
 fn steps() -> impl Strategy<Value = Step> {
     let execution = 0..EXECUTIONS;
-    let policy = prop_oneof![Just(REEXECUTE), Just(HOLD)];
+    let policy = prop_oneof![Just(REEXECUTE), Just(ASK), Just(HOLD)];
     let kind = prop_oneof![
         Just(FailKind::NeverSent),
         Just(FailKind::Retryable),
@@ -59,6 +61,8 @@ fn steps() -> impl Strategy<Value = Step> {
         any::<bool>().prop_map(|force| OperatorEvent::Release { force }),
         any::<bool>().prop_map(|force| OperatorEvent::Resolve { outcome: outcome(99), force }),
         Just(OperatorEvent::Forget),
+        Just(OperatorEvent::Close),
+        Just(OperatorEvent::StopAsking),
     ];
     let wait = prop_oneof![Just(0), 0..10 * SECOND];
     prop_oneof![
@@ -71,6 +75,7 @@ fn steps() -> impl Strategy<Value = Step> {
         1 => execution.prop_map(Step::Unheard),
         1 => Just(Step::Look),
         2 => operate.prop_map(Step::Operate),
+        2 => Just(Step::Follow(OperatorEvent::Close)),
     ]
 }
 
@@ -111,7 +116,7 @@ impl Key {
                 (*by, FilterEvent::Fail(Fail { retry_after_us: *retry_after_us, ..fail }))
             }
             Step::Unheard(by) => (*by, FilterEvent::Fail(unheard(*by))),
-            Step::Operate(event) => {
+            Step::Operate(event) | Step::Follow(event) => {
                 return Some((99, Event::Operator { seen: self.seen?, event: event.clone() }));
             }
         };
@@ -122,7 +127,9 @@ impl Key {
         match step {
             Step::Pass(us) => self.store.pass(*us),
             Step::Outage(us) => self.store.outage(*us),
-            Step::Look => self.seen = self.store.record.is_some().then(|| self.store.seen()),
+            Step::Look | Step::Follow(_) => {
+                self.seen = self.store.record.is_some().then(|| self.store.seen())
+            }
             Step::Claim(..)
             | Step::Renew(_)
             | Step::Complete(_)
@@ -156,6 +163,12 @@ impl Key {
         assert!(after.fence >= before.fence, "the fence falls");
         assert!(after.terms.on_ambiguous >= before.terms.on_ambiguous, "hold is given up");
         assert!(after.sent <= ATTEMPTS_MAX, "sent too often");
+        assert!(after.closed <= after.sent, "more attempts are closed than were sent");
+        if let Event::Operator { event: OperatorEvent::Close | OperatorEvent::StopAsking, .. } =
+            event
+        {
+            assert_eq!(after.sent, before.sent, "asking gives attempts back");
+        }
         let same_state = std::mem::discriminant(&after.state)
             == std::mem::discriminant(&before.state)
             && after.execution == before.execution;
@@ -183,7 +196,7 @@ impl Key {
                 State::Retryable { unknown, released, .. } => unknown && !released,
                 State::InProgress { .. } | State::Completed { .. } | State::Held { .. } => true,
             };
-            let hold = self.store.the_record().terms.on_ambiguous == HOLD;
+            let hold = self.store.the_record().terms.on_ambiguous.holds();
             assert!(!(hold && unknown), "an unknown outcome is executed again under hold");
             assert!(!before.history.has(&execution(to)), "an execution claims once");
         }
@@ -244,6 +257,11 @@ proptest! {
                 let told = verdict(record, &key.store.env);
                 let completed = matches!(told, Verdict::Completed(_));
                 prop_assert_eq!(completed, !record.unresolved());
+                if let Verdict::Asking { .. } = told {
+                    let env = &key.store.env;
+                    prop_assert_eq!(record.terms.on_ambiguous, ASK);
+                    prop_assert!(record.needs_decision(env.now, env.resumed_at));
+                }
             }
         }
     }

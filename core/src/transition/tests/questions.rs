@@ -1,0 +1,381 @@
+//! A rule that asks: the table's rows *Close* and *Stop asking*, when a server asks, and what retries hear.
+
+use super::fixture::*;
+use crate::budget::{Budget, Limits};
+use crate::doubt::{
+    Case, Decision, Doubt, Gap, NamedBy, OtherKey, OtherKeys, doubts, doubts_after_answer,
+};
+use crate::label::Standing;
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Timing,
+    Verdict,
+};
+use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
+use crate::record::mark::{Mark, MarkKind};
+use crate::record::{Sealed, Strangers};
+use crate::strangers::Leftover;
+use crate::time::StoreTime;
+use crate::transition::apply_marked;
+use crate::wire::{
+    Message, OperationResult, decode_record, decode_result, encode_record, encode_reply, record_v1,
+    state_v1,
+};
+
+const LISTENS: u64 = 300 * SECOND;
+const ASKING: Reply = Reply::NotClaimed(Verdict::Asking { last_status: None });
+const HELD: Reply = Reply::NotClaimed(Verdict::Held { last_status: None });
+
+fn failed(status: Option<u16>, timing: Timing) -> (Store, Ticket) {
+    let (mut store, ticket) = live(ASK);
+    let fail = Fail { status, timing, ..failure(&ticket, FailKind::Ambiguous) };
+    assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
+    (store, ticket)
+}
+
+fn asking() -> (Store, Ticket) {
+    failed(None, Timing::InTime)
+}
+
+fn listening() -> (Store, Ticket) {
+    failed(None, Timing::TimedOut { listens_us: LISTENS })
+}
+
+fn closed() -> (Store, Ticket) {
+    let (mut store, ticket) = asking();
+    assert_eq!(close(&mut store), OperatorReply::Released);
+    (store, ticket)
+}
+
+fn close(store: &mut Store) -> OperatorReply {
+    store.operator(store.seen(), OperatorEvent::Close)
+}
+
+fn stop_asking(store: &mut Store) -> OperatorReply {
+    store.operator(store.seen(), OperatorEvent::StopAsking)
+}
+
+fn unknown(store: &Store) -> Option<UnknownOutcome> {
+    store.the_record().unknown_outcome(store.env.now, store.env.resumed_at)
+}
+
+// --- Close ---
+
+#[test]
+fn only_a_key_with_an_unknown_outcome_is_closed() {
+    let cases = [
+        (live(ASK), OperatorReply::Live),
+        (lost(ASK), OperatorReply::Released),
+        (asking(), OperatorReply::Released),
+        (held_by_lost_lease(), OperatorReply::Released),
+        (retryable(ASK), OperatorReply::WrongState),
+        (closed(), OperatorReply::WrongState),
+        (completed(), OperatorReply::AlreadyCompleted),
+    ];
+    for ((mut store, _), expected) in cases {
+        let closes = expected == OperatorReply::Released;
+        assert_eq!(close(&mut store), expected, "{store:?}");
+        assert_eq!(store.changed, closes, "{store:?}");
+        assert!(!closes || store.the_record().is_closed(), "{store:?}");
+    }
+}
+
+#[test]
+fn an_answer_about_one_attempt_does_nothing_to_the_next() {
+    let (mut store, _) = asking();
+    let first = store.seen();
+    close(&mut store);
+    let second = store.claimed(2, ASK);
+    store.fail(&second, FailKind::Ambiguous);
+    for event in [OperatorEvent::Close, OperatorEvent::StopAsking] {
+        assert_eq!(store.operator(first, event), OperatorReply::Changed);
+    }
+    assert_eq!(store.claim(claim(3, ASK)), ASKING);
+}
+
+#[test]
+fn a_payment_that_always_fails_runs_out_of_attempts() {
+    let mut store = Store::new();
+    for number in 1..=5 {
+        let ticket = store.claimed(number, ASK);
+        store.fail(&ticket, FailKind::Ambiguous);
+        close(&mut store);
+        assert_eq!(store.the_record().closed, u32::from(number));
+    }
+    let exhausted = Reply::NotClaimed(Verdict::Exhausted { last_status: None });
+    assert_eq!(store.claim(claim(6, ASK)), exhausted);
+    assert_eq!(store.counts.suspected_duplicates, 0);
+
+    store.release(false);
+    assert_eq!((store.the_record().sent, store.the_record().closed), (0, 0));
+}
+
+#[test]
+fn only_the_rule_pays_for_the_retry_of_a_closed_key() {
+    let limits = Some(Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 });
+    let budget = Budget { rule: limits, client: limits };
+    let (mut store, _) = closed();
+    let reply = store.claim(Claim { budget, ..claim(2, ASK) });
+    assert_eq!(reply, Reply::Unpaid(Budget { rule: limits, client: None }));
+}
+
+#[test]
+fn one_waiting_retry_runs_after_a_close_and_the_others_do_not_follow_its_failure() {
+    let waiting = |number| Claim { waited: true, ..claim(number, ASK) };
+    let (mut store, _) = closed();
+    let second = ticket(2, &granted(store.claim(waiting(2))));
+    store.fail(&second, FailKind::NeverSent);
+    assert_eq!(store.claim(waiting(3)), Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
+}
+
+#[test]
+fn a_closed_key_does_not_pass_to_another_request() {
+    let request = |number| Claim {
+        candidates: vec![candidate(number)],
+        deliveries: vec![[number; 32]],
+        ..claim(number, ASK)
+    };
+    let mut store = Store::new();
+    let first = ticket(1, &granted(store.claim(request(1))));
+    store.fail(&first, FailKind::Ambiguous);
+    close(&mut store);
+    assert_eq!(store.claim(request(2)), Reply::NotClaimed(Verdict::Mismatch));
+}
+
+#[test]
+fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
+    for is_late in [false, true] {
+        let (mut store, first) = lost(ASK);
+        let rejection = FilterEvent::Complete {
+            ticket: Ticket { is_late, ..first },
+            outcome: Sealed { status: 409, ..outcome(1) },
+        };
+        close(&mut store);
+        store.filter(rejection.clone());
+        assert_eq!(store.state(), "retryable");
+
+        // Attempt 2 may have paid, so its client must not hear "failed".
+        let second = store.claimed(2, ASK);
+        store.fail(&second, FailKind::Ambiguous);
+        store.filter(rejection);
+        assert_eq!((store.state(), store.counts.suspected_duplicates), ("held", 0));
+    }
+}
+
+#[test]
+fn the_attempt_after_a_close_can_be_declined() {
+    let (mut store, _) = closed();
+    let ticket = store.claimed(2, ASK);
+    store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status: 402, ..outcome(2) } });
+    assert_eq!(Standing::of(store.the_record()), Standing::Declined);
+}
+
+#[test]
+fn a_success_counts_although_the_service_has_closed_its_attempt() {
+    let (mut store, first) = closed();
+    let mut retried = store.clone();
+    assert_eq!(store.complete(&first), Reply::Reported);
+    assert_eq!(store.claim(claim(2, ASK)), Reply::NotClaimed(replay(1)));
+
+    retried.claimed(2, ASK);
+    retried.complete(&first);
+    assert_eq!(retried.counts.suspected_duplicates, 1, "the service broke its promise");
+}
+
+#[test]
+fn a_closed_key_waits_for_a_retry_and_expires_without_a_report() {
+    let (mut store, _) = closed();
+    assert_eq!(Standing::of(store.the_record()), Standing::WaitsForRetry);
+    assert!(!store.the_record().is_undecided());
+    store.pass(TTL);
+    assert_eq!(granted(store.claim(claim(2, ASK))).attempt, 1);
+    assert_eq!(store.counts.expired_unresolved, 0);
+}
+
+#[test]
+fn strangers_cannot_fill_the_store_with_closed_keys() {
+    let (mut store, mut stranger) = (Store::new(), claim(1, ASK));
+    stranger.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: false });
+    let first = ticket(1, &granted(store.claim(stranger)));
+    store.fail(&first, FailKind::Ambiguous);
+    close(&mut store);
+    assert_eq!(store.the_record().leftover(), Some(Leftover::Held));
+}
+
+#[test]
+fn a_restored_record_keeps_its_attempts_and_is_asked_about() {
+    let (mut store, _) = closed();
+    let second = store.claimed(2, ASK);
+    store.lose();
+    store.renew(&second);
+    assert_eq!((store.the_record().sent, store.the_record().closed), (2, 0));
+    store.pass(LEASE);
+    assert_eq!(store.claim(claim(3, ASK)), ASKING);
+}
+
+// --- StopAsking, and what retries hear ---
+
+#[test]
+fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {
+    for (mut store, _) in [asking(), lost(ASK)] {
+        let seen = store.seen();
+        assert_eq!(stop_asking(&mut store), OperatorReply::StoppedAsking);
+        assert_eq!((store.seen(), store.changed), (seen, true));
+        assert_eq!(stop_asking(&mut store), OperatorReply::StoppedAsking);
+        assert!(!store.changed);
+        assert_eq!(store.claim(claim(2, ASK)), HELD);
+    }
+}
+
+#[test]
+fn stop_asking_changes_no_key_that_does_not_ask() {
+    let cases = [
+        (completed(), OperatorReply::AlreadyCompleted),
+        (held(), OperatorReply::StoppedAsking),
+        (lost(REEXECUTE), OperatorReply::StoppedAsking),
+    ];
+    for ((mut store, _), expected) in cases {
+        assert_eq!((stop_asking(&mut store), store.changed), (expected, false));
+    }
+}
+
+#[test]
+fn retries_are_told_to_come_back_for_a_limited_time_even_if_no_server_asks() {
+    let (mut store, _) = asking();
+    store.pass(PATIENCE_US - SECOND);
+    assert_eq!(store.claim(claim(2, ASK)), ASKING);
+    store.pass(SECOND);
+    assert_eq!(store.claim(claim(3, ASK)), HELD);
+}
+
+#[test]
+fn ask_is_stricter_than_reexecute_and_hold_is_stricter_than_ask() {
+    let cases =
+        [(REEXECUTE, ASK, ASKING), (ASK, REEXECUTE, ASKING), (ASK, HOLD, HELD), (HOLD, ASK, HELD)];
+    for (first, retry, expected) in cases {
+        let (mut store, _) = lost(first);
+        assert_eq!(store.claim(claim(2, retry)), expected, "{first:?}, then {retry:?}");
+    }
+}
+
+#[test]
+fn the_service_is_not_asked_about_a_request_that_was_only_observed() {
+    let kind = MarkKind::Observed {
+        namespace: subject().namespace,
+        fingerprint: candidate(1).fingerprint.digest.to_vec(),
+        status: None,
+    };
+    let mark = Mark { until: START.plus(TTL), kind };
+    let event = FilterEvent::Claim(claim(1, ASK));
+    let event = Event::Filter { void_after: StoreTime(u64::MAX), event };
+    let step = apply_marked(&mark, &event, &Store::new().env);
+    assert_eq!(step.reply, HELD);
+    assert_eq!(step.record.unwrap().terms.on_ambiguous, HOLD);
+}
+
+// --- when a server asks ---
+
+#[test]
+fn the_question_says_why_the_outcome_is_unknown() {
+    let cases = [
+        (live(ASK), None),
+        (closed(), None),
+        (completed(), None),
+        (lost(REEXECUTE), None),
+        (lost(ASK), Some(Reason::GatewayLost)),
+        (held_by_lost_lease(), Some(Reason::GatewayLost)),
+        (listening(), Some(Reason::Timeout)),
+        (failed(Some(504), Timing::InTime), Some(Reason::Timeout)),
+        (failed(Some(503), Timing::InTime), Some(Reason::UnclearStatus)),
+        (asking(), Some(Reason::NoResponse)),
+    ];
+    for ((store, _), expected) in cases {
+        assert_eq!(unknown(&store).map(|it| it.reason), expected, "{store:?}");
+    }
+}
+
+#[test]
+fn no_question_is_sent_while_a_gateway_listens() {
+    let (store, _) = listening();
+    let (outcome, hangs_up_at) = (unknown(&store).unwrap(), store.env.now.plus(LISTENS));
+    assert!(!outcome.may_ask(StoreTime(hangs_up_at.0 - 1)));
+    assert!(outcome.may_ask(hangs_up_at));
+    assert_eq!(outcome.give_up_at(), hangs_up_at.plus(PATIENCE_US));
+}
+
+#[test]
+fn an_outage_of_the_store_is_no_reason_to_ask_or_close() {
+    let (mut store, _) = live(ASK);
+    store.outage(10 * LEASE);
+    assert_eq!(unknown(&store), None);
+    assert_eq!(close(&mut store), OperatorReply::Live);
+}
+
+#[test]
+fn pauses_double_up_to_twenty_seconds() {
+    let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause_us(count) / SECOND);
+    assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
+}
+
+// --- doubts ---
+
+#[test]
+fn an_answer_ends_the_doubt_that_the_service_still_works_unless_a_gateway_listens() {
+    let others = OtherKeys::default();
+    for decision in [Decision::Release, Decision::Resolve { status: 402 }] {
+        for ((store, _), remaining) in [(lost(ASK), 0), (listening(), 1)] {
+            let case =
+                Case { record: store.the_record(), decision, evidence: None, others: &others };
+            assert!(matches!(doubts(&case, store.env.now)[..], [Doubt::StillWorking { .. }]));
+            assert_eq!(doubts_after_answer(&case, store.env.now).len(), remaining);
+        }
+    }
+}
+
+#[test]
+fn other_keys_of_the_order_speak_against_not_done_but_not_against_done() {
+    let (store, _) = asking();
+    let paid = OtherKey {
+        shares: NamedBy::Label,
+        is_same_namespace: true,
+        is_same_client: true,
+        is_same_rule: true,
+        standing: Standing::Succeeded,
+        at: store.env.now,
+        identity: None,
+    };
+    let others = OtherKeys { keys: vec![paid.clone()], gap: Some(Gap::Unreadable) };
+    let against = |decision| {
+        let case = Case { record: store.the_record(), decision, evidence: None, others: &others };
+        doubts_after_answer(&case, store.env.now)
+    };
+    let expected = [Doubt::OtherKeySucceeded(paid), Doubt::CannotCheck(Gap::Unreadable)];
+    assert_eq!(against(Decision::Release), expected);
+    assert_eq!(against(Decision::Resolve { status: 201 }), []);
+}
+
+// --- the wire ---
+
+#[test]
+fn an_older_server_reads_hold_and_counts_closed_attempts_as_unknown() {
+    let record = closed().0.the_record().clone();
+    let bytes = encode_record(record.clone());
+    assert_eq!(decode_record(&bytes), Ok(record));
+
+    let mut older = record_v1::Record::decode(&bytes[1..]).unwrap();
+    older.closed = 0;
+    older.terms.as_mut().unwrap().asks = false;
+    let rewritten = decode_record(&[vec![bytes[0]], older.encode_to_vec()].concat()).unwrap();
+    assert_eq!(rewritten.terms.on_ambiguous, HOLD);
+    assert!(rewritten.is_undecided());
+}
+
+#[test]
+fn an_older_filter_reads_asking_as_held() {
+    let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503) });
+    let message = encode_reply(reply.clone());
+    assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));
+
+    let held = state_v1::Held { last_status: 503, is_asking: true };
+    let verdict = state_v1::Verdict { kind: Some(state_v1::verdict::Kind::Held(held)) };
+    assert_eq!(message.kind, Some(state_v1::result::Kind::Refused(verdict)));
+}
