@@ -20,6 +20,7 @@
 //! | rooms | job |
 //! |---|---|
 //! | `openapi`, this file | Join the handlers into one router, and into one document. |
+//! | `notifications` | Tells people what needs them. |
 //! | `monitoring`, `settlements` | What operators watch, and decisions from a provider's file. |
 //! | `keys`, `access`, `dashboard` | Keys and their changes; signing in; the dashboard's files. |
 //! | `questions` | What a server asks a service about a key, and the stored answers. |
@@ -50,6 +51,7 @@ mod keys;
 mod middleware;
 mod monitoring;
 pub mod namespaces;
+mod notifications;
 mod openapi;
 mod questions;
 mod secrets;
@@ -80,6 +82,7 @@ pub use monitoring::client_reports::links::id as report_link_id;
 pub use monitoring::data_loss::{
     acknowledge as acknowledge_loss, loss_view, status as store_status,
 };
+pub use notifications::{Notifier, NotifyError};
 pub use openapi::document;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
@@ -177,6 +180,12 @@ impl AdminPlane {
     #[must_use]
     pub fn settlement_worker(&self) -> Option<SettlementWorker> {
         (!self.0.settings.read_only).then(|| SettlementWorker::new(Arc::clone(&self.0)))
+    }
+
+    /// What sends notifications, if the server has an address for them.
+    #[must_use]
+    pub fn notifier(&self) -> Option<Notifier> {
+        Notifier::new(&self.0)
     }
 
     /// Signs tokens with the first of the gateways' secrets after a rotation. A read-only server leaves that

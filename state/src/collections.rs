@@ -156,6 +156,9 @@ collections! {
 
     /// For each key that a server has asked the service about: the next question, and the answers.
     Questions: "questions", Table, StoreDrops;
+
+    /// What the last notification of each kind has covered, and when it was sent.
+    Notifications: "notifications", Table, Never;
 }
 
 /// What the writers of a collection promise.

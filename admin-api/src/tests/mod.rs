@@ -10,4 +10,5 @@ mod middleware;
 mod monitoring;
 mod properties;
 mod settlements;
+mod webhooks;
 mod world;

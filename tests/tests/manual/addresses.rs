@@ -9,7 +9,9 @@ use latchkey_tests::manual::{ROOT, pages};
 use crate::map::source_paths;
 
 /// Tests have no internet. Open an address before you add it here.
-const PUBLIC: [&str; 27] = [
+const PUBLIC: [&str; 29] = [
+    "https://api.slack.com/reference/surfaces/formatting#escaping",
+    "https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md",
     "https://crates.io/crates/idempotent-proxy-server",
     "https://dashboard.stripe.com/search?query={upstream_key}",
     "https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies",

@@ -10,6 +10,7 @@ mod deposit_budgets;
 pub(super) mod files;
 mod flush_buffers;
 mod namespaces;
+mod notifications;
 mod ping;
 mod revoked_tokens;
 mod runner;
@@ -65,6 +66,7 @@ pub(super) const TASKS: &[Row] = &[
     row::<sweep::clock_doubt::LogClockDoubt>("clock_doubt", After(SWEEP_INTERVAL), Admin),
     row::<trim_strangers::TrimStrangers>("trim_strangers", Every(seconds(1)), Admin),
     // The work of the admin plane.
+    row::<notifications::SendNotifications>("notifications", After(seconds(10)), Admin),
     row::<sign_audit_log::SignAuditLog>("sign_audit_log", After(seconds(3600)), Admin),
     row::<sign_tokens::SignTokens>("sign_tokens", After(seconds(10)), Admin),
     row::<settlements::RunSettlements>("settlements", After(seconds(2)), Admin),

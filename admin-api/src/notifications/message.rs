@@ -1,0 +1,121 @@
+//! The body of a notification: `text` for Slack, and `type`, `timestamp` and `data` for programs.
+
+use serde_json::json;
+
+use super::sent::News;
+use super::situation::{Details, Kind, NotifiedKey, Situation};
+use crate::settings::AdminSettings;
+use crate::time_text::{date_and_time, rfc3339};
+
+/// How many of the new keys a message names.
+const KEYS_MAX: usize = 5;
+
+/// The most characters of a label or a name in `text`.
+const NAME_MAX: usize = 80;
+
+pub(super) fn body(settings: &AdminSettings, situation: &Situation, news: &News) -> Vec<u8> {
+    let dashboard = settings.webhooks.dashboard_url.as_deref();
+    let mut headline = headline(situation, news.count);
+    if !settings.environment.is_empty() {
+        headline = format!("[{}] {headline}", escape(&settings.environment));
+    }
+    let mut lines = vec![headline];
+    let mut keys = Vec::new();
+    let mut lost = None;
+    for place in news.places.iter().take(KEYS_MAX) {
+        match &situation.items[*place].details {
+            Details::Key(key) => {
+                lines.push(key_line(situation.kind, key, dashboard));
+                keys.push(key);
+            }
+            Details::Loss(loss) => {
+                let (from, until) = (date_and_time(loss.from_us), date_and_time(loss.until_us));
+                lines.push(format!("{}. Keys from {from} to {until} UTC are missing.", loss.cause));
+                lost =
+                    Some(json!({ "from": rfc3339(loss.from_us), "until": rfc3339(loss.until_us) }));
+            }
+        }
+    }
+    let url = dashboard.map(|dashboard| format!("{dashboard}{}", page(situation.kind)));
+    lines.extend(url.as_deref().map(|url| link(url, "Open the dashboard")));
+    let body = json!({
+        "type": situation.kind.name(),
+        "timestamp": rfc3339(situation.read_at.0),
+        "text": lines.join("\n"),
+        "data": {
+            "environment": settings.environment,
+            "new": news.count,
+            "total": situation.total(),
+            "keys": keys,
+            "loss": lost,
+            "url": url,
+        },
+    });
+    body.to_string().into_bytes()
+}
+
+fn headline(situation: &Situation, new: u64) -> String {
+    let (one, several) = match situation.kind {
+        Kind::StuckKeys => ("key needs a decision", "keys need a decision"),
+        Kind::Proposals => ("proposal needs a second person", "proposals need a second person"),
+        Kind::ExpiringKeys => (
+            "stuck key expires soon, and a retry then runs again",
+            "stuck keys expire soon, and retries then run again",
+        ),
+        Kind::SuspectedDuplicates => ("request may have run twice", "requests may have run twice"),
+        Kind::DataLoss => {
+            return "Latchkey: the store has lost data, so retries can run again.".to_owned();
+        }
+    };
+    let what = if new == 1 { one } else { several };
+    let total = situation.total();
+    if total > new {
+        format!("Latchkey: {new} more {what} ({total} in total).")
+    } else {
+        format!("Latchkey: {new} {what}.")
+    }
+}
+
+fn key_line(kind: Kind, key: &NotifiedKey, dashboard: Option<&str>) -> String {
+    let name = key.label.as_deref().or(key.identity.get(..12)).unwrap_or_default();
+    let mut parts = vec![quoted(name), format!("rule {}", quoted(&key.rule))];
+    if !key.client.is_empty() {
+        parts.push(format!("client {}", quoted(&key.client)));
+    }
+    parts
+        .extend(key.proposed_by.as_deref().map(|author| format!("proposed by {}", quoted(author))));
+    if kind == Kind::ExpiringKeys {
+        parts.push(format!("expires {}", key.expires_at));
+    }
+    parts.extend(dashboard.map(|url| link(&format!("{url}/keys/{}", key.identity), "open")));
+    format!("• {}", parts.join(", "))
+}
+
+/// The dashboard's page for this kind.
+const fn page(kind: Kind) -> &'static str {
+    match kind {
+        Kind::StuckKeys | Kind::Proposals | Kind::ExpiringKeys => "/in-flight",
+        Kind::SuspectedDuplicates | Kind::DataLoss => "/",
+    }
+}
+
+fn link(url: &str, text: &str) -> String {
+    format!("<{}|{text}>", escape(url))
+}
+
+/// Shows a client's text as code on one line, so that it cannot pass for a part of our message.
+fn quoted(text: &str) -> String {
+    let harmless = |char: char| match char {
+        '`' => '\'',
+        _ if char.is_control() || char.is_whitespace() => ' ',
+        _ => char,
+    };
+    let shown: String = text.chars().take(NAME_MAX).map(harmless).collect();
+    format!("`{}`", escape(&shown))
+}
+
+/// Otherwise the label `<!channel>` would alert everybody:
+/// <https://api.slack.com/reference/surfaces/formatting#escaping>.
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
+}

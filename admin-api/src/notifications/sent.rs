@@ -1,0 +1,165 @@
+//! What the fleet has told people: one row for each kind of message.
+//!
+//! A server takes the minute's turn by compare and swap, posts, and only then notes what the message covered.
+//! So a message is repeated if its call fails or its server dies, and is never lost.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::hex;
+use latchkey_core::time::StoreTime;
+use latchkey_state::tables::{RowChange, Table};
+use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::situation::{Kind, Situation};
+
+/// The shortest time between two calls of one kind.
+const PAUSE_US: u64 = 60_000_000;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Sent {
+    /// When the last call began, in µs since the Unix epoch.
+    called_at_us: u64,
+    /// When the last successful call began.
+    delivered_at_us: u64,
+    /// Why the last call has failed.
+    failure: Option<String>,
+    /// What was open when the last message was sent.
+    covered: Covered,
+}
+
+#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Covered {
+    digests: BTreeSet<String>,
+    unnamed: u64,
+}
+
+/// What people have not heard yet.
+pub(super) struct News {
+    pub(super) count: u64,
+    /// The places of the new items in [`Situation::items`].
+    pub(super) places: Vec<usize>,
+}
+
+/// The right to send one message.
+pub(super) struct Turn {
+    began_at_us: u64,
+    /// The same if a message is repeated with the same news, so that a receiver can drop it.
+    pub(super) message_id: String,
+    pub(super) news: News,
+}
+
+pub(super) enum TurnResult {
+    Taken(Turn),
+    /// Nothing is new, or the last message is less than a minute old.
+    NothingToSend,
+    /// The last call has failed for this reason, less than a minute ago.
+    WaitsAfterFailure(String),
+}
+
+/// Takes the turn, if something is new and no server has called within a minute.
+pub(super) async fn take_turn(
+    driver: &Driver,
+    situation: &Situation,
+) -> Result<TurnResult, StoreError> {
+    table(driver)
+        .update(name(situation.kind), |row, moment| {
+            decide_turn(row.unwrap_or_default(), situation, moment.now)
+        })
+        .await
+}
+
+fn decide_turn(
+    sent: Sent,
+    situation: &Situation,
+    now: StoreTime,
+) -> (Option<RowChange<Sent>>, TurnResult) {
+    // Counting from `read_at` keeps a slow server from acting on what it read before another's message.
+    let is_due = situation.read_at.0 >= sent.called_at_us.saturating_add(PAUSE_US);
+    let has_clock_gone_back = sent.called_at_us > now.plus(PAUSE_US).0;
+    if !is_due && !has_clock_gone_back {
+        return (
+            None,
+            sent.failure.map_or(TurnResult::NothingToSend, TurnResult::WaitsAfterFailure),
+        );
+    }
+    let news = news(&sent.covered, situation);
+    if news.count > 0 {
+        let message_id = message_id(&sent, situation, &news);
+        let turn = Turn { began_at_us: now.0, message_id, news };
+        return (put(Sent { called_at_us: now.0, ..sent }), TurnResult::Taken(turn));
+    }
+    // A number that has fallen would hide the next rise. And a declined proposal can be made again.
+    let open = Covered::of(situation);
+    let must_forget = open.unnamed < sent.covered.unnamed
+        || (situation.kind == Kind::Proposals && open != sent.covered);
+    let change = if must_forget {
+        put(Sent { failure: None, covered: open, ..sent })
+    } else if sent.failure.is_some() {
+        put(Sent { failure: None, ..sent })
+    } else {
+        None
+    };
+    (change, TurnResult::NothingToSend)
+}
+
+/// Notes the result of the call, unless it took so long that another server has the turn.
+pub(super) async fn end_turn(
+    driver: &Driver,
+    situation: &Situation,
+    turn: &Turn,
+    posted: &Result<(), String>,
+) -> Result<(), StoreError> {
+    let note = |row: Option<Sent>| {
+        let sent = row.filter(|sent| sent.called_at_us == turn.began_at_us)?;
+        put(match posted {
+            Ok(()) => Sent {
+                delivered_at_us: turn.began_at_us,
+                failure: None,
+                covered: Covered::of(situation),
+                ..sent
+            },
+            Err(why) => Sent { failure: Some(why.clone()), ..sent },
+        })
+    };
+    table(driver).update(name(situation.kind), |row, _| (note(row), ())).await
+}
+
+impl Covered {
+    fn of(situation: &Situation) -> Self {
+        let digests = situation.items.iter().map(|item| item.digest.clone()).collect();
+        Self { digests, unnamed: situation.unnamed }
+    }
+}
+
+fn news(covered: &Covered, situation: &Situation) -> News {
+    let is_new = |place: &usize| !covered.digests.contains(&situation.items[*place].digest);
+    let places: Vec<usize> = (0..situation.items.len()).filter(is_new).collect();
+    // A key that was only counted before, and has a digest now, is not new.
+    let count = (places.len() as u64 + situation.unnamed).saturating_sub(covered.unnamed);
+    News { count, places }
+}
+
+fn message_id(sent: &Sent, situation: &Situation, news: &News) -> String {
+    let mut hash = Sha256::new();
+    hash.update(format!("{} {} {}", situation.kind.name(), sent.delivered_at_us, news.count));
+    for place in &news.places {
+        hash.update(&situation.items[*place].digest);
+    }
+    format!("msg_{}", hex::encode(&hash.finalize()[..16]))
+}
+
+fn put(sent: Sent) -> Option<RowChange<Sent>> {
+    Some(RowChange::Put(sent, Kept::Listed))
+}
+
+fn name(kind: Kind) -> Name {
+    Name(Sha256::digest(kind.name()).into())
+}
+
+fn table(driver: &Driver) -> Table<Sent> {
+    Table::new(driver.side_data(), Collection::Notifications)
+}

@@ -1,0 +1,5 @@
+//! Signed calls and notifications, against a real listener.
+
+mod calls;
+mod notifications;
+mod receiver;
