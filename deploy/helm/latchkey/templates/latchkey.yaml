@@ -64,7 +64,7 @@ spec:
         - { name: LATCHKEY_TLS_KEY_FILE, value: /run/tls/tls.key }
         {{- end }}
         {{- range .Values.extraEnv }}
-        {{- if and (hasPrefix "LATCHKEY_" .name) (not (has .name (list "LATCHKEY_SECRET" "LATCHKEY_ADMIN_TOKEN"))) }}
+        {{- if and (hasPrefix "LATCHKEY_" .name) (not (has .name (list "LATCHKEY_SECRET" "LATCHKEY_ADMIN_TOKEN" "LATCHKEY_WEBHOOK_SECRET" "LATCHKEY_NOTIFY_URL"))) }}
         {{- fail (printf "extraEnv has %s, and the chart cannot check its spelling there. Move it to settings." .name) }}
         {{- end }}
         - {{ toJson . }}
