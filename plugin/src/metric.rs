@@ -17,6 +17,8 @@ pub enum Metric {
     RuleChanged,
     /// A duplicate of a request whose outcome is unknown was rejected.
     Held,
+    /// A retry was told to come back, because the server asks the service about its key.
+    Asking,
     /// A retry came too early, or a duplicate waited for a request that failed.
     RetryLater,
     /// A retry was rejected because the key is out of attempts.
@@ -63,7 +65,7 @@ pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
 
 impl Metric {
     /// All of them.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::FirstExecutions,
         Self::Reexecutions,
         Self::Replays,
@@ -71,6 +73,7 @@ impl Metric {
         Self::Mismatches,
         Self::RuleChanged,
         Self::Held,
+        Self::Asking,
         Self::RetryLater,
         Self::Exhausted,
         Self::OverBudget,
@@ -102,6 +105,7 @@ impl Metric {
             Self::Mismatches => "latchkey_mismatches",
             Self::RuleChanged => "latchkey_rule_changed",
             Self::Held => "latchkey_held",
+            Self::Asking => "latchkey_asking",
             Self::RetryLater => "latchkey_retry_later",
             Self::Exhausted => "latchkey_exhausted",
             Self::OverBudget => "latchkey_over_budget",

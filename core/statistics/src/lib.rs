@@ -150,6 +150,10 @@ statistics! {
         /// Executions that did not reach the upstream.
         #[serde(default)]
         not_sent: NotSent = 46,
+        /// Retries that were told to come back while the server asked the service about their key. They
+        /// do not count as rejected, because their clients did what they were told.
+        #[serde(default)]
+        asking: Asking = 47,
     }
     Observed {
         /// All of them.
@@ -201,10 +205,10 @@ impl Statistic {
 // === impl Sums ===
 
 impl Sums {
-    /// Requests with a key: executed, replayed or rejected.
+    /// Requests with a key: executed, replayed, rejected, or told to come back for the service's answer.
     #[must_use]
     pub const fn requests(&self) -> u64 {
-        self.first_executions + self.re_executions + self.replays + self.rejected()
+        self.first_executions + self.re_executions + self.replays + self.rejected() + self.asking
     }
 
     /// Requests that were rejected, for any reason.

@@ -82,6 +82,11 @@ lints! {
     ProxyRepeats = ("proxy-repeats", Warning):
         "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no body. \
          If one stands before your service, a payment can run twice.";
+    AskOpenToStrangers = ("ask-open-to-strangers", Warning):
+        "Anyone can send a forged event. Each one that makes your service fail causes questions, which \
+         delay those about real keys. A flood can also push out a key that waits for its answer.";
+    AskWithOneAttempt = ("ask-with-one-attempt", Warning):
+        "An attempt that your service has not done still counts. So the key is out of attempts, and needs a person.";
     HostCompared = ("host-compared", Note):
         "A client that retries at another host gets an error instead of its response.";
     RpcIdCompared = ("rpc-id-compared", Note):

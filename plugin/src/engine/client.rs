@@ -115,10 +115,10 @@ impl Execution {
                 let answer = if unstored { answer.unstored() } else { answer };
                 self.answer_client(answer, out);
             }
-            FreshResponse::PausedInEnvoy { no_retry } => {
+            FreshResponse::PausedInEnvoy { should_retry } => {
                 if let Some(stream) = self.stream.take() {
                     let expose = self.cross_origin;
-                    out.push(Command::Release { stream, unstored, expose, no_retry });
+                    out.push(Command::Release { stream, unstored, expose, should_retry });
                 }
             }
         }

@@ -55,8 +55,8 @@ pub enum Command {
         unstored: bool,
         /// Whether scripts of other origins may read our fields.
         expose: bool,
-        /// Whether to ask client libraries not to retry.
-        no_retry: bool,
+        /// What to tell client libraries about a retry. `None` leaves that to the upstream.
+        should_retry: Option<bool>,
     },
     /// Let a stream's request pass unguarded.
     Pass {

@@ -128,8 +128,8 @@ pub(super) enum FreshResponse {
     FromFilter { answer: HttpResponse, is_body_in_outcome: bool },
     /// The upstream's response, which is paused in Envoy until the engine releases it.
     PausedInEnvoy {
-        /// Whether libraries would retry although the outcome is final.
-        no_retry: bool,
+        /// What to tell client libraries about a retry. `None` leaves that to the upstream.
+        should_retry: Option<bool>,
     },
 }
 

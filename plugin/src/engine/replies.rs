@@ -8,6 +8,7 @@ use latchkey_core::wire::OperationResult;
 
 use super::client::Stored;
 use super::execution::{Execution, Need, OperationState, Stage};
+use super::waiting::Awaited;
 use super::{Command, Engine};
 use crate::metric::Metric;
 
@@ -77,7 +78,13 @@ impl Engine {
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
                 self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
-                self.seen_running(id, now_us);
+                self.seen_undecided(id, Awaited::Execution, now_us);
+            }
+            Reply::NotClaimed(Verdict::Asking { last_status })
+                if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
+            {
+                self.wait(id, Verdict::Asking { last_status }, now_us, out);
+                self.seen_undecided(id, Awaited::Answer, now_us);
             }
             // The client has its response, and this execution has no claim.
             Reply::NotClaimed(_) | Reply::Fenced(_)

@@ -126,34 +126,36 @@ impl Execution {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
         };
-        let reexecutes = on_ambiguous == OnAmbiguous::Reexecute;
-        let next_attempt = reexecutes.then(|| self.next_attempt(rule));
+        let next_attempt = self.next_attempt(rule);
 
         let mut ending = match meaning {
             Meaning::Final => match status {
                 Some(status) => Ending::completed(status, &headers, body, rule, arrival),
-                None => Ending::unknown(None, next_attempt, rule),
+                None => Ending::unknown(None, on_ambiguous, next_attempt, rule),
             },
             Meaning::Failed(kind) => match (origin, status) {
                 (Origin::Upstream(status) | Origin::Filter(status), _) => {
                     Ending::failed(kind, status, &headers, body, rule, arrival)
                 }
                 (Origin::NeverSent, None | Some(503)) => {
-                    Ending::unreachable(kind, self.next_attempt(rule), rule)
+                    Ending::unreachable(kind, next_attempt, rule)
                 }
                 // Envoy has answered for its own reasons, such as a missing route or a rate limit.
                 (Origin::NeverSent, Some(status)) => {
                     Ending::failed(kind, status, &headers, body, rule, arrival)
                 }
-                (Origin::Unknown, _) => Ending::unknown(status, next_attempt, rule),
+                (Origin::Unknown, _) => Ending::unknown(status, on_ambiguous, next_attempt, rule),
             },
         };
 
-        // Client libraries retry some statuses by themselves. That is useless if no retry can run.
         let completes = matches!(ending.report, Report::Complete(_));
-        let holds_key = ending.report.is_unknown() && !reexecutes;
-        if (completes || holds_key) && status.is_some_and(responses::libraries_retry) {
-            ending.response = ending.response.without_retry();
+        let holds_key = ending.report.is_unknown() && on_ambiguous.holds();
+        if holds_key && on_ambiguous == OnAmbiguous::Ask {
+            // Only a retry gets the service's answer, and most clients would take a 500 for the result.
+            ending.response = ending.response.with_should_retry(true);
+        } else if (completes || holds_key) && status.is_some_and(responses::libraries_retry) {
+            // Client libraries retry some statuses by themselves. That is useless if no retry can run.
+            ending.response = ending.response.with_should_retry(false);
         }
         ending
     }
@@ -197,7 +199,7 @@ impl Ending {
         let body_to_store = (arrival.is_whole && arrival.has_room).then_some(body.as_slice());
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
         let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { no_retry: false },
+            Execute::Attached => FreshResponse::PausedInEnvoy { should_retry: None },
             Execute::Detached { .. } => {
                 let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
                 let own_body = if is_body_in_outcome { Vec::new() } else { body };
@@ -218,7 +220,7 @@ impl Ending {
         arrival: Arrival,
     ) -> Self {
         let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { no_retry: false },
+            Execute::Attached => FreshResponse::PausedInEnvoy { should_retry: None },
             Execute::Detached { .. } => {
                 from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
             }
@@ -246,9 +248,19 @@ impl Ending {
         }
     }
 
-    /// The request may have run, and the upstream has not answered. `next_attempt` is `None` if the key is held.
-    fn unknown(envoys_status: Option<u16>, next_attempt: Option<RetryAfter>, rule: &Rule) -> Self {
-        let problem = responses::unknown(envoys_status == Some(504), next_attempt);
+    /// The request may have run, and the upstream has not answered.
+    fn unknown(
+        envoys_status: Option<u16>,
+        on_ambiguous: OnAmbiguous,
+        next_attempt: RetryAfter,
+        rule: &Rule,
+    ) -> Self {
+        let is_504 = envoys_status == Some(504);
+        let problem = match on_ambiguous {
+            OnAmbiguous::Reexecute => responses::unknown(is_504, Some(next_attempt)),
+            OnAmbiguous::Ask => responses::unknown_until_asked(is_504, rule),
+            OnAmbiguous::Hold => responses::unknown(is_504, None),
+        };
         // Envoy answers 408 if a stream was idle for too long.
         let has_timed_out = matches!(envoys_status, Some(408 | 504));
         let kind = FailKind::Ambiguous;
@@ -260,12 +272,12 @@ impl Ending {
 }
 
 impl FreshResponse {
-    fn without_retry(self) -> Self {
+    fn with_should_retry(self, yes: bool) -> Self {
         match self {
             Self::FromFilter { answer, is_body_in_outcome } => {
-                Self::FromFilter { answer: answer.without_retry(), is_body_in_outcome }
+                Self::FromFilter { answer: answer.with_should_retry(yes), is_body_in_outcome }
             }
-            Self::PausedInEnvoy { .. } => Self::PausedInEnvoy { no_retry: true },
+            Self::PausedInEnvoy { .. } => Self::PausedInEnvoy { should_retry: Some(yes) },
         }
     }
 }

@@ -65,7 +65,7 @@ impl Engine {
                     stream,
                     unstored: false,
                     expose: false,
-                    no_retry: false,
+                    should_retry: None,
                 });
             }
             waits

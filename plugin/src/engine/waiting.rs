@@ -11,6 +11,9 @@
 //!
 //! A failure goes to all of them, so that a crowd does not use up the key's attempts in a second.
 //!
+//! Under `on_ambiguous: ask`, an unknown outcome is not such a failure. The duplicates wait until the
+//! service has answered. Then all get its response, or the leader runs the request.
+//!
 //! A duplicate only waits if its fingerprint is the same: the store has compared it, or it was
 //! compared with one that the store has compared.
 //!
@@ -24,13 +27,13 @@ use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Verdict;
-use latchkey_core::record::Outcome;
+use latchkey_core::record::{OnAmbiguous, Outcome};
 
 use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
-use crate::responses::{self, HttpResponse};
+use crate::responses::HttpResponse;
 
 /// The first pause of a leader, in µs: a quick execution is over then.
 const PAUSE_MIN_US: u64 = 50_000;
@@ -54,8 +57,19 @@ struct Wait {
     members: VecDeque<u64>,
     /// How often its leaders have asked without getting an outcome.
     tries: u32,
-    /// When the store last said that the execution is running.
+    /// When the store last said that the key has no result yet.
     seen_us: u64,
+    /// What the key waited for then.
+    awaited: Awaited,
+}
+
+/// What will decide a key that duplicates wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaited {
+    /// The execution that is running.
+    Execution,
+    /// The service's answer to the server's question.
+    Answer,
 }
 
 impl Wait {
@@ -79,16 +93,17 @@ impl Engine {
         })
     }
 
-    /// The store has said that the key's execution is running.
-    pub(super) fn seen_running(&mut self, id: u64, now_us: u64) {
+    /// The store has said that the key has no result yet.
+    pub(super) fn seen_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
         if let Some(execution) = self.executions.get(&id)
             && let Some(wait) = self.waits.by_key.get_mut(&execution.identity)
         {
             wait.seen_us = now_us;
+            wait.awaited = awaited;
         }
     }
 
-    /// Waits for the outcome of the key's running execution, on any gateway.
+    /// Waits for the outcome of the key's running execution on any gateway, or for the service's answer.
     pub(super) fn wait(
         &mut self,
         id: u64,
@@ -99,7 +114,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         if let Stage::Waiting { .. } = execution.stage {
-            // The leader has asked again, and the key is still running.
+            // The leader has asked again, and the key still has no result.
             return self.pause_leader(id, now_us);
         }
         let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
@@ -112,7 +127,14 @@ impl Engine {
         execution.begin_waiting(now_us.saturating_add(u64::from(rule.on_conflict.wait_ms) * 1_000));
         out.push(Command::Count(Metric::Waits));
         let members = VecDeque::new();
-        let new = Wait { rule: execution.rule, fingerprint, members, tries: 0, seen_us: now_us };
+        let new = Wait {
+            rule: execution.rule,
+            fingerprint,
+            members,
+            tries: 0,
+            seen_us: now_us,
+            awaited: Awaited::Execution,
+        };
         let wait = self.waits.by_key.entry(execution.identity).or_insert(new);
         wait.members.push_back(id);
         self.waits.waiters = self.waits.waiters.saturating_add(1);
@@ -186,7 +208,7 @@ impl Engine {
         self.drop_if_over(id);
     }
 
-    /// Waiters that time out get the response for a request in progress.
+    /// Waiters that time out are told to come back.
     pub(super) fn end_waits(&mut self, now_us: u64, out: &mut Vec<Command>) {
         if self.waits.by_key.is_empty() {
             return;
@@ -203,9 +225,16 @@ impl Engine {
             if let Some(execution) = self.executions.get_mut(&id)
                 && let Some(rule) = self.config.rules.get(execution.rule)
             {
-                out.push(Command::Count(Metric::Conflicts));
-                let problem = responses::in_progress(rule);
-                execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
+                let awaited = self.waits.by_key.get(&execution.identity).map(|wait| wait.awaited);
+                let verdict = match awaited {
+                    Some(Awaited::Answer) => Verdict::Asking { last_status: None },
+                    Some(Awaited::Execution) | None => {
+                        Verdict::InProgress { age_us: 0, lease_left_us: 0 }
+                    }
+                };
+                let (answer, metric) = HttpResponse::verdict(verdict, rule);
+                out.push(Command::Count(metric));
+                execution.answer_client(answer, out);
             }
             self.waiter_gone(id, now_us);
         }
@@ -311,15 +340,18 @@ impl Execution {
         self.abandon();
     }
 
-    /// The response for duplicates that waited for this execution. `None` if the response is gone, or is
-    /// paused in Envoy. Then the record decides.
+    /// The response for duplicates that waited for this execution. `None` if the response is gone or paused
+    /// in Envoy, or if the server asks the service. Then the record decides.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
+        let asks =
+            self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
         match (report, answer) {
             (Report::Complete(outcome), _) => {
                 Some(HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule))
             }
             (Report::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
+            (Report::Fail { .. }, _) if asks && report.is_unknown() => None,
             (Report::Fail { .. }, Some(FreshResponse::FromFilter { answer, .. })) => {
                 Some((answer.clone().shared(rule), Metric::RetryLater))
             }

@@ -50,6 +50,10 @@ const SEQUENCES: [&str; 8] = [
 /// The attempt to assume for the backoff if the real one is unknown.
 const UNCOUNTED: u32 = 3;
 
+/// The shortest `Retry-After` while the server asks the service, in s. The first answer takes about a
+/// second, and some libraries retry only twice.
+const ASKING_RETRY_AFTER_MIN_S: u32 = 2;
+
 /// The largest integer of a structured field (RFC 9651 §3.3.1).
 const SF_INTEGER_MAX: u64 = 999_999_999_999_999;
 
@@ -128,9 +132,15 @@ impl HttpResponse {
 
     /// Tells client libraries not to retry.
     #[must_use]
-    pub fn without_retry(mut self) -> Self {
+    pub fn without_retry(self) -> Self {
+        self.with_should_retry(false)
+    }
+
+    /// Tells client libraries whether to retry, whatever the upstream has advised.
+    #[must_use]
+    pub fn with_should_retry(mut self, yes: bool) -> Self {
         self.headers.retain(|(name, _)| !SHOULD_RETRY.contains(&name.as_str()));
-        self.headers.extend(should_retry(false));
+        self.headers.extend(should_retry(yes));
         self
     }
 
@@ -219,7 +229,8 @@ impl HttpResponse {
                 return (answer, Metric::OverBudget);
             }
             Verdict::Exhausted { last_status } => (exhausted(last_status), Metric::Exhausted),
-            Verdict::Held { .. } | Verdict::Asking { .. } => (held(), Metric::Held),
+            Verdict::Held { .. } => (held(), Metric::Held),
+            Verdict::Asking { .. } => (asking(rule), Metric::Asking),
             Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };
@@ -372,6 +383,19 @@ pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     )
 }
 
+/// The outcome is unknown, and the server will ask the service for it.
+#[must_use]
+pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
+    Problem::new(
+        Kind::OutcomeUnknown,
+        if timed_out { 504 } else { 502 },
+        "The service did not send a complete response. We are asking it whether the request was \
+         processed. Retry with the same key to get the result. Do not use a new key.",
+    )
+    .retryable()
+    .retry_after(while_asking(rule))
+}
+
 /// Nothing reached the upstream.
 #[must_use]
 pub fn unreachable(again: RetryAfter) -> Problem {
@@ -407,8 +431,7 @@ pub fn overloaded(backoff: Backoff) -> Problem {
 }
 
 /// Another request with this key is being executed.
-#[must_use]
-pub fn in_progress(rule: &Rule) -> Problem {
+fn in_progress(rule: &Rule) -> Problem {
     let seconds = rule.on_conflict.retry_after_s;
     Problem::new(
         Kind::RequestInProgress,
@@ -416,6 +439,23 @@ pub fn in_progress(rule: &Rule) -> Problem {
         "A request with this key is still running. Retry with the same key to get its response.",
     )
     .retry_after(RetryAfter::spread(seconds, seconds))
+}
+
+/// The server asks the service about an earlier attempt. This has the kind and status of a running
+/// request, because clients already retry those.
+fn asking(rule: &Rule) -> Problem {
+    Problem::new(
+        Kind::RequestInProgress,
+        409,
+        "We are asking the service whether an earlier attempt with this key was processed. Retry with \
+         the same key to get the result. Do not use a new key.",
+    )
+    .retry_after(while_asking(rule))
+}
+
+fn while_asking(rule: &Rule) -> RetryAfter {
+    let seconds = rule.on_conflict.retry_after_s.max(ASKING_RETRY_AFTER_MIN_S);
+    RetryAfter::spread(seconds, seconds)
 }
 
 /// In whole seconds, rounded up.

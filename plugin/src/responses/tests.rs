@@ -374,3 +374,32 @@ fn cookies_are_kept_where_the_rule_asks_for_it_each_on_its_line() {
     };
     assert_eq!(names(&kept.headers).iter().filter(|name| **name == "set-cookie").count(), 2);
 }
+
+#[test]
+fn in_each_error_format_an_asking_key_differs_from_a_running_request_only_in_its_text() {
+    for errors in [ErrorFormat::Problem, ErrorFormat::Acp, ErrorFormat::Ucp, ErrorFormat::Events] {
+        let mut rule = rule();
+        rule.responses.errors = errors;
+        let running = Verdict::InProgress { age_us: 1, lease_left_us: 1 };
+        let (running, _) = HttpResponse::verdict(running, &rule);
+        let (asking, metric) =
+            HttpResponse::verdict(Verdict::Asking { last_status: Some(503) }, &rule);
+        assert_eq!(metric, Metric::Asking);
+        assert_eq!(text(&asking, "x-should-retry").as_deref(), Some("true"));
+        assert!(String::from_utf8_lossy(&asking.body).contains("We are asking the service"));
+        let code = |answer: &HttpResponse| {
+            serde_json::from_slice::<serde_json::Value>(&answer.body).unwrap()["code"].clone()
+        };
+        assert_eq!(code(&asking), code(&running));
+        assert_eq!(HttpResponse { body: running.body.clone(), ..asking }, running);
+    }
+}
+
+#[test]
+fn a_client_comes_back_for_an_answer_after_two_seconds_at_the_earliest() {
+    let mut rule = rule();
+    rule.on_conflict.retry_after_s = 1;
+    let (asking, _) = HttpResponse::verdict(Verdict::Asking { last_status: None }, &rule);
+    assert_eq!(asking.retry_after, Some(RetryAfter::spread(2, 2)));
+    assert_eq!(unknown_until_asked(true, &rule).retry_after, asking.retry_after);
+}

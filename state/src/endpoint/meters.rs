@@ -60,6 +60,8 @@ counted! {
         Exhausted = "exhausted",
         /// The outcome is unknown.
         Held = "held",
+        /// The outcome is unknown, and the server asks the service.
+        Asking = "asking",
         /// The key is another request's.
         Mismatch = "mismatch",
         /// The execution has claimed before.
@@ -192,7 +194,8 @@ impl ResultKind {
         match reply {
             Reply::Claimed(_) => Self::Claimed,
             Reply::NotClaimed(verdict) => match verdict {
-                Verdict::InProgress { .. } | Verdict::Asking { .. } => Self::InProgress,
+                Verdict::InProgress { .. } => Self::InProgress,
+                Verdict::Asking { .. } => Self::Asking,
                 Verdict::Completed(_) | Verdict::Observed { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,

@@ -185,7 +185,8 @@ fn granted(claimed: &Claimed) -> Option<Statistic> {
 
 fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
-        Verdict::InProgress { .. } | Verdict::Asking { .. } => Statistic::Conflicts,
+        Verdict::InProgress { .. } => Statistic::Conflicts,
+        Verdict::Asking { .. } => Statistic::Asking,
         Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,

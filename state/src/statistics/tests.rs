@@ -166,6 +166,7 @@ fn each_reply_counts_under_one_name() {
         (refused(Verdict::Mismatch), Some(Statistic::Mismatches)),
         (refused(Verdict::RetryLater { after_us: 1 }), Some(Statistic::RetryLater)),
         (refused(Verdict::Held { last_status: None }), Some(Statistic::Held)),
+        (refused(Verdict::Asking { last_status: None }), Some(Statistic::Asking)),
         (refused(Verdict::Exhausted { last_status: None }), Some(Statistic::Exhausted)),
         (refused(over), Some(Statistic::OverBudget)),
         (refused(Verdict::Spent), None),

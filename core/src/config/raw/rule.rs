@@ -96,7 +96,8 @@ pub(in crate::config) struct Rule {
     /// The response if a key belongs to a different request.
     #[serde(default)]
     pub(in crate::config) on_mismatch: OnMismatch,
-    /// Whether a request with an unknown outcome may run again.
+    /// Whether a request with an unknown outcome may run again. With `ask`, `held_ttl_s` must be at least
+    /// an hour longer than `execute.listen_ms`.
     pub(in crate::config) on_ambiguous: OnAmbiguous,
     /// Whether a second operator has to approve each release, resolve and delete of its keys. Stored keys
     /// without a result get this with their next retry.

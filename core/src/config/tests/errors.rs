@@ -44,7 +44,7 @@ rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or inc
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the state would end the lease. Use at least 18000 ms, six times state.timeout_ms
 rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Held keys must not expire before others
 rules[0].leese_ms: unknown field `leese_ms`, expected one of `name`, `profile`, `source`, `mode`, `match`, `key`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries` at line 1 column 133
-rules[0].on_ambiguous: unknown variant `guess`, expected `reexecute` or `hold` at line 1 column 218
+rules[0].on_ambiguous: unknown variant `guess`, expected one of `reexecute`, `ask`, `hold` at line 1 column 218
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`

@@ -105,6 +105,22 @@ fn the_first_rule_that_matches_holds_by_method_and_prefix() {
 }
 
 #[test]
+fn a_rule_that_asks_must_keep_held_keys_for_longer_than_it_asks() {
+    let asking = |held_ttl_s: u32| {
+        let mut config = example();
+        config["rules"][0]["on_ambiguous"] = json!("ask");
+        config["rules"][0]["execute"]["listen_ms"] = json!(60_000);
+        config["rules"][0]["ttl_s"] = json!(600);
+        config["rules"][0]["held_ttl_s"] = json!(held_ttl_s);
+        read(&config)
+    };
+    assert!(asking(3_660).is_ok());
+    let error = asking(3_659).unwrap_err();
+    assert!(error.starts_with("rules[0].held_ttl_s: 3659 s is too short"), "{error}");
+    assert!(changed("/rules/0/on_ambiguous", json!("ask")).is_ok(), "the defaults are long enough");
+}
+
+#[test]
 fn on_ambiguous_has_no_default() {
     let mut config = example();
     config["rules"][0].as_object_mut().unwrap().remove("on_ambiguous");

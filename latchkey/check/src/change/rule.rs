@@ -1,12 +1,15 @@
 //! What happens to the keys of requests that move from an old rule to a new one, or to none.
 
 use latchkey_core::config::{MissingClient, Rule, RuleMode};
+use latchkey_core::record::OnAmbiguous;
 
 use super::report::retention;
 use super::requests::{Handling, Move};
 use super::{Lint, Report, naming};
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
+
+const ONLY_NEW_KEYS: &str = "no change. Rely on the new value only for new keys";
 
 pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
@@ -142,8 +145,38 @@ impl RuleChange<'_, '_> {
         ];
         for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {
             let what = format!("the {which} `{field}` applies to stored keys");
-            let instead = "no change. Rely on the new value only for new keys";
+            let instead = if field == "on_ambiguous" {
+                advice_on_ambiguous(before.on_ambiguous, after.on_ambiguous)
+            } else {
+                ONLY_NEW_KEYS
+            };
             self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].{field}"), &what, instead);
         }
+    }
+}
+
+/// A key takes a stricter value with its next retry. `hold` is the strictest, and then comes `ask`.
+const fn advice_on_ambiguous(before: OnAmbiguous, after: OnAmbiguous) -> &'static str {
+    match (before, after) {
+        (OnAmbiguous::Hold, OnAmbiguous::Ask) => {
+            "give all servers `--ask` for this rule first. Keys that are held now, or whose retry reaches a \
+             gateway with `hold`, still need a person"
+        }
+        (OnAmbiguous::Reexecute, OnAmbiguous::Ask) => {
+            "give all servers `--ask` for this rule first. They also ask about stored keys with an unknown \
+             outcome, so your service must be able to answer for those"
+        }
+        (OnAmbiguous::Ask, OnAmbiguous::Hold) => {
+            "remove `--ask` for this rule from the servers to stop all questions. Otherwise they ask about a \
+             stored key until its next retry"
+        }
+        (OnAmbiguous::Ask, OnAmbiguous::Reexecute) => {
+            "keep `--ask` for this rule on the servers until its stored keys are decided"
+        }
+        (
+            OnAmbiguous::Reexecute | OnAmbiguous::Hold,
+            OnAmbiguous::Reexecute | OnAmbiguous::Hold,
+        )
+        | (OnAmbiguous::Ask, OnAmbiguous::Ask) => ONLY_NEW_KEYS,
     }
 }

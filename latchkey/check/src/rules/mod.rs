@@ -2,12 +2,14 @@
 
 mod effect;
 mod proxies;
+mod questions;
 
 use latchkey_core::config::{
     ClientName, ClientRule, Config, Execute, ExecuteTo, Host, KeyScope, Match, MissingClient,
     OnStateFailure, PathMatch, Rule,
 };
 use latchkey_core::fingerprint::{BodyMode, HostMode};
+use latchkey_core::record::OnAmbiguous;
 use serde_json::Value;
 
 use crate::finding::{Findings, Place};
@@ -53,6 +55,7 @@ pub(crate) fn check(
         }
         endpoint_check(rule, &place, found);
         proxies::check(rule, &place, found);
+        questions::check(rule, &place, found);
         if rule.on_state_failure == OnStateFailure::Pass {
             let what = "requests pass unguarded while the state is unreachable";
             let instead =
@@ -180,6 +183,10 @@ pub(crate) fn client_wait_ms(rule: &Rule) -> u64 {
         Execute::Detached { timeout_ms, .. } => timeout_ms,
         Execute::Attached => 0,
     };
+    if rule.terms.on_ambiguous == OnAmbiguous::Ask {
+        // A retry waits for the service's answer, and then runs.
+        return u64::from(execution) + u64::from(rule.on_conflict.wait_ms);
+    }
     execution.max(rule.on_conflict.wait_ms).into()
 }
 

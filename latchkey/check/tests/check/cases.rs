@@ -44,6 +44,14 @@ const CASES: &[Case] = &[
         rule["on_state_failure"] = json!("pass");
     })),
     ("proxy-repeats", |it| it.rule(|rule| rule["key"] = json!({ "header": "paypal-request-id" }))),
+    ("ask-open-to-strangers", |it| it.rule(|rule| {
+        rule["on_ambiguous"] = json!("ask");
+        rule["open_to_strangers"] = json!(true);
+    })),
+    ("ask-with-one-attempt", |it| it.rule(|rule| {
+        rule["on_ambiguous"] = json!("ask");
+        rule["retry"]["attempts_max"] = json!(1);
+    })),
     ("host-compared", |it| it.configure(|config| {
         config["on_unmatched"] = json!("reject");
         config["rules"][0]["match"]["hosts"] = json!(["127.0.0.1", "127.0.0.2"]);

@@ -39,6 +39,8 @@ pub(super) struct Fixture {
     pub(super) forwards: Vec<(u32, u64, Forward)>,
     /// Streams whose answers were released, and whether unstored.
     pub(super) releases: Vec<(u32, bool)>,
+    /// What each released answer tells client libraries about a retry.
+    pub(super) retry_advice: Vec<Option<bool>>,
     /// Streams that passed unguarded.
     pub(super) passes: Vec<u32>,
     pub(super) counts: Vec<Metric>,
@@ -91,6 +93,7 @@ impl Fixture {
             answers: Vec::new(),
             forwards: Vec::new(),
             releases: Vec::new(),
+            retry_advice: Vec::new(),
             passes: Vec::new(),
             counts: Vec::new(),
             warnings: Vec::new(),
@@ -133,7 +136,10 @@ impl Fixture {
                 Command::Forward { stream, execution, forward } => {
                     self.forwards.push((stream, execution, forward));
                 }
-                Command::Release { stream, unstored, .. } => self.releases.push((stream, unstored)),
+                Command::Release { stream, unstored, should_retry, .. } => {
+                    self.releases.push((stream, unstored));
+                    self.retry_advice.push(should_retry);
+                }
                 Command::Pass { stream, .. } => self.passes.push(stream),
                 Command::Count(metric) => self.counts.push(metric),
                 Command::Warn(warning) => self.warnings.push(warning),

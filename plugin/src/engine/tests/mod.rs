@@ -13,6 +13,7 @@ mod lifecycle;
 mod listening;
 mod not_claimed;
 mod properties;
+mod questions;
 mod replies;
 mod reports;
 mod waiting;

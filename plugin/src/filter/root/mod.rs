@@ -295,8 +295,8 @@ impl Running {
             Command::Forward { stream, execution, forward } => {
                 self.forward(stream, execution, &forward)
             }
-            Command::Release { stream, unstored, expose, no_retry } => {
-                self.release(stream, unstored, expose, no_retry);
+            Command::Release { stream, unstored, expose, should_retry } => {
+                self.release(stream, unstored, expose, should_retry);
                 None
             }
             Command::Pass { stream, sent_once } => {
@@ -366,7 +366,7 @@ impl Running {
         (!done).then_some(Input::NotForwarded { execution })
     }
 
-    fn release(&self, stream: u32, unstored: bool, expose: bool, no_retry: bool) {
+    fn release(&self, stream: u32, unstored: bool, expose: bool, retry_advice: Option<bool>) {
         // The client has the headers of a streamed response already.
         self.on_stream(stream, &[RequestState::Ending], |host| {
             self.shared.forget(stream);
@@ -377,7 +377,7 @@ impl Running {
             self.shared.forget(stream);
             log::executed(host);
             mark_fresh(host, &self.shared.config, unstored, expose);
-            for (name, value) in should_retry(false).filter(|_| no_retry) {
+            for (name, value) in retry_advice.into_iter().flat_map(should_retry) {
                 host.set_header(Map::ResponseHeaders, &name, &value);
             }
             host.resume_response();

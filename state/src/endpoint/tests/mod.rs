@@ -22,6 +22,7 @@ use crate::faulty::{Fault, Faulty};
 use crate::statistics::{Statistic, Width, read};
 use crate::{Driver, StoreClock};
 
+mod questions;
 mod side_data;
 mod streams;
 

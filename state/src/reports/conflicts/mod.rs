@@ -27,7 +27,8 @@ pub struct Conflicts {
 impl Conflicts {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            if Statistic::REJECTIONS.contains(&what) {
+            // A retry of an asking key is no clash. But if a person has to decide later, it shows that a client waits.
+            if Statistic::REJECTIONS.contains(&what) || what == Statistic::Asking {
                 self.note_key(now, what, who);
             }
         }
@@ -51,7 +52,8 @@ impl Conflicts {
     ) -> bool {
         let Some(strangers) = who.strangers else { return true };
         // Such a key is never dropped, and its operator needs to know whether a client waits.
-        let stays = !strangers.is_certain && matches!(what, Statistic::Held | Statistic::Exhausted);
+        let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
+        let stays = !strangers.is_certain && is_stuck;
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };
         stays || self.strangers_keys.admit(share, &who.identity.0, strangers.keys_max, now)
     }
@@ -59,7 +61,8 @@ impl Conflicts {
     fn note_key(&self, now: StoreTime, what: Statistic, who: &Who) {
         let [conflicts, mismatches] =
             [Statistic::Conflicts, Statistic::Mismatches].map(|it| u64::from(it == what));
-        let lifetime_us = if what == Statistic::Held { who.held_ttl_us } else { who.ttl_us };
+        let is_held = matches!(what, Statistic::Held | Statistic::Asking);
+        let lifetime_us = if is_held { who.held_ttl_us } else { who.ttl_us };
         let until_us = now.plus(lifetime_us).0;
         let blocked = Blocked { mismatches, retries: 1 - mismatches, last_at_us: now.0, until_us };
         if self.may_count_for_key(now, what, who, lifetime_us) {

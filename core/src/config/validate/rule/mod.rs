@@ -18,7 +18,8 @@ use crate::config::{
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::http::classify::Statuses;
-use crate::record::Terms;
+use crate::questions::PATIENCE_US;
+use crate::record::{OnAmbiguous, Terms};
 use crate::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use key::{key, label};
 use matching::matches;
@@ -61,7 +62,7 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
     // The keys of an earlier profile are only recognised with its headers.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
-    Ok(Rule {
+    let rule = Rule {
         account_headers: account_headers.unwrap_or_default(),
         heeds_loss,
         source: raw.source,
@@ -86,7 +87,31 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         store: store(&path, &raw.store)?,
         retry: retry(&path, &raw.retry)?,
         unkeyed_retries: raw.unkeyed_retries,
-    })
+    };
+    time_to_ask(&path, &rule)?;
+    Ok(rule)
+}
+
+/// Clients keep retrying while the server asks. If the key expired meanwhile, their next retry would run again.
+fn time_to_ask(path: At<'_>, rule: &Rule) -> Checked<()> {
+    if rule.terms.on_ambiguous != OnAmbiguous::Ask {
+        return Ok(());
+    }
+    let listen_us = match rule.execute {
+        Execute::Detached { listen_ms, .. } => u64::from(listen_ms) * 1_000,
+        Execute::Attached => 0,
+    };
+    // The server's patience, and as long again for clients to hear that they must stop.
+    let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
+    let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
+    if held_ttl_s < needed_s {
+        let reason = format!(
+            "{held_ttl_s} s is too short for on_ambiguous `ask`. A key could expire while its client is told \
+             to retry, and the request would run again. Use at least {needed_s} s"
+        );
+        return error(path("held_ttl_s"), reason);
+    }
+    Ok(())
 }
 
 fn previous(path: At<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Checked<Vec<Previous>> {

@@ -1,0 +1,26 @@
+//! Whether `on_ambiguous: ask` fits the rest of a rule.
+
+use latchkey_core::config::Rule;
+use latchkey_core::record::OnAmbiguous;
+
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    if rule.terms.on_ambiguous != OnAmbiguous::Ask {
+        return;
+    }
+    let name = &rule.name;
+    // A fixed or anonymous client alone does not show that requests have no authentication.
+    let strangers = rule.terms_for("").strangers;
+    if strangers.is_some_and(|strangers| strangers.is_certain || strangers.are_events) {
+        let what =
+            format!("the rule `{name}` asks your service about requests without authentication");
+        let instead = r#"`"on_ambiguous": "reexecute"` for webhooks, or `"open_to_strangers": false` if an earlier filter authenticates them"#;
+        found.add(Lint::AskOpenToStrangers, place(".on_ambiguous"), what, instead);
+    }
+    if rule.terms.attempts_max == 1 {
+        let what = format!("the rule `{name}` allows no retry after the answer `not_done`");
+        found.add(Lint::AskWithOneAttempt, place(".retry.attempts_max"), what, "2 or more");
+    }
+}

@@ -1,0 +1,220 @@
+//! What clients get under `on_ambiguous: ask`, while the server asks the service.
+
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::operation::{Claimed, FailKind, Reply, Verdict};
+use latchkey_core::record::{Fence, OnAmbiguous, Outcome, Response, Terms};
+use latchkey_core::wire::encode_reply;
+use serde_json::{Value, json};
+
+use super::fixture::{Fixture, LEASE, MS, StateCall, answered};
+use super::replies::*;
+use crate::engine::{CallResult, Input};
+use crate::metric::Metric;
+use crate::responses::HttpResponse;
+
+const ASKING: Verdict = Verdict::Asking { last_status: Some(503) };
+
+fn asking_with(change: impl FnOnce(&mut Value)) -> Fixture {
+    Fixture::greeted_with(|config| {
+        config["rules"][0]["on_ambiguous"] = json!("ask");
+        change(&mut config["rules"][0]);
+    })
+}
+
+fn with_waiting() -> Fixture {
+    asking_with(|rule| rule["on_conflict"] = json!({"wait": {"timeout_ms": 5_000}}))
+}
+
+fn should_retry(response: &HttpResponse) -> Vec<&[u8]> {
+    let headers = response.headers.iter().filter(|(name, _)| name == "x-should-retry");
+    headers.map(|(_, value)| value.as_slice()).collect()
+}
+
+fn paid() -> Verdict {
+    completed(Outcome::Response(Response { status: 201, headers: vec![], body: b"paid".to_vec() }))
+}
+
+/// Sends a retry, which finds that the server asks.
+fn retry(it: &mut Fixture) -> u32 {
+    let stream = it.submit("k1");
+    let claim = it.call();
+    it.reply(&claim, vec![refused(ASKING)]);
+    stream
+}
+
+/// Lets a tick pass, and answers heartbeats. Returns a call with operations, if one went out.
+fn tick(it: &mut Fixture) -> Option<StateCall> {
+    it.pass(5 * MS);
+    let (heartbeats, mut calls): (Vec<_>, Vec<_>) =
+        it.calls().into_iter().partition(|call| call.operations.is_empty());
+    for heartbeat in heartbeats {
+        it.reply(&heartbeat, vec![]);
+    }
+    calls.pop()
+}
+
+fn next_claim(it: &mut Fixture) -> StateCall {
+    (0..300).find_map(|_| tick(it)).expect("the leader claims again")
+}
+
+/// Runs a request that is granted with these values. Returns how it failed, and what its client gets.
+fn first_response(
+    on_ambiguous: OnAmbiguous,
+    sent: u32,
+    answer: CallResult,
+) -> (FailKind, HttpResponse) {
+    let mut it = asking_with(|_| {});
+    let stream = it.submit("k1");
+    let call = it.call();
+    let claimed = Claimed {
+        repeated: false,
+        fence: Fence(FENCE),
+        attempt: sent,
+        sent,
+        lease_left_us: LEASE,
+        candidate: call.claim().candidates[0].clone(),
+        terms: Terms { on_ambiguous, ..call.claim().terms },
+    };
+    it.reply(&call, vec![encode_reply(Reply::Claimed(claimed))]);
+    let (execution, _) = it.sent();
+    it.upstream(execution, answer);
+    let report = it.call();
+    it.reply(&report, vec![reported()]);
+    (report.fail().kind, it.response(stream).clone())
+}
+
+fn unknown_outcomes() -> [(CallResult, u16); 4] {
+    let reset = CallResult::Ended { status: None, headers: vec![], body: vec![] };
+    [(timed_out(), 504), (reset, 502), (answered(500, b"oops"), 500), (answered(503, b"down"), 503)]
+}
+
+#[test]
+fn the_first_response_to_an_unknown_outcome_tells_the_client_to_retry() {
+    for (answer, status) in unknown_outcomes() {
+        let (kind, response) = first_response(OnAmbiguous::Ask, 1, answer);
+        assert_eq!((kind, response.status), (FailKind::Ambiguous, status));
+        assert_eq!(should_retry(&response), [b"true"], "{status}");
+        if response.is_problem {
+            let problem: Value = serde_json::from_slice(&response.body).unwrap();
+            assert_eq!(problem["retryable"], true);
+            assert!(response.retry_after.is_some());
+        }
+    }
+}
+
+#[test]
+fn the_first_response_is_final_if_the_server_grants_the_claim_under_hold() {
+    for (answer, status) in unknown_outcomes() {
+        let (_, response) = first_response(OnAmbiguous::Hold, 1, answer);
+        assert_eq!(should_retry(&response), [b"false"], "{status}");
+    }
+}
+
+#[test]
+fn the_services_advice_against_a_retry_is_replaced() {
+    let mut answer = answered(500, b"oops");
+    if let CallResult::Ended { headers, .. } = &mut answer {
+        headers.push(("x-should-retry".to_owned(), b"false".to_vec()));
+    }
+    let (_, response) = first_response(OnAmbiguous::Ask, 1, answer);
+    assert_eq!(should_retry(&response), [b"true"]);
+}
+
+#[test]
+fn a_409_after_a_closed_attempt_is_not_the_result() {
+    let (kind, _) = first_response(OnAmbiguous::Ask, 2, answered(409, b"locked"));
+    assert_eq!(kind, FailKind::SendAgain);
+}
+
+#[test]
+fn an_attached_response_with_an_unknown_outcome_tells_the_client_to_retry() {
+    let mut it = asking_with(|rule| rule["execute"] = json!({"mode": "attached"}));
+    it.submit("k1");
+    let claim = it.call();
+    it.reply(&claim, vec![claimed(&claim, LEASE)]);
+    let (_, execution, _) = it.forwards.pop().unwrap();
+    let headers = [(DETAILS_HEADER, "via_upstream"), (ATTEMPTS_HEADER, "1")];
+    let headers = headers.map(|(name, value)| (name.to_owned(), value.as_bytes().to_vec())).into();
+    let answer = CallResult::Ended { status: Some(500), headers, body: vec![] };
+    it.feed(Input::Responded { execution, answer, whole: true, is_paused: true });
+    let report = it.call();
+    it.reply(&report, vec![reported()]);
+    assert_eq!(it.retry_advice, [Some(true)]);
+}
+
+#[test]
+fn a_retry_is_told_to_come_back_and_is_no_conflict() {
+    let mut it = asking_with(|_| {});
+    let stream = retry(&mut it);
+    let response = it.response(stream);
+    assert_eq!((response.status, response.outcome), (409, "request_in_progress"));
+    assert_eq!((it.counted(Metric::Asking), it.counted(Metric::Conflicts)), (1, 0));
+    it.assert_idle();
+}
+
+#[test]
+fn a_retry_that_waits_gets_the_response_after_done() {
+    let mut it = with_waiting();
+    let stream = retry(&mut it);
+    assert!(it.waits(stream));
+    let claim = next_claim(&mut it);
+    it.reply(&claim, vec![refused(paid())]);
+    assert_eq!(it.response(stream).body, b"paid");
+    it.assert_idle();
+}
+
+#[test]
+fn after_not_done_one_waiting_retry_runs_and_the_others_get_its_response() {
+    let mut it = with_waiting();
+    let streams = [retry(&mut it), it.submit("k1")];
+    let claim = next_claim(&mut it);
+    it.reply(&claim, vec![claimed(&claim, LEASE)]);
+    let (execution, _) = it.sent();
+    assert!(it.nothing_sent());
+    it.upstream(execution, answered(201, b"paid"));
+    let completion = it.call();
+    it.reply(&completion, vec![reported()]);
+    assert_eq!(streams.map(|stream| it.response(stream).outcome), ["executed", "replayed"]);
+}
+
+#[test]
+fn a_retry_that_waits_hears_when_the_key_is_left_to_a_person() {
+    let mut it = with_waiting();
+    let stream = retry(&mut it);
+    let claim = next_claim(&mut it);
+    it.reply(&claim, vec![refused(Verdict::Held { last_status: None })]);
+    assert_eq!(it.response(stream).outcome, "outcome_unknown");
+    assert_eq!(should_retry(it.response(stream)), [b"false"]);
+}
+
+#[test]
+fn a_retry_that_has_waited_in_vain_is_told_that_the_server_still_asks() {
+    let mut it = with_waiting();
+    let stream = retry(&mut it);
+    while it.waits(stream) {
+        if let Some(claim) = tick(&mut it) {
+            it.reply(&claim, vec![refused(ASKING)]);
+        }
+    }
+    assert_eq!(should_retry(it.response(stream)), [b"true"]);
+    assert_eq!((it.counted(Metric::Asking), it.counted(Metric::Conflicts)), (1, 0));
+}
+
+#[test]
+fn a_duplicate_keeps_waiting_if_the_request_on_its_worker_ends_with_an_unknown_outcome() {
+    let mut it = with_waiting();
+    let running = it.running("k1");
+    let duplicate = it.submit("k1");
+    let claim = it.call();
+    it.reply(&claim, vec![refused(Verdict::InProgress { age_us: 1, lease_left_us: LEASE })]);
+    it.upstream(running.execution, answered(500, b"oops"));
+    let report = it.call();
+    it.reply(&report, vec![reported()]);
+    assert_eq!(it.response(running.stream).status, 500);
+    for verdict in [ASKING, paid()] {
+        assert!(it.waits(duplicate));
+        let claim = next_claim(&mut it);
+        it.reply(&claim, vec![refused(verdict)]);
+    }
+    assert_eq!(it.response(duplicate).status, 201);
+}
