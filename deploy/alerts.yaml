@@ -268,9 +268,19 @@ groups:
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-happens-when-something-dies
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRecordsRestored'}" }}{{ end }}
   # 20 in 15 minutes: more than one a minute, which is too many to check by hand. An upstream or a
-  # gateway is failing. CHANGE with your traffic.
+  # gateway is failing. CHANGE with your traffic, in both places. The counter includes keys that the
+  # service decides without you. So where servers have `--ask`, the second part counts instead by how
+  # many the keys that need a decision have grown.
   - alert: LatchkeyManyKeysHeld
-    expr: max by (job, namespace) (increase(latchkey_holds_total[15m])) > 20
+    expr: |
+      (
+        max by (job, namespace) (increase(latchkey_holds_total[15m])) > 20
+        unless on (job, namespace) last_over_time(latchkey_asking_keys{rule!=""}[15m])
+      ) or (
+        sum by (job, namespace) (max by (job, namespace, rule) (latchkey_held_keys))
+        - min_over_time((sum by (job, namespace) (max by (job, namespace, rule) (latchkey_held_keys)))[15m:1m]) > 20
+        and on (job, namespace) last_over_time(latchkey_asking_keys{rule!=""}[15m])
+      )
     # The counter only rises, so there is no reason to wait.
     for: 0m
     labels: { severity: page }
@@ -308,7 +318,8 @@ groups:
         {{ range $i, $it := printf "topk(10, max by (rule) (latchkey_held_keys{job=%q, namespace=%q}) > 0)" $labels.job $labels.namespace | query | sortByLabel "rule" -}}
         {{ if $i }}, {{ end }}{{ or $it.Labels.rule "others" }} ({{ $it.Value }}){{ else }}unknown while no server reports them{{ end }}.
         Their retries get 409, and nothing runs again. Why: the rule uses `hold`, and a response was
-        lost, the upstream returned 500, 502, 503 or 504, or a gateway died. What to do: this can
+        lost, the upstream returned 500, 502, 503 or 504, or a gateway died. If the rule uses `ask`,
+        the key's page says why the service has not decided it. What to do: this can
         wait until morning. Check in the upstream, by the derived Idempotency-Key, whether each
         request went through. Then resolve or release its key with `latchkey keys` or in the
         dashboard. Keys without a decision expire after `held_ttl_s`. If you need more time, run

@@ -16,6 +16,7 @@ use super::record::visible_record;
 use super::view::View;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
+use crate::questions::history;
 use crate::{Actor, Admin, audit};
 
 /// How many entries of the audit log are read at once for a key's timeline.
@@ -53,7 +54,9 @@ pub(super) async fn detail(
         it.response
             .take_if(|_| !actor.is_signed || !actor.changes().has(&record.subject.namespace));
     }
-    let mut detail = View::now(admin).detail(&identity, &record, acts, blocked.unwrap_or_default());
+    let questions = history::of_key(admin, identity, &record).await?;
+    let mut detail =
+        View::now(admin).detail(&identity, &record, acts, blocked.unwrap_or_default(), questions);
     detail.summary.proposed_by = proposal.as_ref().map(|proposal| proposal.actor.clone());
     Ok(KeyDetail {
         proposal,

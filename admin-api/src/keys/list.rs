@@ -84,7 +84,7 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
 }
 
 fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
-    let state = |key: &KeySummary| (key.state.label(), key.cause.map(Cause::label));
+    let state = |key: &KeySummary| (key.state_label(), key.cause.map(Cause::label));
     match sort {
         None => Ordering::Equal,
         Some(SortBy::Key) => a.name().cmp(b.name()),

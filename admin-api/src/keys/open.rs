@@ -91,6 +91,7 @@ impl OpenKeys {
             retryable: all.retryable + it.retryable,
             exhausted: all.exhausted + it.exhausted,
             held: all.held + it.held,
+            asking: all.asking + it.asking,
             stuck: all.stuck + it.stuck,
             needs_approval: all.needs_approval + it.needs_approval,
             oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
@@ -170,8 +171,11 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
     let mut has_dropped_keys = false;
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
-        let stuck: Vec<_> = page.iter().filter(|(_, record)| view.is_stuck(record)).collect();
-        let mut authors = proposal::authors(admin, &stuck).await?;
+        let undecided: Vec<_> = page
+            .iter()
+            .filter(|(_, record)| view.is_stuck(record) || view.is_asking(record))
+            .collect();
+        let mut authors = proposal::authors(admin, &undecided).await?;
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);
             key.proposed_by = authors.remove(identity);
@@ -220,6 +224,7 @@ fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
             open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));
             &mut open.in_progress
         }
+        KeyState::Lost | KeyState::Held if key.asking => &mut open.asking,
         KeyState::Lost => &mut open.lost,
         KeyState::Retryable => &mut open.retryable,
         KeyState::Exhausted => &mut open.exhausted,

@@ -1,9 +1,11 @@
 //! What operators see of a record.
 
 use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse, What};
+use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{CompletedBy, Record, State};
+use latchkey_core::questions::{AskedRules, PATIENCE_US};
+use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
@@ -18,17 +20,22 @@ const PREFIX_MAX: usize = 8;
 
 /// The time at which a record is shown.
 #[derive(Clone, Copy)]
-pub(crate) struct View {
+pub(crate) struct View<'a> {
     pub(crate) moment: Moment,
     /// An execution in progress for longer is stuck, in µs.
     stuck_after_us: u64,
+    asked: &'a AskedRules,
 }
 
-impl View {
-    pub(crate) fn now(admin: &Admin) -> Self {
+impl<'a> View<'a> {
+    pub(crate) fn now(admin: &'a Admin) -> Self {
         let stuck_after_us =
             u64::try_from(admin.settings.stuck_after.as_micros()).unwrap_or(u64::MAX);
-        Self { moment: admin.driver.moment(), stuck_after_us }
+        Self {
+            moment: admin.driver.moment(),
+            stuck_after_us,
+            asked: &admin.settings.webhooks.asked,
+        }
     }
 
     pub(crate) fn state(&self, record: &Record) -> KeyState {
@@ -47,9 +54,60 @@ impl View {
         Some(until.since(self.moment.now))
     }
 
+    /// Whether the key waits for the service's answer, and not for a person.
+    pub(crate) fn is_asking(&self, record: &Record) -> bool {
+        record.is_being_asked_about(self.moment.now, self.moment.resumed_at)
+            && self.asked.decides(&record.subject.namespace, &record.subject.rule)
+    }
+
+    fn is_address_missing(&self, record: &Record) -> bool {
+        record.terms.on_ambiguous == OnAmbiguous::Ask
+            && record.needs_decision(self.moment.now, self.moment.resumed_at)
+            && self.asked.find(&record.subject.namespace, &record.subject.rule).is_none()
+    }
+
+    /// Why a person has to decide a key that they may expect the service to decide.
+    fn not_asking_because(
+        &self,
+        record: &Record,
+        questions: Option<&KeyQuestions>,
+    ) -> Option<String> {
+        if !record.needs_decision(self.moment.now, self.moment.resumed_at) || self.is_asking(record)
+        {
+            return None;
+        }
+        let rule = &record.subject.rule;
+        let address = self.asked.find(&record.subject.namespace, rule);
+        let stopped_because = questions.and_then(|questions| questions.stopped_because.clone());
+        match (record.terms.on_ambiguous, address) {
+            (OnAmbiguous::Ask, None) => Some(format!(
+                "The rule says `on_ambiguous: ask`, but this server has no address for it, so the rule \
+                 behaves as `hold`. Start every server with `--ask {rule}=URL`."
+            )),
+            (_, Some(address)) if address.is_trial => Some(
+                "This server asks in trial mode: it shows the service's answers, and does not follow them."
+                    .to_owned(),
+            ),
+            _ if stopped_because.is_some() => stopped_because,
+            (OnAmbiguous::Ask, Some(_)) => Some(format!(
+                "No answer has decided the key within {} minutes.",
+                PATIENCE_US / 60_000_000
+            )),
+            // An older server stores `ask` as `hold`, and leaves no trace of that.
+            (OnAmbiguous::Hold | OnAmbiguous::Reexecute, Some(_)) => Some(
+                "This server has an address for the rule, but the key is not stored with \
+                 `on_ambiguous: ask`. Either the rule did not say `ask` when the request ran, or an older \
+                 server has changed the key. Check the rule, and upgrade all servers."
+                    .to_owned(),
+            ),
+            (OnAmbiguous::Hold | OnAmbiguous::Reexecute, None) => None,
+        }
+    }
+
     pub(crate) fn is_stuck(&self, record: &Record) -> bool {
         match self.state(record) {
-            KeyState::Held | KeyState::Lost | KeyState::Exhausted => true,
+            KeyState::Held | KeyState::Lost => !self.is_asking(record),
+            KeyState::Exhausted => true,
             KeyState::Completed | KeyState::Retryable => false,
             KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after_us,
         }
@@ -65,6 +123,7 @@ impl View {
                 (self.state(record) == KeyState::Lost).then_some(Cause::GatewayLost)
             }
             State::Completed { .. } | State::Retryable { released: true, .. } => None,
+            State::Retryable { .. } if record.is_closed() => None,
             State::Held { lost_lease: true, .. } => Some(Cause::GatewayLost),
             State::Held { last_status, .. }
             | State::Retryable { last_status, unknown: true, .. } => {
@@ -94,6 +153,9 @@ impl View {
             state: self.state(record),
             cause: self.cause(record),
             stuck: self.is_stuck(record),
+            asking: self.is_asking(record),
+            closed: record.is_closed(),
+            ask_address_missing: self.is_address_missing(record),
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,
@@ -120,6 +182,7 @@ impl View {
         record: &Record,
         acts: Vec<Happening>,
         blocked: Blocked,
+        questions: Option<KeyQuestions>,
     ) -> KeyDetail {
         let mut timeline = happenings(record);
         timeline.extend(acts);
@@ -129,6 +192,8 @@ impl View {
             summary: self.summary(identity, record),
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
+            not_asking_because: self.not_asking_because(record, questions.as_ref()),
+            questions,
             timeline,
             rejected_retries: blocked.retries,
             last_rejected_at_us: Some(blocked.last_at_us).filter(|at_us| *at_us > 0),
@@ -188,8 +253,13 @@ fn happenings(record: &Record) -> Vec<Happening> {
         State::Retryable { last_status, released, .. } => {
             add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
             let status = status_text(*last_status);
-            let detail =
-                if *released { format!("{status} Released by an operator.") } else { status };
+            let detail = if *released {
+                format!("{status} Released by an operator.")
+            } else if record.is_closed() {
+                "The service confirmed that the request did not run.".to_owned()
+            } else {
+                status
+            };
             add(record.changed_at, What::Retryable, execution, detail);
         }
         State::Held { last_status, lost_lease } => {

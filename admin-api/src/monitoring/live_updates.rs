@@ -150,6 +150,7 @@ async fn look(admin: &Arc<Admin>, has_new_listener: bool) {
         let (open, now_us) = (last.open.clone(), last.now_us);
         open != event.open
             && open.stuck == event.open.stuck
+            && open.asking == event.open.asking
             && open.needs_approval == event.open.needs_approval
             && Event { open, now_us, ..event.clone() } == last
     });

@@ -1,5 +1,6 @@
 //! The dashboard's first page in one request. It stays open all day, and headers cost more than most bodies.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
@@ -13,10 +14,14 @@ use latchkey_api::statistics::StatisticsQuery;
 use super::{budgets, gateways, observations, outages, refused_events, statistics};
 use crate::Admin;
 use crate::auth::extract::Viewer;
+use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
+use crate::keys::open::recent_keys;
 
 const OBSERVED_MAX: usize = 50;
+
+const RULES_WITHOUT_ADDRESS_MAX: usize = 10;
 
 /// Get what the dashboard's overview shows
 #[utoipa::path(
@@ -39,7 +44,16 @@ pub(crate) async fn show(
         refused: refused_events::list(admin(), viewer()).await?.0,
         outages: outages::list(admin(), viewer(), window).await?.0,
         savings: statistics::savings(admin(), viewer()).await?.0,
+        rules_without_address: rules_without_address(&admin().0, &actor.sees()).await?,
     };
     overview.observations.requests.truncate(OBSERVED_MAX);
     Ok(Json(overview))
+}
+
+/// A server does not know the gateways' rules, so it finds these rules by their stuck keys.
+async fn rules_without_address(admin: &Arc<Admin>, scope: &Scope) -> ApiResult<Vec<String>> {
+    let open = recent_keys(admin).await?;
+    let keys = open.within(scope).filter(|key| key.ask_address_missing);
+    let rules: BTreeSet<&str> = keys.map(|key| key.rule.as_str()).collect();
+    Ok(rules.into_iter().take(RULES_WITHOUT_ADDRESS_MAX).map(str::to_owned).collect())
 }

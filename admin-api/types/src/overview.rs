@@ -27,4 +27,7 @@ pub struct Overview {
     pub outages: OutageList,
     /// The retries that did not run again.
     pub savings: Savings,
+    /// Up to 10 rules with keys that need a decision because the rule says `ask`, and this server has no address for it.
+    #[serde(default)]
+    pub rules_without_address: Vec<String>,
 }

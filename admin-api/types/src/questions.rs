@@ -75,6 +75,17 @@ pub enum Answer {
     NoAnswer,
 }
 
+impl AnsweredQuestion {
+    /// The answer in few words: `Trial: Done, status 201 (3 times)`.
+    #[must_use]
+    pub fn title(&self) -> String {
+        let trial = if self.is_trial { "Trial: " } else { "" };
+        let status = self.status.map(|status| format!(", status {status}")).unwrap_or_default();
+        let times = if self.count > 1 { format!(" ({} times)", self.count) } else { String::new() };
+        format!("{trial}{}{status}{times}", self.answer.label())
+    }
+}
+
 impl Answer {
     /// How people see it.
     #[must_use]

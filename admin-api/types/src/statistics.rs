@@ -171,7 +171,7 @@ impl Savings {
 pub struct Open {
     /// Keys whose request is running.
     pub in_progress: u64,
-    /// Keys whose gateway was lost.
+    /// Keys whose gateway was lost, without those in `asking`.
     pub lost: u64,
     /// Keys that wait for a retry.
     pub retryable: u64,
@@ -179,6 +179,9 @@ pub struct Open {
     pub exhausted: u64,
     /// Keys that need a decision.
     pub held: u64,
+    /// Keys that wait for the service's answer. They count neither as held or lost, nor as stuck.
+    #[serde(default)]
+    pub asking: u64,
     /// How many of these keys need you: they are held, lost, exhausted, or running for too long.
     pub stuck: u64,
     /// How many stuck keys have a change that waits for a second operator.

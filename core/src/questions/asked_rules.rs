@@ -117,6 +117,11 @@ impl AskedRules {
         self.entries.iter().map(|entry| &entry.asked)
     }
 
+    /// The names of the rules whose keys the service decides, in at least one namespace. A name can repeat.
+    pub fn deciding_rules(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().filter(|entry| !entry.asked.is_trial).map(|entry| entry.rule.as_str())
+    }
+
     fn entry(&self, namespace: Option<&str>, rule: &str) -> Option<&AskedRule> {
         let is_wanted =
             |entry: &&Entry| entry.rule == rule && entry.namespace.as_deref() == namespace;

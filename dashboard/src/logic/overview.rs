@@ -73,6 +73,15 @@ pub fn findings(statistics: &Statistics, fleet: &Fleet, outages: &[Outage]) -> V
     found
 }
 
+/// Says that `rule` asks in vain, and how to change that.
+#[must_use]
+pub fn missing_address(rule: &str) -> Finding {
+    let text = format!(
+        "The rule {rule} says ask, but this server has no address for it. Start every server with --ask {rule}=URL"
+    );
+    Finding { tone: Tone::Warn, text, to: (Route::InFlight, Some("?stuck=true")) }
+}
+
 /// Whether the next retry would be rejected.
 #[must_use]
 pub const fn is_spent(budget: &BudgetView) -> bool {
@@ -117,6 +126,17 @@ mod tests {
         let sums = Sums { first_executions: 90, replays: 5, conflicts: 5, ..Sums::default() };
         let open = Open { in_progress: 4, retryable: 2, ..Open::default() };
         assert_eq!(findings(&statistics(sums, open), &one_gateway(), &[]), []);
+    }
+
+    #[test]
+    fn keys_that_are_asked_about_need_no_attention() {
+        let open = Open { asking: 3_000, ..Open::default() };
+        assert_eq!(findings(&statistics(Sums::default(), open), &one_gateway(), &[]), []);
+    }
+
+    #[test]
+    fn a_rule_without_an_address_comes_with_the_setting() {
+        assert!(missing_address("payments").text.ends_with("--ask payments=URL"));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! `latchkey stats`.
 
 use clap::Args;
-use latchkey_api::keys::KeyState;
+use latchkey_api::keys::{ASKING_LABEL, KeyState};
 use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, Whole};
 
 use super::shared::arguments::{Watched, named};
@@ -152,12 +152,17 @@ fn now(statistics: &Statistics) -> String {
     let (open, ever) = (&statistics.open, &statistics.ever);
     let more = if open.more { "+" } else { "" };
     let number = |number: u64| format!("{number}{more}");
-    fields(&[
+    let mut rows = vec![
         (KeyState::InProgress.label(), number(open.in_progress)),
         (KeyState::Lost.label(), number(open.lost)),
         (KeyState::Retryable.label(), number(open.retryable)),
         (KeyState::Exhausted.label(), number(open.exhausted)),
         (KeyState::Held.label(), number(open.held)),
+    ];
+    if open.asking > 0 {
+        rows.push((ASKING_LABEL, number(open.asking)));
+    }
+    rows.extend([
         ("stuck", number(open.stuck)),
         ("oldest running", open.oldest_in_progress_s.map(|s| format!("{s}s")).unwrap_or_default()),
         ("suspected duplicates, ever", ever.suspected_duplicates.to_string()),
@@ -165,5 +170,6 @@ fn now(statistics: &Statistics) -> String {
         ("holds, ever", ever.holds.to_string()),
         ("restored, ever", ever.restored.to_string()),
         ("expired unresolved, ever", ever.expired_unresolved.to_string()),
-    ])
+    ]);
+    fields(&rows)
 }

@@ -108,6 +108,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_holds_total counter
     # TYPE latchkey_expired_unresolved_total counter
     # TYPE latchkey_held_keys gauge
+    # TYPE latchkey_asking_keys gauge
     # TYPE latchkey_exhausted_keys gauge
     # TYPE latchkey_refused_events_total counter
     # TYPE latchkey_last_refused_event_timestamp_seconds gauge
@@ -162,6 +163,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     latchkey_holds_total 0
     latchkey_expired_unresolved_total 0
     latchkey_held_keys{rule=""} 0
+    latchkey_asking_keys{rule=""} 0
     latchkey_exhausted_keys{rule=""} 0
     latchkey_refused_events_total{rule="",reason=""} 0
     latchkey_last_refused_event_timestamp_seconds{rule="",reason=""} 0

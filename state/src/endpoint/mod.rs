@@ -163,6 +163,12 @@ impl Endpoint {
         self
     }
 
+    /// The rules that this server asks the service about.
+    #[must_use]
+    pub fn asked_rules(&self) -> AskedRules {
+        self.0.asked_rules.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// The routes, to be merged with others.
     pub fn router(&self) -> Router {
         Router::new()

@@ -12,6 +12,7 @@ mod looks;
 mod night;
 mod outages;
 mod pictures;
+mod questions;
 mod rights;
 mod settlements;
 mod sign_in;

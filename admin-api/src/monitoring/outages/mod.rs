@@ -66,7 +66,7 @@ pub(crate) async fn list(
         admin.statistics.wholes(&scope, By::Client, RECENT_MINUTES).await?,
     );
     let mut keys = vec![Vec::new(); outages.len()];
-    for key in open.within(&scope).filter(|key| has_failed(key)) {
+    for key in open.within(&scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
         let has_met = |it: &Outage| {
             it.rule == key.rule

@@ -1,6 +1,7 @@
 //! Reading and changing keys.
 
 pub(crate) mod approvals;
+pub(crate) mod asking;
 pub(crate) mod deprecated;
 pub(crate) mod doubts;
 pub(crate) mod failures;

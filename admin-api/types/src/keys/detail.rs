@@ -7,6 +7,7 @@ use super::doubts::KeyDoubts;
 use super::operations::Proposal;
 use super::responses::StoredResponse;
 use super::summary::KeySummary;
+use crate::questions::KeyQuestions;
 
 /// A key with its history and its stored response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,8 +18,15 @@ pub struct KeyDetail {
     pub summary: KeySummary,
     /// The first digits of the request's fingerprint, in hexadecimal.
     pub fingerprint_prefix: String,
-    /// What the rule does if the outcome is unknown: `hold` or `reexecute`.
+    /// What the rule does if the outcome is unknown: `hold`, `ask` or `reexecute`. Once a server has stopped
+    /// asking about the key, `ask` becomes `hold`.
     pub on_ambiguous: String,
+    /// What the service has answered about the key, also after a decision. None if no server has asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub questions: Option<KeyQuestions>,
+    /// Why the key is left to a person although its rule or this server is set up for asking, in sentences.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_asking_because: Option<String>,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
     /// How many retries were rejected. Other servers add theirs within seconds.

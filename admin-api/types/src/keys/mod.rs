@@ -11,4 +11,4 @@ mod summary;
 
 pub use detail::{Happening, KeyDetail, What};
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
-pub use summary::{Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity};
+pub use summary::{ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity};

@@ -39,6 +39,9 @@ pub enum Cause {
     NotSent,
 }
 
+/// What people see instead of the state while a server asks the service about a key.
+pub const ASKING_LABEL: &str = "Asking the service";
+
 /// A key in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -64,10 +67,19 @@ pub struct KeySummary {
     pub request_id: String,
     /// The state.
     pub state: KeyState,
-    /// Why the last attempt ended without a result. None while it runs, and after a release.
+    /// Why the last attempt ended without a result. None while it runs, after a release, and if the key is `closed`.
     pub cause: Option<Cause>,
-    /// Whether the key needs you: it is held, lost, exhausted, or running for too long.
+    /// Whether the key needs you: it is held, lost, exhausted, or running for too long. Never while `asking`.
     pub stuck: bool,
+    /// Whether the key waits for the service's answer, and not for you. Its state is `held` or `lost`.
+    #[serde(default)]
+    pub asking: bool,
+    /// Whether the service has confirmed that no attempt so far has taken effect, or ever will.
+    #[serde(default)]
+    pub closed: bool,
+    /// Whether the key needs a decision because its rule says `ask`, and this server has no address for the rule.
+    #[serde(default)]
+    pub ask_address_missing: bool,
     /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed_by: Option<String>,
@@ -162,9 +174,18 @@ impl KeySummary {
         [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
     }
 
+    /// The name of its state that people see.
+    #[must_use]
+    pub const fn state_label(&self) -> &'static str {
+        if self.asking { ASKING_LABEL } else { self.state.label() }
+    }
+
     /// What happened to the last attempt, in a sentence.
     #[must_use]
     pub fn why(&self) -> Option<String> {
+        if self.closed {
+            return Some("The service confirmed that the request did not run.".to_owned());
+        }
         let status = self.last_status.map_or_else(String::new, |status| format!(" {status}"));
         Some(match self.cause? {
             Cause::GatewayLost if self.gateway.is_empty() => {

@@ -96,7 +96,7 @@ fn listed(FoundKeys { keys, more, .. }: &FoundKeys) -> AnyView {
         let link = href(&Route::Key(key.identity.clone()), "");
         view! {
             <li data-identity=key.identity.clone()>
-                <a href=link>{key.name().to_owned()}</a>{parts::state_badge(key.state, key.stuck)}
+                <a href=link>{key.name().to_owned()}</a>{parts::key_badge(key)}
                 <span class="faint">{key.last_status.map(|it| format!("Status {it} \u{b7} "))}{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
             </li>
         }

@@ -29,7 +29,13 @@ type Values = [(String, String, bool); FIGURES.len()];
 fn values(Statistics { open, ever, .. }: &Statistics, sums: &Sums, failures: u64) -> Values {
     let more = |number| format!("{}{}", count(number), if open.more { "+" } else { "" });
     let oldest = open.oldest_in_progress_s.map(|age| format!("oldest {}", span(age * 1_000_000)));
-    let stuck = if open.stuck > 0 { "need a decision" } else { "no action needed" };
+    let stuck = if open.stuck > 0 {
+        "need a decision".to_owned()
+    } else if open.asking > 0 {
+        format!("asking the service about {}", count(open.asking))
+    } else {
+        "no action needed".to_owned()
+    };
     let share = |number| {
         let all = sums.requests();
         (percent(rate(number, all)), format!("{} of {}", count(number), count(all)), false)
@@ -37,7 +43,7 @@ fn values(Statistics { open, ever, .. }: &Statistics, sums: &Sums, failures: u64
     let over_budget = format!("{} rejected by budgets", count(sums.over_budget));
     [
         (more(open.in_progress), oldest.unwrap_or_else(|| "none running".to_owned()), false),
-        (more(open.stuck), stuck.to_owned(), open.stuck > 0),
+        (more(open.stuck), stuck, open.stuck > 0),
         (more(open.retryable), "until clients retry".to_owned(), false),
         share(sums.conflicts),
         share(sums.replays),

@@ -20,7 +20,7 @@ use super::widgets::parts::live;
 use super::widgets::{chart, icons, page, parts, status};
 use crate::logic::chart::{Chart, ChartQuery, claim_latency, conflict_rate, observed, outcomes};
 use crate::logic::filters::write;
-use crate::logic::overview::{Finding, findings};
+use crate::logic::overview::{Finding, findings, missing_address};
 use crate::logic::series::{Points, points, total};
 
 /// The page.
@@ -44,7 +44,13 @@ pub(crate) fn page(app: App) -> AnyView {
 
 fn known(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
     let found = Memo::new(move |_| {
-        let findings = |it: &Data| findings(&it.statistics, &it.gateways, &it.outages.outages);
+        let findings = |it: &Data| {
+            let mut found = findings(&it.statistics, &it.gateways, &it.outages.outages);
+            for rule in &it.rules_without_address {
+                found.push(missing_address(rule));
+            }
+            found
+        };
         data.with(|data| data.as_ref().map(findings)).unwrap_or_default()
     });
     let has_card = Memo::new(move |_| {
@@ -71,7 +77,11 @@ fn known(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
             (
                 is_observed,
                 !is_observed
-                    || total(&it.statistics, None).requests() + open.stuck + open.in_progress > 0,
+                    || total(&it.statistics, None).requests()
+                        + open.stuck
+                        + open.asking
+                        + open.in_progress
+                        > 0,
             )
         };
         data.with(|data| data.as_ref().map(modes)).unwrap_or_default()

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use latchkey_api::keys::KeyState;
+use latchkey_api::keys::{KeyState, KeySummary};
 use leptos::prelude::*;
 
 use super::icons::{self, icon};
@@ -37,6 +37,15 @@ pub(crate) fn state_badge(state: KeyState, stuck: bool) -> AnyView {
         .then(|| view! { <span class="stuck-mark">"for too long"</span> });
     let badge = badge(state.label(), words::state_tone(state), icons::of_state(state));
     view! { {badge}{slow} }.into_any()
+}
+
+/// The same for a key, which may wait for the service's answer.
+pub(crate) fn key_badge(key: &KeySummary) -> AnyView {
+    if key.asking {
+        badge(key.state_label(), Tone::Busy, icons::of_tone(Tone::Busy))
+    } else {
+        state_badge(key.state, key.stuck)
+    }
 }
 
 /// How long ago something was.

@@ -2,5 +2,6 @@
 
 pub mod commands;
 pub mod doubts;
+pub mod questions;
 pub mod selection;
 pub mod tool_links;

@@ -3,6 +3,7 @@
 use latchkey_api::Named as _;
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
+use latchkey_api::questions::AnsweredQuestion;
 
 use crate::commands::shared::table::{Table, fields};
 use crate::text;
@@ -15,6 +16,17 @@ pub(super) fn all(detail: &KeyDetail) -> String {
     let mut output = facts(detail);
     if !detail.timeline.is_empty() {
         output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
+    }
+    let answers = detail.questions.as_ref().map(|questions| questions.answers.as_slice());
+    if let Some(answers) = answers.filter(|answers| !answers.is_empty()) {
+        output += &format!("\nQuestions to the service\n{}", answer_table(answers, detail.now_us));
+    }
+    let next_at_us = detail.questions.as_ref().and_then(|questions| questions.next_at_us);
+    if let Some(at_us) = next_at_us.filter(|_| detail.summary.asking) {
+        output += &format!("Next question: {}\n", text::time(at_us.max(detail.now_us)));
+    }
+    if let Some(reason) = &detail.not_asking_because {
+        output += &format!("\nLeft to a person: {}\n", text::shown(reason));
     }
     let doubts = detail.doubts.all();
     if !doubts.is_empty() {
@@ -73,7 +85,7 @@ fn facts(detail: &KeyDetail) -> String {
     fields(&[
         ("key", name),
         ("label", key.label.clone()),
-        ("state", format!("{}{too_long}: {}", key.state.label(), meaning(key))),
+        ("state", format!("{}{too_long}: {}", key.state_label(), meaning(key))),
         ("why", key.why().unwrap_or_default()),
         ("request", key.request.clone()),
         ("request id", key.request_id.clone()),
@@ -109,6 +121,9 @@ fn facts(detail: &KeyDetail) -> String {
 /// What a state means, in few words.
 fn meaning(key: &KeySummary) -> &'static str {
     match key.state {
+        KeyState::Lost | KeyState::Held if key.asking => {
+            "the outcome is unknown, and the service's answer decides the key without you"
+        }
         KeyState::InProgress => "the upstream has not responded yet",
         KeyState::Lost => "the gateway that sent the request stopped responding",
         KeyState::Retryable => "the next retry is sent to the upstream",
@@ -129,6 +144,21 @@ fn timeline(timeline: &[Happening], now_us: u64) -> String {
             happening.what.name().to_owned(),
             happening.actor.clone().unwrap_or(execution),
             happening.detail.clone(),
+        ]);
+    }
+    table.lines()
+}
+
+fn answer_table(answers: &[AnsweredQuestion], now_us: u64) -> String {
+    let mut table = Table::new(&["WHEN", "AGO", "ATTEMPT", "ANSWER", "RESULT", "DETAIL"]);
+    for answer in answers {
+        table.add([
+            text::time(answer.at_us),
+            text::age(answer.at_us, now_us),
+            answer.attempt.to_string(),
+            answer.title(),
+            answer.result.clone(),
+            answer.detail.clone(),
         ]);
     }
     table.lines()

@@ -27,13 +27,14 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     for key in keys {
         let identity = if wide { key.identity.clone() } else { short(&key.identity) };
         let cause = match (key.cause, key.last_status) {
+            _ if key.closed => "Did not run".to_owned(),
             (Some(Cause::ErrorStatus) | None, Some(status)) => format!("Status {status}"),
             (cause, _) => cause.map_or("", Cause::label).to_owned(),
         };
         let mut cells = vec![
             identity,
             name(&key.key),
-            key.state.label().to_owned(),
+            key.state_label().to_owned(),
             cause,
             text::age(key.created_at_us, now_us),
             format!("{}/{}", key.sent, key.attempts_max),

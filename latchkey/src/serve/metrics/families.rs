@@ -83,6 +83,8 @@ pub(super) const DUPLICATES: Family =
     counter("latchkey_duplicates_total", "Requests that may have run twice, by rule.");
 pub(super) const HELD_KEYS: Family =
     gauge("latchkey_held_keys", "Keys that need a decision, by rule.");
+pub(super) const ASKING_KEYS: Family =
+    gauge("latchkey_asking_keys", "Keys that wait for the service's answer, by rule.");
 pub(super) const EXHAUSTED_KEYS: Family =
     gauge("latchkey_exhausted_keys", "Keys that are out of attempts, by rule.");
 

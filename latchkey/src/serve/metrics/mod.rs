@@ -50,7 +50,7 @@ impl Metrics {
         certificate: Option<Certificate>,
         tasks: TaskStatuses,
     ) -> Self {
-        let stuck_keys = StuckKeys::new(driver.clone());
+        let stuck_keys = StuckKeys::new(driver.clone(), endpoint.asked_rules());
         Self { endpoint, driver, health, connections, certificate, tasks, stuck_keys }
     }
 
@@ -76,10 +76,12 @@ impl Metrics {
         if let Ok(Ok(counts)) = counts {
             of_store(&mut text, &counts);
         }
-        if let Some(StuckCounts { held, out_of_attempts, .. }) = stuck_counts {
-            for (family, by_rule) in
-                [(&families::HELD_KEYS, held), (&families::EXHAUSTED_KEYS, out_of_attempts)]
-            {
+        if let Some(StuckCounts { held, asking, out_of_attempts, .. }) = stuck_counts {
+            for (family, by_rule) in [
+                (&families::HELD_KEYS, held),
+                (&families::ASKING_KEYS, asking),
+                (&families::EXHAUSTED_KEYS, out_of_attempts),
+            ] {
                 text.family(family);
                 for (rule, keys) in &by_rule {
                     text.sample(family, &[("rule", rule)], *keys);

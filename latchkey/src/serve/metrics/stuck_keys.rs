@@ -1,9 +1,10 @@
-//! How many keys need a decision or are out of attempts, by rule.
+//! How many keys need a decision, wait for the service's answer, or are out of attempts, by rule.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use latchkey_core::questions::AskedRules;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::statistics::{NO_RULE, RULES_MAX};
 use latchkey_state::{Driver, StoreError};
@@ -24,6 +25,7 @@ type ByRule = BTreeMap<String, u64>;
 #[derive(Clone)]
 pub(super) struct StuckCounts {
     pub(super) held: ByRule,
+    pub(super) asking: ByRule,
     pub(super) out_of_attempts: ByRule,
     counted_at: Instant,
 }
@@ -31,14 +33,15 @@ pub(super) struct StuckCounts {
 /// Counts stuck keys, at most once within [`FRESH`].
 pub(super) struct StuckKeys {
     driver: Arc<Driver>,
+    asked: AskedRules,
     last: Arc<Mutex<Option<StuckCounts>>>,
     /// Locked while the keys are counted.
     turn: Arc<Mutex<()>>,
 }
 
 impl StuckKeys {
-    pub(super) fn new(driver: Arc<Driver>) -> Self {
-        Self { driver, last: Arc::default(), turn: Arc::default() }
+    pub(super) fn new(driver: Arc<Driver>, asked: AskedRules) -> Self {
+        Self { driver, asked, last: Arc::default(), turn: Arc::default() }
     }
 
     /// `None` if the store fails, or if it is slow and there are no recent numbers.
@@ -50,9 +53,9 @@ impl StuckKeys {
             return Some(counts);
         }
         // A separate task goes on if this scrape gives up, so that the next one gets the numbers.
-        let (driver, last) = (self.driver.clone(), self.last.clone());
+        let (driver, asked, last) = (self.driver.clone(), self.asked.clone(), self.last.clone());
         let counting = tokio::spawn(async move {
-            let counts = count(&driver).await.ok();
+            let counts = count(&driver, &asked).await.ok();
             last.lock().await.clone_from(&counts);
             drop(turn);
             counts
@@ -68,21 +71,28 @@ impl StuckKeys {
     }
 }
 
-async fn count(driver: &Driver) -> Result<StuckCounts, StoreError> {
+async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, StoreError> {
     let (mut held, mut out_of_attempts) = (ByRule::new(), ByRule::new());
+    // The alerts see by these series that the server asks, also if the service answers between two scrapes.
+    let mut asking: ByRule = asked.deciding_rules().map(|rule| (rule.to_owned(), 0)).collect();
     let mut records = driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
         let moment = driver.moment();
         for (_, record) in page {
-            if record.needs_decision(moment.now, moment.resumed_at) {
+            if record.is_being_asked_about(moment.now, moment.resumed_at)
+                && asked.decides(&record.subject.namespace, &record.subject.rule)
+            {
+                *asking.entry(record.subject.rule).or_default() += 1;
+            } else if record.needs_decision(moment.now, moment.resumed_at) {
                 *held.entry(record.subject.rule).or_default() += 1;
             } else if record.is_out_of_attempts(moment.now, moment.resumed_at) {
                 *out_of_attempts.entry(record.subject.rule).or_default() += 1;
             }
         }
     }
-    let (held, out_of_attempts) = (bounded(held), bounded(out_of_attempts));
-    Ok(StuckCounts { held, out_of_attempts, counted_at: Instant::now() })
+    let (held, asking, out_of_attempts) =
+        (bounded(held), bounded(asking), bounded(out_of_attempts));
+    Ok(StuckCounts { held, asking, out_of_attempts, counted_at: Instant::now() })
 }
 
 /// Gateways name the rules, so there may be any number.

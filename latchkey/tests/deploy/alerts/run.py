@@ -135,6 +135,30 @@ def gateways_in_another_namespace():
         yield test_file(rules, inputs, tests, interval)
 
 
+def servers_that_ask():
+    """25 payments end with an unknown outcome in minute 20, at a server that has `--ask payments=URL`."""
+    never, from_minute_20 = "0x80", "0x19 25x60"
+    for title, asking, held, pages_at in [
+        ("the service answers between two scrapes", never, {}, None),
+        ("the service answers after 10 minutes", "0x19 25x9 0x50", {}, None),
+        ("the service never answers", "0x19 25x29 0x30", {"payments": "_x50 25x30"}, 50),
+        ("the keys are of a rule with hold", never, {"refunds": "_x20 25x60"}, 20),
+        ("old keys still need a decision", never, {"refunds": "30x80"}, None),
+    ]:
+        series = {
+            ("latchkey_holds_total", 'instance="server-0"'): from_minute_20,
+            ("latchkey_asking_keys", 'rule="payments"'): asking,
+            **{("latchkey_held_keys", f'rule="{rule}"'): it for rule, it in {"": never, **held}.items()},
+        }
+        labels = 'alertname="LatchkeyManyKeysHeld"'
+        if pages_at:
+            queries = mistakes((0, 6), labels, pages_at, pages_at + 10, 80, 1)
+        else:
+            queries = [("must not fire", firing(labels, 0, 80), 80)]
+        tests = [{"expr": f"# {title}: ManyKeysHeld {it}\n{query}", "eval_time": f"{at}m"} for it, query, at in queries]
+        yield test_file(RULES["ManyKeysHeld"], labelled(series, 'job="job-0"'), tests)
+
+
 def with_texts(name, rule):
     """As labels, the texts are in `ALERTS`, where a query can search them."""
     return re.sub(r"    for: .*\n", "", rule) + "    labels:\n" + ANNOTATIONS[name]
@@ -197,7 +221,7 @@ def evaluate(files):
                 yield re.sub(r"Unit Testing: .*\n|  SUCCESS\n|^\n", "", output, flags=re.M) or "promtool failed"
 
 
-problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *texts(), *links()]))
+problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *servers_that_ask(), *texts(), *links()]))
 problems += faults.check((ROOT / "docs/guarantees.md").read_text(), CASES)
 for name in RULES:
     if all(name not in it.fires for it in CASES.values()):

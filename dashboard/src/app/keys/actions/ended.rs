@@ -59,7 +59,7 @@ fn row(result: &Operated) -> AnyView {
     let link = href(&Route::Key(result.identity.clone()), "");
     let name = result.shown_name().to_owned();
     let now = result.key.as_ref().map(|key| {
-        view! { <span class="faint">" now: "{key.state.label()}</span> }
+        view! { <span class="faint">" now: "{key.state_label()}</span> }
     });
     view! {
         <li class=format!("outcome {}", tone.class()) data-outcome=result.outcome.name()

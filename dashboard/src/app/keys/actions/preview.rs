@@ -48,11 +48,16 @@ fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
         Effect::DoesByForce(text) => ("forced", text),
         Effect::Impossible(text) => ("unfit", text),
     };
+    let asking = keys.first().filter(|_| keys.iter().all(|key| key.asking));
+    let badge = match asking {
+        Some(key) => parts::key_badge(key),
+        None => parts::state_badge(state, false),
+    };
     let number = (keys.len() > 1).then(|| words::keys(keys.len()));
     let rows = (keys.len() <= SHOWN_MAX).then(|| keys.iter().map(|key| row(key)).collect_view());
     view! {
         <section class=class data-state=state.name()>
-            <p class="preview-key">{parts::state_badge(state, false)}{number}</p>
+            <p class="preview-key">{badge}{number}</p>
             <p>{text}</p>
             <ul>{rows}</ul>
         </section>

@@ -82,7 +82,7 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
         view! { <span class="proposed" title=format!("Proposed by {author}")>"Needs approval"</span> }
     });
     view! {
-        <td>{parts::state_badge(key.state, key.stuck)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
+        <td>{parts::key_badge(key)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
         <td class="number" data-label="Age">{parts::age(app, key.created_at_us)}</td>
         <td class="number" data-label="Attempts">{format!("{} of {}", key.sent, key.attempts_max)}</td>
         <td data-label="Rule">{link(&rule, &key.rule)}</td>
@@ -100,6 +100,9 @@ fn expiry_warning(it: Page, key: &KeySummary) -> Option<AnyView> {
 
 /// Why the last attempt ended, in two words.
 fn cause(key: &KeySummary) -> Option<String> {
+    if key.closed {
+        return Some("Did not run".to_owned());
+    }
     match (key.cause?, key.last_status) {
         // The name of the state says the same.
         (Cause::GatewayLost, _) if key.state == KeyState::Lost => None,

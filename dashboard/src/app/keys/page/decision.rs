@@ -12,7 +12,7 @@ use crate::app::browser::location::href;
 use crate::app::widgets::parts;
 use crate::app::widgets::parts::live;
 use crate::logic::actions::{button, hindrance, needs_decision};
-use crate::logic::keys::tool_links;
+use crate::logic::keys::{questions, tool_links};
 use crate::logic::route::Route;
 use crate::logic::words::{self, Tone};
 
@@ -40,8 +40,8 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
     });
     view! {
         <div class="state-line">
-            {parts::state_badge(key.state, key.stuck)}
-            <p>{words::meaning(key.state)}</p>
+            {parts::key_badge(key)}
+            <p>{questions::meaning(key)}</p>
         </div>
         {why}{listening}{duplicate}{reused}
         <p class="request">
@@ -62,6 +62,7 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let actions = [KeyAction::Resolve, KeyAction::Release, KeyAction::Delete];
     let buttons = actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
     let retries = match (key.state, detail.on_ambiguous.as_str()) {
+        _ if key.asking => "Latchkey goes on asking the service.",
         (KeyState::Lost, "reexecute") => "The client's next retry is sent to the upstream.",
         _ => "Retries stay blocked. Nothing is sent to the upstream.",
     };
@@ -73,7 +74,12 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
             </div>
         }
     });
+    let left_to_you = detail.not_asking_because.clone().map(|reason| {
+        let notice = parts::notice(Tone::Warn, "Left to a person".to_owned(), reason, None);
+        view! { <div id="not-asking">{notice}</div> }.into_any()
+    });
     view! {
+        {left_to_you}
         {doubts_notice(detail)}
         {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
         {question}

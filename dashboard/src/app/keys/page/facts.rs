@@ -27,6 +27,7 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
     let keep = if key.stuck { expiry::keep_button(it, "small") } else { None };
     let unknown = match detail.on_ambiguous.as_str() {
         "hold" => "hold for an operator",
+        "ask" => "ask the service",
         "reexecute" => "run again on retry",
         other => other,
     };

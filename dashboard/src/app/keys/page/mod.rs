@@ -4,6 +4,7 @@ mod decision;
 mod expiry;
 mod facts;
 mod proposal;
+mod questions;
 mod response;
 mod timeline;
 
@@ -82,10 +83,11 @@ impl Page {
         data.now_us = 0;
         let data = Some(data);
         if self.detail.with_untracked(|before| *before != data) {
-            let before = self.detail.with_untracked(|it| it.as_ref().map(|it| it.summary.state));
-            let now = data.as_ref().map(|it| it.summary.state);
+            let before =
+                self.detail.with_untracked(|it| it.as_ref().map(|it| it.summary.state_label()));
+            let now = data.as_ref().map(|it| it.summary.state_label());
             if let Some(state) = now.filter(|_| before.is_some() && before != now) {
-                self.app.say(format!("State: {}", state.label()));
+                self.app.say(format!("State: {state}"));
             }
             self.app
                 .label
@@ -126,6 +128,7 @@ fn known(it: Page, identity: &str) -> AnyView {
         (detail.rejected_retries, detail.last_rejected_at_us) = (0, None);
         detail.mismatches = detail.mismatches.min(1);
         detail.timeline.clear();
+        detail.questions = None;
         Some(detail)
     });
     let steady = |draw: fn(Page, &KeyDetail) -> AnyView| {
@@ -135,6 +138,7 @@ fn known(it: Page, identity: &str) -> AnyView {
         <section class="card decision" aria-labelledby="heading">
             {steady(decision::evidence)}{expiry::warning(it)}{steady(decision::decision)}
         </section>
+        {part(questions::answers)}
         <section class="card" aria-labelledby="timeline-title">
             <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}
         </section>

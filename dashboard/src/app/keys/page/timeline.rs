@@ -1,20 +1,22 @@
 //! The events of a key.
 
 use latchkey_api::Named as _;
-use latchkey_api::keys::{Happening, KeyDetail};
+use latchkey_api::keys::{ASKING_LABEL, Happening, KeyDetail, What};
 use leptos::prelude::*;
 
 use super::Page;
 use crate::app::widgets::icons::icon;
 use crate::app::widgets::{icons, parts};
 use crate::logic::time::count;
-use crate::logic::words;
+use crate::logic::words::{self, Tone};
 
 /// The events, oldest first.
 pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
     let earlier =
         detail.timeline.partition_point(|it| Some(it.at_us) <= detail.last_rejected_at_us);
-    let rows = |part: &[Happening]| part.iter().map(|happening| row(it, happening)).collect_view();
+    let rows = |part: &[Happening]| {
+        part.iter().map(|happening| row(it, happening, detail.summary.asking)).collect_view()
+    };
     let (before, after) = detail.timeline.split_at(earlier);
     let rejected = detail.last_rejected_at_us.map(|at_us| {
         let text = format!("Retries: {}. Different requests with this key: {}. None of them ran.", count(detail.rejected_retries), count(detail.mismatches));
@@ -28,9 +30,13 @@ pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
     view! { <ol class="timeline">{rows(before)}{rejected}{rows(after)}</ol> }.into_any()
 }
 
-fn row(it: Page, happening: &Happening) -> AnyView {
+fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
     let Happening { at_us, what, execution, fence, actor, detail } = happening;
-    let (name, tone) = words::happened(*what);
+    let (name, tone) = if is_asking && *what == What::Held {
+        (ASKING_LABEL, Tone::Busy)
+    } else {
+        words::happened(*what)
+    };
     let title = match actor {
         Some(actor) => actor.clone(),
         None => name.to_owned(),
