@@ -14,6 +14,7 @@ pub mod http2;
 pub mod interruption;
 pub mod manual;
 pub mod payments;
+pub mod questions;
 pub mod savings;
 pub mod scenario;
 pub mod scripted;

@@ -71,6 +71,9 @@ enum Other {
     Hostile(Hostile),
     /// Pays over long, shaky and slow links. Fails if a payment gets an error.
     Network(bench::NetworkPlan),
+    /// Holds thousands of keys while the service answers no question. Fails unless all are decided
+    /// within two minutes of its return, and within the server's rate.
+    Questions(bench::QuestionsPlan),
     /// Sends unsigned events while payments and real events pass. Fails unless the store stays bounded.
     Strangers(bench::StrangersPlan),
     /// Measures what many gateways cost servers and their store.
@@ -170,6 +173,10 @@ async fn main() -> ExitCode {
             Some(Other::Network(plan)) => {
                 let errors = bench::network(&plan, |row| println!("{row}")).await?;
                 Ok(if errors == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
+            Some(Other::Questions(plan)) => {
+                let is_good = bench::questions(&plan, |row| println!("{row}")).await?;
+                Ok(if is_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
             }
             Some(Other::Strangers(plan)) => {
                 bench::strangers(&plan, |row| println!("{row}")).await?;

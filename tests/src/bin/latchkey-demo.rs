@@ -8,9 +8,8 @@ use clap::Parser;
 use latchkey_tests::client::{Client, HOST_NAME};
 use latchkey_tests::interruption::until_interrupted;
 use latchkey_tests::scenario::{self, Act, Narrator};
-use latchkey_tests::scenario_steps;
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
-use latchkey_tests::{savings, traffic};
+use latchkey_tests::{questions, savings, scenario_steps, traffic};
 
 /// Shows retried payments through a real Envoy, then stays up to be tried by hand.
 #[derive(Parser)]
@@ -48,11 +47,17 @@ async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         return Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE });
     }
     let options = Options {
-        flags: &["--admin-links", "Ledger={ledger}/executions?reference={label}"],
+        flags: &[
+            "--admin-links",
+            "Ledger={ledger}/executions?reference={label}",
+            questions::ASK_PAYMENTS,
+        ],
         ..options
     };
-    let stage = Stage::start_with(options, for_the_shop).await?;
-    println!("\n{}", savings::compare(&stage).await?);
+    let mut stage = Stage::start_with(options, for_the_shop).await?;
+    let savings = savings::compare(&stage).await?;
+    let crash = questions::crash_in_mid_payment(&mut stage).await?;
+    println!("\n{savings}\n\n{crash}");
     traffic::leave_one_stuck(stage.gateway()).await?;
     invite(&stage)?;
     traffic::go_on(stage.gateway()).await
@@ -62,6 +67,7 @@ async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
 fn for_the_shop(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["key"]["required"] = false.into();
     setup.rule("payments")["label"] = "reference".into();
+    questions::add_rule(setup);
     setup.ingress.insert_before(
         "- match: { prefix:",
         r#"- match: { path: "/" }
@@ -122,7 +128,8 @@ Now try it yourself. Everything stays up until you press Ctrl-C.
   This payment takes 5 s. Interrupt curl, and send it again.
   {slow}
 
-  Other clients go on paying. The key {stuck} is stuck: release it in the dashboard, then retry.
+  Other clients go on paying. The key {stuck} is stuck, because its rule does not ask.
+  Release it in the dashboard, then retry.
   {retry} -H 'host: {host}'
 
   Ledger         http://{ledger}/executions?reference=mine

@@ -12,12 +12,14 @@ use serde::Deserialize;
 use super::approvals::Approvals;
 use super::gate::Gate;
 use super::ledger::Ledger;
+use super::questions::Questions;
 
 #[derive(Clone)]
 struct Control {
     ledger: Arc<Ledger>,
     approvals: Arc<Approvals>,
     gate: Arc<Gate>,
+    questions: Arc<Questions>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -26,13 +28,19 @@ struct Filter {
 }
 
 /// The control endpoint.
-pub(super) fn router(ledger: Arc<Ledger>, approvals: Arc<Approvals>, gate: Arc<Gate>) -> Router {
+pub(super) fn router(
+    ledger: Arc<Ledger>,
+    approvals: Arc<Approvals>,
+    gate: Arc<Gate>,
+    questions: Arc<Questions>,
+) -> Router {
     Router::new()
         .route("/executions", get(executions))
+        .route("/questions", get(arrivals_of_questions))
         .route("/approve", post(approve))
         .route("/down", post(down))
         .route("/up", post(up))
-        .with_state(Control { ledger, approvals, gate })
+        .with_state(Control { ledger, approvals, gate, questions })
 }
 
 async fn executions(State(control): State<Control>, Query(filter): Query<Filter>) -> Response {
@@ -40,6 +48,10 @@ async fn executions(State(control): State<Control>, Query(filter): Query<Filter>
         Ok(executions) => Json(executions).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
+}
+
+async fn arrivals_of_questions(State(control): State<Control>) -> Json<Vec<u128>> {
+    Json(control.questions.arrivals_us().clone())
 }
 
 async fn approve(State(control): State<Control>, Query(filter): Query<Filter>) -> StatusCode {

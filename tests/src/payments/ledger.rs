@@ -19,8 +19,10 @@ const SCHEMA: &str = "
         key       TEXT,
         attempt   INTEGER,
         fence     INTEGER,
-        paid      INTEGER NOT NULL
+        paid      INTEGER NOT NULL,
+        refused   INTEGER NOT NULL DEFAULT 0
     );
+    CREATE TABLE IF NOT EXISTS closed (key TEXT PRIMARY KEY, fence INTEGER NOT NULL);
     CREATE INDEX IF NOT EXISTS executions_by_reference ON executions (reference);
     CREATE INDEX IF NOT EXISTS executions_by_key ON executions (key);
 ";
@@ -61,6 +63,16 @@ pub struct Execution {
     pub fence: Option<i64>,
     /// Whether money was moved.
     pub paid: bool,
+    /// Whether it tried to pay after a question had closed its attempt.
+    pub refused: bool,
+}
+
+/// Why an execution has not paid.
+#[derive(Debug)]
+pub(super) enum LedgerError {
+    /// The service has promised Latchkey that this attempt never takes effect.
+    Closed,
+    Database(rusqlite::Error),
 }
 
 /// The ledger's file.
@@ -73,6 +85,14 @@ pub(super) struct Ledger {
 impl Arrival {
     fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(line, _)| line == name).map(|(_, value)| value.as_str())
+    }
+}
+
+// === impl LedgerError ===
+
+impl From<rusqlite::Error> for LedgerError {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::Database(error)
     }
 }
 
@@ -91,6 +111,7 @@ impl Execution {
             attempt: row.get("attempt")?,
             fence: row.get("fence")?,
             paid: row.get("paid")?,
+            refused: row.get("refused")?,
         })
     }
 }
@@ -116,13 +137,13 @@ impl Ledger {
     }
 
     /// Records an execution, and returns its number.
-    pub(super) fn write(&self, arrival: &Arrival, paid: bool) -> rusqlite::Result<i64> {
+    pub(super) fn write(&self, arrival: &Arrival, pays: bool) -> Result<i64, LedgerError> {
         let connection = self.connection();
         let number = |name| arrival.header(name).and_then(|value| value.parse::<i64>().ok());
         connection.execute(
             "INSERT INTO executions
                  (reference, method, path, headers, body, key, attempt, fence, paid)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)",
+             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, 0)",
             params![
                 arrival.reference,
                 arrival.method,
@@ -132,10 +153,38 @@ impl Ledger {
                 arrival.header("idempotency-key"),
                 number("idempotency-attempt"),
                 number("idempotency-fence"),
-                paid,
             ],
         )?;
-        Ok(connection.last_insert_rowid())
+        let id = connection.last_insert_rowid();
+        if pays {
+            pay_unless_closed(&connection, id)?;
+        }
+        Ok(id)
+    }
+
+    /// Lets an execution pay that was recorded earlier.
+    pub(super) fn commit(&self, id: i64) -> Result<(), LedgerError> {
+        pay_unless_closed(&self.connection(), id)
+    }
+
+    /// The first payment of `key`. Without one, no attempt up to `fence` can pay from now on.
+    pub(super) fn find_payment_or_close(
+        &self,
+        key: &str,
+        fence: i64,
+    ) -> rusqlite::Result<Option<Execution>> {
+        // The lock keeps a payment from coming between the two statements.
+        let connection = self.connection();
+        let find = "SELECT * FROM executions WHERE key = ?1 AND paid ORDER BY id";
+        let payment = connection.query_row(find, params![key], Execution::from_row).optional()?;
+        if payment.is_none() {
+            connection.execute(
+                "INSERT INTO closed VALUES (?1, ?2)
+                 ON CONFLICT (key) DO UPDATE SET fence = max(fence, excluded.fence)",
+                params![key, fence],
+            )?;
+        }
+        Ok(payment)
     }
 
     /// One execution.
@@ -156,5 +205,48 @@ impl Ledger {
     fn connection(&self) -> MutexGuard<'_, Connection> {
         // Every statement stands alone, so a panic in another leaves nothing half done.
         self.connection.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn pay_unless_closed(connection: &Connection, id: i64) -> Result<(), LedgerError> {
+    let is_closed: bool = connection.query_row(
+        "SELECT count(*) > 0 FROM executions JOIN closed USING (key)
+         WHERE id = ?1 AND executions.fence <= closed.fence",
+        params![id],
+        |row| row.get(0),
+    )?;
+    connection.execute(
+        "UPDATE executions SET paid = NOT ?2, refused = ?2 WHERE id = ?1",
+        params![id, is_closed],
+    )?;
+    if is_closed { Err(LedgerError::Closed) } else { Ok(()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Arrival, Ledger, LedgerError};
+
+    fn attempt(fence: i64) -> Arrival {
+        let headers =
+            [("idempotency-key", "k".to_owned()), ("idempotency-fence", fence.to_string())];
+        Arrival {
+            reference: "order".to_owned(),
+            method: "POST".to_owned(),
+            path: "/transfers".to_owned(),
+            headers: headers.map(|(name, value)| (name.to_owned(), value)).into(),
+            body: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn only_a_newer_attempt_pays_after_a_question_has_found_no_payment() {
+        let ledger = Ledger::open(":memory:".as_ref()).unwrap();
+        let running = ledger.write(&attempt(7), false).unwrap();
+        assert!(ledger.find_payment_or_close("k", 7).unwrap().is_none());
+        assert!(ledger.find_payment_or_close("k", 5).unwrap().is_none());
+        assert!(matches!(ledger.commit(running), Err(LedgerError::Closed)));
+        assert!(matches!(ledger.write(&attempt(6), true), Err(LedgerError::Closed)));
+        let paid = ledger.write(&attempt(8), true).unwrap();
+        assert_eq!(ledger.find_payment_or_close("k", 8).unwrap().unwrap().id, paid);
     }
 }

@@ -16,11 +16,11 @@ use sha2::{Digest as _, Sha256};
 
 use super::approvals::Approvals;
 use super::gate::{Gate, HangUp};
-use super::ledger::{Arrival, Ledger};
+use super::ledger::{Arrival, Ledger, LedgerError};
 use super::responses::{as_asked, created};
 
 /// The books that payments are kept in.
-const BOOKS: [&str; 3] = ["payments", "orders", "direct"];
+const BOOKS: [&str; 4] = ["payments", "orders", "direct", "transfers"];
 
 /// The largest body taken; above what the gateway in front lets pass.
 const BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -36,7 +36,7 @@ const SLOW_MS_MAX: u64 = 120_000;
 struct Parameters {
     /// The caller's own name for what is paid, where the body has none.
     reference: Option<String>,
-    /// How long `slow` takes, in milliseconds.
+    /// How long `slow` and `commit-late` take, in milliseconds.
     ms: Option<u64>,
     /// The status of `answer`, and of failures of `flaky` and the first `on-approval`.
     status: Option<u16>,
@@ -57,6 +57,7 @@ enum Behaviour {
     Flaky { status: StatusCode, times: u64 },
     CommitThenClose,
     CommitThenGoDown,
+    CommitLate { pause: Option<Duration> },
     Document,
     Answer { status: StatusCode, bytes: usize, cut: bool },
 }
@@ -117,6 +118,10 @@ async fn behave(
             .map(|status| Behaviour::Flaky { status, times: parameters.times.unwrap_or(1) }),
         "commit-then-close" => Some(Behaviour::CommitThenClose),
         "commit-then-go-down" => Some(Behaviour::CommitThenGoDown),
+        "commit-late" => {
+            let pause = parameters.ms.map(|ms| Duration::from_millis(ms.min(SLOW_MS_MAX)));
+            Some(Behaviour::CommitLate { pause })
+        }
         "answer" => StatusCode::from_u16(parameters.status.unwrap_or(201)).ok().map(|status| {
             let bytes = parameters.bytes.unwrap_or(0).min(ANSWER_BYTES_MAX);
             Behaviour::Answer { status, bytes, cut: parameters.cut.unwrap_or(false) }
@@ -183,7 +188,12 @@ async fn execute(
     };
     match carry_out(&service, &book, behaviour, payment, &arrival).await {
         Ok(response) => response,
-        Err(error) => broken(&error),
+        Err(LedgerError::Closed) => {
+            let body = Json(json!({ "error": "this attempt is closed" }));
+            (StatusCode::SERVICE_UNAVAILABLE, [("idempotency-outcome", "retryable")], body)
+                .into_response()
+        }
+        Err(LedgerError::Database(error)) => broken(&error),
     }
 }
 
@@ -193,7 +203,7 @@ async fn carry_out(
     behaviour: Behaviour,
     payment: Option<Payment>,
     arrival: &Arrival,
-) -> rusqlite::Result<Response> {
+) -> Result<Response, LedgerError> {
     let Service { ledger, approvals, gate } = service;
     match behaviour {
         Behaviour::Document => {
@@ -209,7 +219,8 @@ async fn carry_out(
         | Behaviour::OnApproval { .. }
         | Behaviour::Flaky { .. }
         | Behaviour::CommitThenClose
-        | Behaviour::CommitThenGoDown => {}
+        | Behaviour::CommitThenGoDown
+        | Behaviour::CommitLate { .. } => {}
     }
     let Some(payment) = payment.filter(|payment| payment.amount > 0) else {
         ledger.write(arrival, false)?;
@@ -230,6 +241,15 @@ async fn carry_out(
             gate.set(false).await;
             Ok(HangUp::response())
         }
+        Behaviour::CommitLate { pause } if earlier == 0 => {
+            let id = ledger.write(arrival, false)?;
+            match pause {
+                Some(pause) => tokio::time::sleep(pause).await,
+                None => approvals.wait_for(&arrival.reference).await,
+            }
+            ledger.commit(id)?;
+            Ok(paid(book, id, &payment))
+        }
         Behaviour::Slow(pause) => {
             let id = ledger.write(arrival, true)?;
             tokio::time::sleep(pause).await;
@@ -245,6 +265,7 @@ async fn carry_out(
         | Behaviour::Flaky { .. }
         | Behaviour::CommitThenClose
         | Behaviour::CommitThenGoDown
+        | Behaviour::CommitLate { .. }
         | Behaviour::Document
         | Behaviour::Answer { .. } => Ok(paid(book, ledger.write(arrival, true)?, &payment)),
     }

@@ -34,7 +34,7 @@ pub use tls::{GATEWAY_NAME, StateTls};
 
 use crate::chaos::ChaosProxy;
 use crate::client::Request;
-use crate::payments::Execution;
+use crate::payments::{Execution, WEBHOOK_SECRET};
 use crate::ports;
 use crate::processes::Watchdog;
 use crate::tools::{Tools, program};
@@ -64,7 +64,7 @@ pub struct Options {
     /// Whether this is for a benchmark: payments return 201 for everything, a Redis keeps nothing
     /// on disk, and there is one more gateway, [`Stage::bare`], without the filter.
     pub bench: bool,
-    /// More flags of the server. `{ledger}` is the address of the ledger.
+    /// More flags of the server. `{ledger}` is the URL of the ledger, and `{payments}` that of the service.
     pub flags: &'static [&'static str],
     /// A folder with another `latchkey` or `latchkey_plugin.wasm` than those that were built here.
     pub build: Option<&'static Path>,
@@ -176,6 +176,7 @@ impl Stage {
             .flags
             .iter()
             .map(|it| it.replace("{ledger}", &format!("http://{control}")))
+            .map(|it| it.replace("{payments}", &format!("http://{}", payments.address())))
             .chain(more)
             .collect();
         let server = server("latchkey", &tools, &folder, &watchdog, &store, listen, &flags).await?;
@@ -373,6 +374,15 @@ impl Stage {
         serde_json::from_slice(&response.body).context("the ledger cannot be read")
     }
 
+    /// When the payments service got each question, in µs since its start.
+    ///
+    /// # Errors
+    /// When it does not respond.
+    pub async fn questions_us(&self) -> anyhow::Result<Vec<u64>> {
+        let response = Request::new(Method::GET, "/questions").send(self.control).await?;
+        serde_json::from_slice(&response.body).context("the questions cannot be read")
+    }
+
     /// Where the ledger is shown.
     #[must_use]
     pub const fn ledger(&self) -> SocketAddr {
@@ -463,6 +473,9 @@ async fn server(
     command.args(["--admin-listen", &admin.to_string()]).args(flags);
     store.configure(&mut command);
     command.env("LATCHKEY_SECRET", SECRET);
+    if flags.iter().any(|it| it.starts_with("--ask")) {
+        command.env("LATCHKEY_WEBHOOK_SECRET", WEBHOOK_SECRET);
+    }
     // With TLS, it answers no plain request.
     let ready = match flags.iter().any(|it| it.starts_with("--tls")) {
         true => Ready::Accepts { at: address },

@@ -30,10 +30,25 @@ impl Side {
         url: &str,
         change: impl Fn(&mut Setup) -> anyhow::Result<()>,
     ) -> anyhow::Result<Self> {
+        Self::start_with_flags(stage, name, url, &[], change).await
+    }
+
+    /// The same with more flags for the server.
+    ///
+    /// # Errors
+    /// As [`Stage::start_with`].
+    pub async fn start_with_flags(
+        stage: &Stage,
+        name: &str,
+        url: &str,
+        flags: &[String],
+        change: impl Fn(&mut Setup) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
         let mut tools = Tools::find()?;
         tools.prefer(&stage.folder.join(name));
         let (tools, folder, watchdog) = (&tools, &stage.folder, &stage.watchdog);
-        let (metrics, admin, flags) = (ports::free()?, ports::free()?, [format!("--store={url}")]);
+        let (metrics, admin) = (ports::free()?, ports::free()?);
+        let flags = [&[format!("--store={url}")], flags].concat();
         let (own, unused) = (format!("latchkey-{name}"), Store::Sqlite(folder.clone()));
         let server =
             server(&own, tools, folder, watchdog, &unused, (metrics, admin), &flags).await?;

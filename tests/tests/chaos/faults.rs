@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use latchkey_harness::redis::{Cluster, RedisServer};
 use latchkey_tests::chaos::{ChaosProxy, Line};
+use latchkey_tests::questions;
 use latchkey_tests::stage::{Service, Setup, StoreKind};
 use latchkey_tests::wait::until;
 use tokio::time::sleep;
@@ -148,7 +149,7 @@ async fn start(store: &str, seed: u64, change: fn(&mut Setup)) -> anyhow::Result
     }
     let link = |n| parts.links.get(n).map(|it: &ChaosProxy| it.address().to_string());
     let [a, b] = [0, 1].map(|n| url.replace("LINK", &link(n).unwrap_or_default()));
-    let clients = (&["/payments", "/direct", "/orders"][..], seed);
+    let clients = (&["/payments", "/direct", "/orders", questions::BOOK][..], seed);
     Ok((Fleet::start(stage, [&a, &b], clients, change).await?, parts))
 }
 

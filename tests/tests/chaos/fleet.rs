@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use latchkey_tests::questions;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
 use latchkey_tests::wait::until;
 use tokio::sync::oneshot;
@@ -35,6 +36,9 @@ const BEHAVIOURS: [&str; 9] = [
     "/commit-then-close",
     "/answer?status=500",
 ];
+
+/// Under a rule that asks, the service also fails without paying, and commits after the listening has ended.
+const ASKED_BEHAVIOURS: [&str; 2] = ["/flaky?status=503", "/commit-late?ms=5000"];
 
 /// How far replicas may lag behind, and how long servers may stay with an old primary.
 const MARGIN: Duration = Duration::from_secs(2);
@@ -65,16 +69,24 @@ impl Fleet {
         (books, seed): (&'static [&'static str], u64),
         change: fn(&mut Setup),
     ) -> anyhow::Result<Self> {
+        // Older builds know neither the rule nor the flag.
+        let asks = books.contains(&questions::BOOK);
+        let flags = Vec::from_iter(
+            asks.then(|| questions::ask_flag("transfers", stage.payments.address())),
+        );
         let change = |setup: &mut Setup| {
             for rule in ["payments", "orders", "direct"] {
                 setup.rule(rule)["execute"]["timeout_ms"] = TIMEOUT_MS.into();
+            }
+            if asks {
+                questions::add_rule(setup);
             }
             change(setup);
             Ok(())
         };
         let sides = tokio::try_join!(
-            Side::start(&stage, "a", a, change),
-            Side::start(&stage, "b", b, change)
+            Side::start_with_flags(&stage, "a", a, &flags, change),
+            Side::start_with_flags(&stage, "b", b, &flags, change)
         )?;
         let mut sides = <[Side; 2]>::from(sides);
         let gateways = sides.each_mut().map(|it| it.gateway().address());
@@ -145,8 +157,9 @@ impl Fleet {
         let losses = counted(self.sides[0].metrics, "store_lost").await?;
         ensure!(losses == 0 || !self.lossy.is_empty(), "a false alarm of lost data");
         let late = histories.iter().filter(|it| it.was_answered_late()).count();
+        let questions = self.stage.questions_us().await?.len();
         println!(
-            "{} keys, {late} late answers, {twice} duplicates, {suspected} counted, {losses} losses, no violation",
+            "{} keys, {late} late answers, {questions} questions, {twice} duplicates, {suspected} counted, {losses} losses, no violation",
             histories.len()
         );
         Ok(twice)
@@ -161,7 +174,10 @@ async fn pay(
 ) -> Vec<History> {
     let (mut random, mut clients) = (fastrand::Rng::with_seed(seed), JoinSet::new());
     while tokio::time::timeout(PACE, &mut stopped).await.is_err() {
-        let path = [books, &BEHAVIOURS].map(|all| all[random.usize(..all.len())]).concat();
+        let book = books[random.usize(..books.len())];
+        let more: &[&str] = if book == questions::BOOK { &ASKED_BEHAVIOURS } else { &[] };
+        let behaviours = [&BEHAVIOURS[..], more].concat();
+        let path = format!("{book}{}", behaviours[random.usize(..behaviours.len())]);
         let (mut history, mut random) =
             (History::new(format!("order-{}", clients.len()), path), random.fork());
         clients.spawn(async move {

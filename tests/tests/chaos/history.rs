@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use latchkey_tests::payments::Execution;
+use latchkey_tests::questions;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, pay};
 
 #[derive(Debug)]
@@ -48,10 +49,13 @@ impl History {
         for response in responses.await.into_iter().flatten() {
             let id = || response.json()["id"].as_i64().unwrap_or(-1);
             let is_stored = response.header("idempotency-status").is_none();
+            let is_final = response.header("x-should-retry") != Some("true");
             seen.push(match (response.status, response.problem().as_deref()) {
                 (201, _) if is_stored => Seen::Paid(id()),
                 (201, _) => Seen::PaidButUnstored(id()),
-                (409, Some(OUTCOME_UNKNOWN | "idempotency-attempts-exhausted")) => Seen::Stuck,
+                (409, Some(OUTCOME_UNKNOWN | "idempotency-attempts-exhausted")) if is_final => {
+                    Seen::Stuck
+                }
                 (409 | 429 | 500..=504, _) => {
                     self.last_retry = response.to_string();
                     continue;
@@ -93,11 +97,14 @@ impl History {
         let changed = since_paid.next().is_some_and(|first| since_paid.any(|it| it != first));
         let fences: BTreeSet<_> = ledger.iter().map(|it| it.fence).collect();
         let holds = !self.path.starts_with("/orders");
+        let asks = self.path.starts_with(questions::BOOK);
+        let is_stuck = self.seen.last() == Some(&Seen::Stuck);
         let promises = [
             (self.seen.iter().any(is_wrong), "a response that is not this payment's"),
             (ledger.iter().any(|it| it.key != ledger[0].key), "two keys for the service"),
             (fences.len() < ledger.len(), "one claim was sent twice"),
             (holds && paid.len() > 1 && !may_be_lost, "paid twice under hold"),
+            (asks && is_stuck && !may_be_lost, "left for a person under ask"),
             (changed && !may_be_lost, "a final result has changed"),
         ];
         promises.into_iter().find_map(|(is_broken, what)| is_broken.then_some(what))

@@ -44,11 +44,13 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("envoy", envoy),
     ("go", go),
     ("grafana-sdk", grafana_sdk),
+    ("gunicorn", || python::modules("gunicorn")),
     ("helm", helm),
     ("java", java),
     ("kubernetes", kubernetes),
     ("libraries", || packages("libraries")),
     ("mypy", mypy),
+    ("nginx", nginx),
     ("node-20", || node("node-20", "v20.")),
     ("node-22", || node("node-22", "v22.13.")),
     ("postgres", postgres),
@@ -162,6 +164,11 @@ fn java() -> Outcome<PathBuf> {
 fn node(name: &str, line: &str) -> Outcome<PathBuf> {
     let found = suitable("node", "--version", |version| version.starts_with(line));
     found.map_or_else(|| conda::program(name, "bin/node"), Ok)
+}
+
+/// Always the pinned one, since the modules of a build decide which configuration it accepts.
+fn nginx() -> Outcome<PathBuf> {
+    conda::program("nginx", "sbin/nginx")
 }
 
 fn promtool() -> Outcome<PathBuf> {

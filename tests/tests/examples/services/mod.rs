@@ -1,5 +1,6 @@
 //! The code of `docs/services.md` pays once. Its Rust blocks are tests of the inbox.
 
+mod deploys;
 mod orders;
 mod rust;
 

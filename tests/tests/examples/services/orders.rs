@@ -164,7 +164,7 @@ async fn pay(gateway: SocketAddr, service: &str, order: &str) -> anyhow::Result<
     }
 }
 
-fn add_route(setup: &mut Setup, name: &str, address: SocketAddr) -> anyhow::Result<()> {
+pub(super) fn add_route(setup: &mut Setup, name: &str, address: SocketAddr) -> anyhow::Result<()> {
     let route = format!(
         "- match: {{ prefix: /orders/{name}/ }}\n  route: {{ cluster: {name}, timeout: 0s }}"
     );

@@ -5,6 +5,7 @@ mod budgets;
 mod crowds;
 mod duplicates;
 mod late_answers;
+mod questions;
 mod retries;
 mod retry_after;
 mod send_again;
