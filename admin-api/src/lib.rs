@@ -78,12 +78,14 @@ pub use http::visitor::{LOCAL_NAME, Peer};
 pub use keys::expiries::audit_expiries;
 pub use keys::open::OPEN_READ_MAX;
 pub use keys::operations::proposal::id as proposal_id;
+pub use keys::questions::Asker;
 pub use monitoring::client_reports::links::id as report_link_id;
 pub use monitoring::data_loss::{
     acknowledge as acknowledge_loss, loss_view, status as store_status,
 };
 pub use notifications::{Notifier, NotifyError};
 pub use openapi::document;
+pub use questions::counts::QuestionCount;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
 pub use settlements::{
@@ -119,6 +121,7 @@ pub(crate) struct Admin {
     rates: Rates,
     bodies: BodyReader,
     open_keys: LastOpen,
+    question_counts: questions::counts::QuestionCounts,
     statistics: StatisticsReader,
     outage_points: monitoring::outages::Points,
     live_updates: Events,
@@ -160,6 +163,7 @@ impl AdminPlane {
             rates: Rates::default(),
             bodies: http::json::body_reader(),
             open_keys: LastOpen::default(),
+            question_counts: questions::counts::QuestionCounts::default(),
             outage_points: monitoring::outages::Points::default(),
             live_updates: Events::default(),
             audit_exports: Slots::default(),
@@ -174,6 +178,21 @@ impl AdminPlane {
     #[must_use]
     pub fn sign_in_link(&self) -> String {
         format!("{}/login?once={}", self.0.settings.base_path, self.0.access.new_sign_in_code())
+    }
+
+    /// The worker that asks services about held keys. `None` if no rule has an address. A read-only server
+    /// leaves that work to others.
+    #[must_use]
+    pub fn asker(&self) -> Option<Asker> {
+        let settings = &self.0.settings;
+        let asks = !settings.read_only && !settings.webhooks.asked.is_empty();
+        asks.then(|| Asker::new(Arc::clone(&self.0)))
+    }
+
+    /// How many questions this server has sent, by rule and answer.
+    #[must_use]
+    pub fn question_counts(&self) -> Vec<QuestionCount> {
+        self.0.question_counts.all()
     }
 
     /// The worker that carries out settlements. A read-only server leaves that work to others.

@@ -7,6 +7,9 @@ use unicode_security::skeleton;
 /// What stands between the name of a user of single sign-on and their id at the provider.
 const SSO_MARK: &str = " (SSO ";
 
+/// How the name of a service ends that has answered a question. No token can have it.
+const SERVICE_MARK: &str = " (asked by Latchkey)";
+
 /// It prints nothing, but Unicode calls it neither white space nor ignorable.
 const BRAILLE_BLANK: char = '\u{2800}';
 
@@ -14,6 +17,22 @@ const BRAILLE_BLANK: char = '\u{2800}';
 /// same one, so it includes their `id` at the provider.
 pub(crate) fn of_sso_user(name: &str, id: &str) -> String {
     format!("{name}{SSO_MARK}{id})")
+}
+
+/// The name of the `service` that answers the questions about the keys of `rule`.
+pub(crate) fn of_service(service: &str, rule: &str) -> String {
+    format!("{service} for {rule}{SERVICE_MARK}")
+}
+
+/// Whether [`of_service`] has made this name.
+pub(crate) fn is_service(name: &str) -> bool {
+    name.ends_with(SERVICE_MARK)
+}
+
+/// Whether a reader of the audit log could take this name for that of a service.
+pub(super) fn looks_like_service(name: &str) -> bool {
+    by_case(name).contains(&by_case(SERVICE_MARK))
+        || by_shape(name).contains(&by_shape(SERVICE_MARK))
 }
 
 /// The provider's id in the name of a user of single sign-on.
@@ -30,9 +49,15 @@ pub(crate) fn is_same_person(first: &str, second: &str) -> bool {
         return true;
     }
     // Case and shape need two comparisons: `IDA` is `ida` by its case, and `lDA` by its shape.
-    let by_case = |name: &str| shape(&name.to_lowercase());
-    let by_shape = |name: &str| shape(&shape(name).to_lowercase());
     by_case(first) == by_case(second) || by_shape(first) == by_shape(second)
+}
+
+fn by_case(name: &str) -> String {
+    shape(&name.to_lowercase())
+}
+
+fn by_shape(name: &str) -> String {
+    shape(&shape(name).to_lowercase())
 }
 
 /// Whether a reader cannot see `character`, or cannot tell it from a space.

@@ -88,6 +88,11 @@ pub enum TokenError {
         "a token's name must have 1 to {NAME_MAX} characters, and no invisible ones, such as a tab or a zero-width space"
     )]
     Name,
+    /// The name could be taken for a service that has answered a question.
+    #[error(
+        "a token's name must not contain \"(asked by Latchkey)\", which marks services in the audit log; choose another name"
+    )]
+    NameOfService,
     /// The limit of tokens is reached.
     #[error("there are {TOKENS_MAX} tokens already; revoke unused ones")]
     TooMany,
@@ -110,6 +115,9 @@ pub async fn create(
     let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
     if !is_name || name.chars().any(names::is_invisible) {
         return Err(TokenError::Name);
+    }
+    if names::looks_like_service(name) {
+        return Err(TokenError::NameOfService);
     }
     make_room(driver).await?;
     let secret = format!("{PREFIX}{}", random_hex::<32>());

@@ -11,6 +11,7 @@ pub(crate) mod list;
 pub(crate) mod names;
 pub(crate) mod open;
 pub(crate) mod operations;
+pub(crate) mod questions;
 mod record;
 mod redact;
 pub(crate) mod responses;

@@ -1,22 +1,125 @@
-//! What is stored about the questions for a key: whose turn it is, when the next one is due, and the answers.
+//! What is stored about the questions for a key: which server asks, when the next one is due, and the answers.
+//!
+//! A server [begins](begin) a question by compare and swap before it calls the service, so several servers
+//! ask once. If that server dies, the key is due again after [`QUESTION_US`].
 
-use latchkey_api::questions::{AnsweredQuestion, KeyQuestions};
+use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::questions::pause_us;
 use latchkey_core::record::Record;
-use latchkey_state::tables::Table;
-use latchkey_state::{Collection, Name, StoreError};
+use latchkey_core::time::StoreTime;
+use latchkey_state::tables::{RowChange, Table};
+use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
 use serde::{Deserialize, Serialize};
 
 use crate::Admin;
+use crate::secrets::random::random;
 
-/// The row of one key.
+/// How long a server has for one question and its decision, in µs.
+pub(crate) const QUESTION_US: u64 = 30_000_000;
+
+/// How many answers a key keeps.
+const ANSWERS_MAX: usize = 12;
+
+/// The row of one key. All but `answers` is about one attempt.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct StoredQuestions {
     fence: u64,
+    is_trial: bool,
+    /// How many questions have begun.
+    count: u32,
+    /// The id of the server whose question is under way.
+    asked_by: Option<String>,
     next_at_us: u64,
     stopped_because: Option<String>,
     answers: Vec<AnsweredQuestion>,
+}
+
+/// A key that waits for its next question.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Due {
+    pub(crate) since: StoreTime,
+    /// How many questions its latest attempt has had.
+    pub(crate) count: u32,
+}
+
+/// The attempt that a question is about.
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt<'a> {
+    pub(crate) identity: Identity,
+    pub(crate) record: &'a Record,
+    pub(crate) is_trial: bool,
+    /// When the first question may be sent.
+    pub(crate) ask_from: StoreTime,
+}
+
+/// A question that this server has the right to send.
+pub(crate) struct BegunQuestion<'a> {
+    attempt: Attempt<'a>,
+    server: &'a str,
+    count: u32,
+    /// Whether the service has called this key done before.
+    pub(crate) was_done: bool,
+}
+
+impl StoredQuestions {
+    /// Whether `attempt` is due for a question at `now`. The default row stands for a missing one.
+    pub(crate) fn due(&self, attempt: &Attempt<'_>, now: StoreTime) -> Option<Due> {
+        if self.fence > attempt.record.fence.0 {
+            return None;
+        }
+        if !self.is_about(attempt) {
+            // While the settings of a fleet change, a trial must not disturb a server that decides.
+            let is_taken = attempt.is_trial && self.fence == attempt.record.fence.0;
+            return (!is_taken).then_some(Due { since: attempt.ask_from, count: 0 });
+        }
+        // Outside of a trial, the record says when asking has ended.
+        if self.is_trial && self.stopped_because.is_some() {
+            return None;
+        }
+        let next_at = StoreTime(self.next_at_us);
+        let has_clock_gone_back = next_at.since(now) > 2 * QUESTION_US;
+        (next_at <= now || has_clock_gone_back).then_some(Due { since: next_at, count: self.count })
+    }
+
+    const fn is_about(&self, attempt: &Attempt<'_>) -> bool {
+        self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_trial
+    }
+
+    /// A key that was deleted or has expired can be used again, for another request.
+    fn drop_answers_before(&mut self, record: &Record) {
+        let first_fence = record.created_at.0.min(record.fence.0);
+        self.answers.retain(|answer| answer.fence >= first_fence);
+    }
+
+    fn add(&mut self, new: AnsweredQuestion) {
+        if let Some(last) = self.answers.last_mut()
+            && (last.fence, last.answer, last.status) == (new.fence, new.answer, new.status)
+            && (last.is_trial, &last.detail) == (new.is_trial, &new.detail)
+        {
+            // A "done" is written before its decision, and again after it.
+            let count = last.count.saturating_add(u32::from(last.at_us != new.at_us));
+            *last = AnsweredQuestion { count, ..new };
+            return;
+        }
+        if self.answers.len() >= ANSWERS_MAX {
+            // Whoever decides the key must see that the service has once called it done.
+            let oldest_other = self.answers.iter().position(|it| it.answer != Answer::Done);
+            self.answers.remove(oldest_other.unwrap_or(0));
+        }
+        self.answers.push(new);
+    }
+
+    /// The row lasts as long as the key would if a person resolved it at the last moment.
+    fn put(self, record: &Record) -> RowChange<Self> {
+        let end = record.expires_at().plus(record.resolved_retention_us());
+        RowChange::Put(self, Kept::Until(end))
+    }
+}
+
+pub(crate) fn table(admin: &Admin) -> Table<StoredQuestions> {
+    Table::new(admin.driver.side_data(), Collection::Questions)
 }
 
 /// The questions about the key with this `record`, also after it was decided. `None` if no server has asked.
@@ -25,12 +128,117 @@ pub(crate) async fn of_key(
     identity: Identity,
     record: &Record,
 ) -> Result<Option<KeyQuestions>, StoreError> {
-    let table = Table::<StoredQuestions>::new(admin.driver.side_data(), Collection::Questions);
-    let Some(stored) = table.get(Name(identity.0)).await? else { return Ok(None) };
+    let Some(mut stored) = table(admin).get(Name(identity.0)).await? else { return Ok(None) };
+    stored.drop_answers_before(record);
     let is_current = stored.fence == record.fence.0;
+    if !is_current && stored.answers.is_empty() {
+        return Ok(None);
+    }
+    let Moment { now, resumed_at, .. } = admin.driver.moment();
+    let is_planned = is_current
+        && stored.asked_by.is_none()
+        && stored.stopped_because.is_none()
+        && record.needs_decision(now, resumed_at);
     Ok(Some(KeyQuestions {
         answers: stored.answers,
-        next_at_us: is_current.then_some(stored.next_at_us),
+        next_at_us: is_planned.then_some(stored.next_at_us),
         stopped_because: stored.stopped_because.filter(|_| is_current),
     }))
+}
+
+/// Takes the right to send the next question. `None` if none is due, or another server was first.
+pub(crate) async fn begin<'a>(
+    admin: &Admin,
+    attempt: Attempt<'a>,
+    server: &'a str,
+) -> Result<Option<BegunQuestion<'a>>, StoreError> {
+    let take = |stored: Option<StoredQuestions>, moment: Moment| {
+        let mut stored = stored.unwrap_or_default();
+        let Some(due) = stored.due(&attempt, moment.now) else { return (None, None) };
+        stored.drop_answers_before(attempt.record);
+        let was_done = stored.answers.iter().any(|it| it.answer == Answer::Done);
+        let count = due.count.saturating_add(1);
+        let begun = StoredQuestions {
+            fence: attempt.record.fence.0,
+            is_trial: attempt.is_trial,
+            count,
+            asked_by: Some(server.to_owned()),
+            next_at_us: moment.now.plus(QUESTION_US).0,
+            stopped_because: None,
+            answers: stored.answers,
+        };
+        (Some(begun.put(attempt.record)), Some(BegunQuestion { attempt, server, count, was_done }))
+    };
+    table(admin).update(Name(attempt.identity.0), take).await
+}
+
+impl BegunQuestion<'_> {
+    /// Stores `answer`, while the question stays this server's.
+    pub(crate) async fn note(
+        &self,
+        admin: &Admin,
+        answer: &AnsweredQuestion,
+    ) -> Result<(), StoreError> {
+        let add = |stored: Option<StoredQuestions>, _: Moment| {
+            let mut stored = stored.unwrap_or_default();
+            stored.add(answer.clone());
+            (Some(stored.put(self.attempt.record)), ())
+        };
+        table(admin).update(Name(self.attempt.identity.0), add).await
+    }
+
+    /// Stores `answer`, and begins the pause before the next question.
+    pub(crate) async fn end(
+        &self,
+        admin: &Admin,
+        answer: &AnsweredQuestion,
+        stopped_because: Option<&str>,
+    ) -> Result<(), StoreError> {
+        let pause = with_jitter(pause_us(self.count));
+        let end = |stored: Option<StoredQuestions>, moment: Moment| {
+            let mut stored = stored.unwrap_or_default();
+            stored.add(answer.clone());
+            let is_still_ours = stored.is_about(&self.attempt)
+                && stored.count == self.count
+                && stored.asked_by.as_deref() == Some(self.server);
+            if is_still_ours {
+                stored.asked_by = None;
+                stored.next_at_us = moment.now.plus(pause).0;
+                stored.stopped_because = stopped_because.map(str::to_owned);
+            }
+            (Some(stored.put(self.attempt.record)), ())
+        };
+        table(admin).update(Name(self.attempt.identity.0), end).await
+    }
+}
+
+/// Up to a quarter less, so that the keys of one outage drift apart.
+fn with_jitter(pause_us: u64) -> u64 {
+    pause_us - u64::from_le_bytes(random()) % (pause_us / 4 + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_history_keeps_its_done() {
+        let mut stored = StoredQuestions::default();
+        for number in 0..100 {
+            stored.add(AnsweredQuestion {
+                at_us: number,
+                count: 1,
+                fence: 1,
+                attempt: 1,
+                answer: if number == 0 { Answer::Done } else { Answer::StillWorking },
+                status: None,
+                detail: format!("step {number}"),
+                result: String::new(),
+                is_trial: false,
+            });
+        }
+        assert_eq!(stored.answers.len(), ANSWERS_MAX);
+        assert_eq!(stored.answers[0].answer, Answer::Done);
+        assert_eq!(stored.answers[ANSWERS_MAX - 1].detail, "step 99");
+    }
 }

@@ -9,6 +9,7 @@ mod keys;
 mod middleware;
 mod monitoring;
 mod properties;
+mod questions;
 mod settlements;
 mod webhooks;
 mod world;

@@ -247,7 +247,8 @@ impl Server {
                 connections,
                 self.certificate,
                 self.task_statuses,
-            );
+            )
+            .with_admin(self.admin.clone());
             serve_until_end(listener, metrics_routes(metrics));
         }
         if let Some((listener, plane)) = admin.zip(self.admin) {

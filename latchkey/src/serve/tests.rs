@@ -93,6 +93,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_store_duration_seconds histogram
     # TYPE latchkey_claims_total counter
     # TYPE latchkey_unknown_results_total counter
+    # TYPE latchkey_questions_total counter
     # TYPE latchkey_duplicates_total counter
     # TYPE latchkey_stranger_keys_dropped_total counter
     # TYPE latchkey_buffer_dropped_total counter

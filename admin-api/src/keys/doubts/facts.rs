@@ -8,6 +8,10 @@ use latchkey_core::time::StoreTime;
 
 use crate::time_text;
 
+/// The only doubt that a second try can end.
+pub(crate) const OTHER_KEYS_UNREADABLE: &str = "Latchkey cannot check whether another key has paid this \
+    order, because the store did not return the other keys. Try again.";
+
 /// `doubt` about the key with this `record`, in sentences.
 pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     let order = &record.subject.label;
@@ -76,9 +80,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::OldEvidence, fact, None)
         }
         doubt::Doubt::CannotCheck(Gap::Unreadable) => {
-            let fact = "Latchkey cannot check whether another key has paid this order, because the \
-                        store did not return the other keys. Try again.";
-            (DoubtKind::CannotCheck, fact.to_owned(), None)
+            (DoubtKind::CannotCheck, OTHER_KEYS_UNREADABLE.to_owned(), None)
         }
         doubt::Doubt::CannotCheck(Gap::TooManyKeys) => {
             let fact = format!(

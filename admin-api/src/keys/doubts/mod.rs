@@ -10,7 +10,7 @@ use latchkey_core::doubt::{self, Case, Decision, NamedBy};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 
-pub(crate) use facts::shown;
+pub(crate) use facts::{OTHER_KEYS_UNREADABLE, shown};
 pub(crate) use other_keys::{Search, other_keys};
 
 use crate::Admin;
@@ -18,9 +18,18 @@ use crate::auth::scope::Scope;
 
 /// What speaks against the decision in `case` now.
 pub(crate) fn of_case(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
+    as_facts(&doubt::doubts(case, admin.driver.moment().now), case.record)
+}
+
+/// What still speaks against it if the service has answered for the key.
+pub(crate) fn after_answer(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
+    as_facts(&doubt::doubts_after_answer(case, admin.driver.moment().now), case.record)
+}
+
+fn as_facts(doubts: &[doubt::Doubt], record: &Record) -> Vec<Doubt> {
     let mut facts = Vec::new();
-    for doubt in doubt::doubts(case, admin.driver.moment().now) {
-        let fact = shown(&doubt, case.record);
+    for doubt in doubts {
+        let fact = shown(doubt, record);
         if !facts.contains(&fact) {
             facts.push(fact);
         }

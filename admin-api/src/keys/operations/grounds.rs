@@ -14,6 +14,8 @@ pub(crate) enum Grounds {
     Selection,
     /// A line of a file asks for the decision.
     File(Evidence),
+    /// The service has answered a question about the key.
+    Answer,
 }
 
 /// The doubts of a decision.
@@ -29,7 +31,7 @@ impl Grounds {
     pub(super) const fn evidence(&self) -> Option<Evidence> {
         match self {
             Self::File(evidence) => Some(*evidence),
-            Self::OneKey { .. } | Self::Selection => None,
+            Self::OneKey { .. } | Self::Selection | Self::Answer => None,
         }
     }
 
@@ -39,7 +41,7 @@ impl Grounds {
             Self::OneKey { despite } => {
                 despite.contains(&doubt.kind) || (force && doubt.kind == DoubtKind::StillWorking)
             }
-            Self::Selection | Self::File(_) => false,
+            Self::Selection | Self::File(_) | Self::Answer => false,
         };
         let (overridden, standing) = doubts.into_iter().partition(overrides);
         Weighed { overridden, standing }
@@ -51,7 +53,9 @@ impl Grounds {
         let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
         let how = match self {
             Self::OneKey { .. } => "If you are sure, repeat the change",
-            Self::Selection | Self::File(_) => "If you are sure, change this key on its own",
+            Self::Selection | Self::File(_) | Self::Answer => {
+                "If you are sure, change this key on its own"
+            }
         };
         format!(
             "{} Nothing was changed. {how} with --despite {}, or `despite` in the API.",

@@ -16,8 +16,9 @@ use latchkey_core::transition::{self, Env};
 use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
-use super::super::doubts::{Search, of_case, other_keys};
+use super::super::doubts::{Search, after_answer, of_case, other_keys};
 use super::command::{Requester, Target, What, late};
+use super::grounds::{Grounds, Weighed};
 use super::{outcome, proposal, supplied};
 use crate::Admin;
 use crate::auth::{Actor, Proof};
@@ -121,6 +122,7 @@ pub(super) async fn prepare_with(
     change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
     change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
     let event = match what {
+        What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
         What::Release { .. } => OperatorEvent::Release { force },
         What::Forget { .. } => OperatorEvent::Forget,
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
@@ -139,8 +141,12 @@ pub(super) async fn prepare_with(
     // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
     let unchanged = reply_if_unchanged(admin, record.clone(), &event);
     if unchanged.is_none() {
+        let is_answer = matches!(grounds, Grounds::Answer);
+        // Other keys cannot speak against a service's "done". Only a person who approves it must see them.
+        let needs_others = !is_answer || what.outcome().is_none() || record.terms.second_person;
         let others = match others {
             Some(others) => others,
+            None if !needs_others => OtherKeys::default(),
             None => {
                 // A settlement's plan has searched the index for the keys of its file.
                 let search = match grounds.evidence() {
@@ -155,7 +161,11 @@ pub(super) async fn prepare_with(
         let decision = what.decision();
         let case =
             Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
-        let weighed = grounds.weigh(of_case(admin, &case), force);
+        let weighed = if is_answer {
+            weigh_answer(admin, &case)
+        } else {
+            grounds.weigh(of_case(admin, &case), force)
+        };
         if !weighed.standing.is_empty() {
             let detail = grounds.objection(&weighed.standing);
             let step = Step::Doubted { doubts: weighed.standing, detail };
@@ -191,6 +201,14 @@ pub(super) async fn prepare_with(
         (_, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
     };
     Ok(change)
+}
+
+/// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only a
+/// proposal that names them.
+fn weigh_answer(admin: &Admin, case: &Case<'_>) -> Weighed {
+    let overridden =
+        if case.record.terms.second_person { of_case(admin, case) } else { Vec::new() };
+    Weighed { overridden, standing: after_answer(admin, case) }
 }
 
 /// The reply if `event` would change nothing now.

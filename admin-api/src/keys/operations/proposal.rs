@@ -171,6 +171,10 @@ async fn waiting(
     if !is_current {
         return Ok(None);
     }
+    // A service has no token that could end. People sign in, so their proposals have a proof.
+    if proof.is_none() && token_ids.is_empty() && names::is_service(&proposal.actor) {
+        return Ok(Some(Proposal { id: id(&proposal), ..proposal }));
+    }
     let since_us = until_us.saturating_sub(WAITS_US);
     let author = Author { name: &proposal.actor, proof: proof.as_ref(), since_us };
     let author = admin.access.author(&admin.driver, author).await?;

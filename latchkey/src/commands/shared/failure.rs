@@ -96,7 +96,9 @@ impl From<ConfigError> for Failure {
 impl From<TokenError> for Failure {
     fn from(error: TokenError) -> Self {
         match error {
-            TokenError::Name | TokenError::TooMany => Self::Usage(format!("{error}.")),
+            TokenError::Name | TokenError::NameOfService | TokenError::TooMany => {
+                Self::Usage(format!("{error}."))
+            }
             TokenError::Store(error) => Self::Unreachable(format!("{error}.")),
         }
     }

@@ -12,6 +12,7 @@ mod flush_buffers;
 mod namespaces;
 mod notifications;
 mod ping;
+mod questions;
 mod revoked_tokens;
 mod runner;
 mod settlements;
@@ -69,6 +70,7 @@ pub(super) const TASKS: &[Row] = &[
     row::<notifications::SendNotifications>("notifications", After(seconds(10)), Admin),
     row::<sign_audit_log::SignAuditLog>("sign_audit_log", After(seconds(3600)), Admin),
     row::<sign_tokens::SignTokens>("sign_tokens", After(seconds(10)), Admin),
+    row::<questions::AskServices>("questions", Every(seconds(1)), Admin),
     row::<settlements::RunSettlements>("settlements", After(seconds(2)), Admin),
 ];
 

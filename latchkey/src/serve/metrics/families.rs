@@ -79,6 +79,10 @@ pub(super) const UNKNOWN_RESULTS: Family = counter(
     "latchkey_unknown_results_total",
     "Requests that ended without a known result, by rule.",
 );
+pub(super) const QUESTIONS: Family = counter(
+    "latchkey_questions_total",
+    "Questions that this server has sent to services, by rule and answer: `done`, `not_done`, `still_working` or `no_answer`.",
+);
 pub(super) const DUPLICATES: Family =
     counter("latchkey_duplicates_total", "Requests that may have run twice, by rule.");
 pub(super) const HELD_KEYS: Family =

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use latchkey_admin_api::token_infos;
+use latchkey_admin_api::{AdminPlane, token_infos};
+use latchkey_api::Named as _;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
 use latchkey_state::reports::refused_events::Refusals;
@@ -37,6 +38,7 @@ pub(super) struct Metrics {
     certificate: Option<Certificate>,
     tasks: TaskStatuses,
     stuck_keys: StuckKeys,
+    admin: Option<AdminPlane>,
 }
 
 impl Metrics {
@@ -51,7 +53,13 @@ impl Metrics {
         tasks: TaskStatuses,
     ) -> Self {
         let stuck_keys = StuckKeys::new(driver.clone(), endpoint.asked_rules());
-        Self { endpoint, driver, health, connections, certificate, tasks, stuck_keys }
+        Self { endpoint, driver, health, connections, certificate, tasks, stuck_keys, admin: None }
+    }
+
+    /// Adds what the admin plane counts, if the server has one.
+    #[must_use]
+    pub(super) fn with_admin(self, admin: Option<AdminPlane>) -> Self {
+        Self { admin, ..self }
     }
 
     /// All current values. If the store does not answer, its counts are missing.
@@ -138,6 +146,11 @@ impl Metrics {
         text.family(&families::UNKNOWN_RESULTS);
         for (rule, counts) in &rules {
             text.sample(&families::UNKNOWN_RESULTS, &[("rule", rule)], counts.unknown_results);
+        }
+        text.family(&families::QUESTIONS);
+        for asked in self.admin.iter().flat_map(AdminPlane::question_counts) {
+            let labels = [("rule", asked.rule.as_str()), ("answer", asked.answer.name())];
+            text.sample(&families::QUESTIONS, &labels, asked.count);
         }
         text.family(&families::DUPLICATES);
         for (rule, counts) in &rules {

@@ -1,0 +1,88 @@
+//! One question, from the right to send it to its entry in the key's history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use latchkey_api::questions::{Answer, AnsweredQuestion};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::questions::PATIENCE_US;
+use latchkey_state::StoreError;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::Asked;
+use super::decide::{self, Next};
+use super::find::AskedKey;
+use crate::Admin;
+use crate::questions::answer::{ServiceReply, Statement};
+use crate::questions::history::{self, QUESTION_US};
+use crate::questions::question;
+use crate::secrets::random::random_hex;
+
+/// Asks about the key, if it is still due. `server` is this server's id.
+pub(super) async fn about(admin: Arc<Admin>, server: String, identity: Identity) -> Asked {
+    let limit = Duration::from_micros(QUESTION_US);
+    // The call to the service has a shorter limit, so only the store can take this long.
+    let late = |_| Err(StoreError::Late(format!("a question took over {} s", limit.as_secs())));
+    timeout(limit, ask(&admin, &server, identity)).await.unwrap_or_else(late)
+}
+
+async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
+    let Some(record) = admin.driver.get(identity).await? else { return Ok(None) };
+    let Some(key) = AskedKey::of(admin, identity, &record) else { return Ok(None) };
+    let Some(begun) = history::begin(admin, key.attempt, server).await? else { return Ok(None) };
+
+    let id = format!("msg_{}", random_hex::<16>());
+    let body = question::body(&record, &key.unknown, admin.driver.moment().now);
+    let reply = match admin.webhooks.post(key.url, &id, body).await {
+        Ok(response) => ServiceReply::read(response.status, &response.body, &record),
+        Err(error) => ServiceReply::none(&format!("There is no response to read: {error}.")),
+    };
+    let (answer, now, is_trial) = (reply.answer(), admin.driver.moment().now, key.attempt.is_trial);
+    admin.question_counts.add(&record.subject.rule, answer);
+    let mut entry = AnsweredQuestion {
+        at_us: now.0,
+        count: 1,
+        fence: record.fence.0,
+        attempt: record.attempt,
+        answer,
+        status: reply.status(),
+        detail: reply.detail,
+        result: String::new(),
+        is_trial,
+    };
+    // If this server dies before the key is resolved, the history still warns against a release.
+    if answer == Answer::Done
+        && let Err(error) = begun.note(admin, &entry).await
+    {
+        warn!(identity = %identity.to_hex(), %error, "the answer \"done\" is not in the key's history yet");
+    }
+
+    let next = match reply.statement {
+        Statement::StillWorking | Statement::NoAnswer => Next::AskAgain(String::new()),
+        Statement::Done(result) => decide::done(admin, &key, &id, result).await,
+        Statement::NotDone => decide::not_done(admin, &key, &id, begun.was_done).await,
+    };
+    let mut stopped_because = None;
+    match next {
+        Next::Nothing(result) => entry.result = result,
+        Next::LeaveToPerson(why) => {
+            entry.result.clone_from(&why);
+            stopped_because = Some(why);
+        }
+        Next::AskAgain(result) => {
+            entry.result = result;
+            if now >= key.unknown.give_up_at() {
+                let minutes = PATIENCE_US / 60_000_000;
+                stopped_because =
+                    Some(format!("No answer has decided the key within {minutes} minutes."));
+            }
+        }
+    }
+    // The reason comes first, so that no key is left to a person without one.
+    begun.end(admin, &entry, stopped_because.as_deref()).await?;
+    if stopped_because.is_some() && !is_trial {
+        decide::stop_asking(admin, &key).await?;
+    }
+    Ok(Some(answer))
+}

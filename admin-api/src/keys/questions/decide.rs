@@ -1,0 +1,199 @@
+//! Follows an answer as an operator would: with the same checks, doubts, proposals and audit log.
+
+use std::sync::Arc;
+
+use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey, SuppliedResponse};
+use latchkey_api::problem::Code;
+use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
+use latchkey_core::record::{Outcome, Record};
+use latchkey_state::StoreError;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::find::AskedKey;
+use crate::Admin;
+use crate::auth::{Actor, names};
+use crate::http::problem::ApiResult;
+use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
+use crate::keys::operations::{
+    Grounds, Requester, Target, What, commit, prepare, proposal, supplied,
+};
+use crate::questions::answer::{Content, DoneResult, printable};
+use crate::webhooks::host_of;
+
+const TRIAL: &str = "Trial mode: the answer has changed nothing.";
+
+/// What follows an answer. Each text is for the key's history.
+pub(super) enum Next {
+    /// The key is decided, or no longer waits for this answer.
+    Nothing(String),
+    AskAgain(String),
+    LeaveToPerson(String),
+}
+
+/// Resolves the key. `question_id` goes into the audit log.
+pub(super) async fn done(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    result: Result<DoneResult, String>,
+) -> Next {
+    let outcome = match result.and_then(|result| outcome(result, key.attempt.record)) {
+        Ok(outcome) => outcome,
+        Err(why) => {
+            return Next::LeaveToPerson(format!(
+                "The request is done, so do not release the key. Resolve it, because the service's response \
+                 cannot be stored: {}",
+                printable(&why)
+            ));
+        }
+    };
+    let what = What::Resolve { outcome, force: false, grounds: Grounds::Answer };
+    follow(admin, key, question_id, &what).await
+}
+
+/// Lets the next retry run, unless the service has called the key done before.
+pub(super) async fn not_done(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    was_done: bool,
+) -> Next {
+    if was_done {
+        let why =
+            "The service has answered \"done\" before, and now \"not done\". Check which is true.";
+        return Next::LeaveToPerson(why.to_owned());
+    }
+    let what = What::Release { force: false, grounds: Grounds::Answer };
+    follow(admin, key, question_id, &what).await
+}
+
+/// Leaves the key to a person. If the key changes at this moment, the next question comes here again.
+pub(super) async fn stop_asking(admin: &Admin, key: &AskedKey<'_>) -> Result<(), StoreError> {
+    let Some(record) = current_record(admin, key).await? else { return Ok(()) };
+    let seen = Seen { fence: record.fence, revision: record.revision };
+    let event = Event::Operator { seen, event: OperatorEvent::StopAsking };
+    let operation = Operation { identity: key.attempt.identity, event };
+    for result in admin.driver.apply(vec![operation]).await?.results {
+        result?;
+    }
+    Ok(())
+}
+
+/// The key as it is now, if it still waits for an answer about the same attempt.
+async fn current_record(admin: &Admin, key: &AskedKey<'_>) -> Result<Option<Record>, StoreError> {
+    let identity = key.attempt.identity;
+    let Some(record) = admin.driver.get(identity).await? else { return Ok(None) };
+    let is_same_attempt = record.fence == key.attempt.record.fence;
+    let still_waits = is_same_attempt && AskedKey::of(admin, identity, &record).is_some();
+    Ok(still_waits.then_some(record))
+}
+
+async fn follow(admin: &Arc<Admin>, key: &AskedKey<'_>, question_id: &str, what: &What) -> Next {
+    if key.attempt.is_trial {
+        return Next::LeaveToPerson(TRIAL.to_owned());
+    }
+    match change_key(admin, key, question_id, what).await {
+        Ok(next) => next,
+        Err(error) if error.code == Code::StoreUnavailable => Next::AskAgain(error.detail),
+        Err(error) => {
+            Next::LeaveToPerson(format!("The server cannot follow the answer. {}", error.detail))
+        }
+    }
+}
+
+async fn change_key(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    what: &What,
+) -> ApiResult<Next> {
+    let identity = key.attempt.identity;
+    let is_done = matches!(what, What::Resolve { .. });
+    let Some(record) = current_record(admin, key).await? else {
+        if is_done {
+            warn!(identity = %identity.to_hex(), "the service has answered \"done\" for a key that has changed meanwhile");
+        }
+        return Ok(Next::Nothing(
+            "The key has changed meanwhile, so the answer has changed nothing.".to_owned(),
+        ));
+    };
+    // A service neither approves nor replaces what a person has proposed.
+    if let Some(waiting) = proposal::read(admin, identity, &record).await?
+        && !names::is_service(&waiting.actor)
+    {
+        return Ok(Next::LeaveToPerson(format!(
+            "A proposal of {} already waits for this key.",
+            waiting.actor
+        )));
+    }
+    let actor = actor(key, question_id);
+    let answer = if is_done { "done" } else { "not done" };
+    let reason = format!("The service has answered \"{answer}\" for attempt {}.", record.attempt);
+    let target =
+        Target { identity, seen: SeenKey { fence: record.fence.0, revision: record.revision } };
+    let requester = Requester { actor: &actor, reason: &reason };
+    let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
+    let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], false).await?;
+    Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated)))
+}
+
+fn next_after(operated: &Operated) -> Next {
+    match operated.outcome {
+        OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
+        OperationOutcome::Released => Next::Nothing("The attempt is closed without an effect.".to_owned()),
+        OperationOutcome::NeedsApproval => Next::LeaveToPerson(
+            "The rule asks for a second person, so the answer is a proposal. One operator can approve it.".to_owned(),
+        ),
+        OperationOutcome::Refused if !operated.doubts.is_empty() => {
+            let facts: Vec<&str> = operated.doubts.iter().map(|doubt| doubt.fact.as_str()).collect();
+            if facts == [OTHER_KEYS_UNREADABLE] {
+                return Next::AskAgain("The store did not return the order's other keys.".to_owned());
+            }
+            Next::LeaveToPerson(format!("A doubt speaks against the answer. {}", printable(&facts.join(" "))))
+        }
+        OperationOutcome::Unknown => Next::AskAgain("The store did not confirm the change.".to_owned()),
+        OperationOutcome::Refused
+        | OperationOutcome::AlreadyReleased
+        | OperationOutcome::AlreadyCompleted
+        | OperationOutcome::Forgotten
+        | OperationOutcome::Kept
+        | OperationOutcome::Live
+        | OperationOutcome::TooSoon
+        | OperationOutcome::Changed
+        | OperationOutcome::NotFound => {
+            Next::AskAgain("The key has changed meanwhile, so the answer has changed nothing.".to_owned())
+        }
+    }
+}
+
+/// The name has only the address's host and port, because the rest can contain a secret.
+fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
+    let name = names::of_service(&host_of(key.url), &key.attempt.record.subject.rule);
+    let mut actor = Actor::without_token(&name, "");
+    question_id.clone_into(&mut actor.request);
+    actor
+}
+
+/// Checks the service's response like one that an operator supplies.
+fn outcome(DoneResult { status, content }: DoneResult, record: &Record) -> Result<Outcome, String> {
+    let Some(Content { headers, body }) = content else {
+        return supplied::outcome(status, None).map_err(|error| error.detail);
+    };
+    if record.terms.second_person && std::str::from_utf8(&body).is_err() {
+        return Err(
+            "response.body_base64: is not text, so a second person cannot approve it.".to_owned()
+        );
+    }
+    // The checks take a text. This one has the body's length, and the same markup at its start.
+    let as_text = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
+    let text =
+        String::from_utf8(body.clone()).unwrap_or_else(|_| body.iter().map(as_text).collect());
+    let checked = supplied::outcome(status, Some(SuppliedResponse { headers, body: text }));
+    let mut outcome = checked.map_err(|error| error.detail)?;
+    if let Outcome::Response(response) = &mut outcome {
+        response.body = body;
+    }
+    Ok(outcome)
+}

@@ -1,0 +1,65 @@
+//! Which keys a server asks about.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::questions::UnknownOutcome;
+use latchkey_core::record::{OnAmbiguous, Record};
+use latchkey_state::driver::ReadLimits;
+use latchkey_state::{Moment, Name, StoreError};
+
+use super::queue::WaitingKey;
+use crate::Admin;
+use crate::questions::history::{self, Attempt};
+
+/// A key that this server may ask about now.
+pub(super) struct AskedKey<'a> {
+    pub(super) attempt: Attempt<'a>,
+    pub(super) unknown: UnknownOutcome,
+    pub(super) url: &'a str,
+}
+
+impl<'a> AskedKey<'a> {
+    /// `None` if the key's rule has no address, its outcome is known, or a gateway still listens.
+    pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
+        let subject = &record.subject;
+        let rule = admin.settings.webhooks.asked.find(&subject.namespace, &subject.rule)?;
+        if !rule.is_trial && record.terms.on_ambiguous != OnAmbiguous::Ask {
+            return None;
+        }
+        let Moment { now, resumed_at, .. } = admin.driver.moment();
+        let unknown = record.unknown_outcome(now, resumed_at).filter(|it| it.may_ask(now))?;
+        let attempt =
+            Attempt { identity, record, is_trial: rule.is_trial, ask_from: unknown.ask_from };
+        Some(Self { attempt, unknown, url: &rule.url })
+    }
+}
+
+/// The keys that are due for a question, by address. Without held keys, this is one read of the running keys.
+pub(super) async fn due_keys(
+    admin: &Admin,
+) -> Result<BTreeMap<String, Vec<WaitingKey>>, StoreError> {
+    let mut by_address: BTreeMap<String, Vec<WaitingKey>> = BTreeMap::new();
+    let mut records = admin.driver.open_records(ReadLimits::STUCK);
+    while let Some(page) = records.next().await? {
+        let mut keys = Vec::new();
+        for (identity, record) in &page {
+            keys.extend(AskedKey::of(admin, *identity, record));
+        }
+        if keys.is_empty() {
+            continue;
+        }
+        let names: Vec<Name> = keys.iter().map(|key| Name(key.attempt.identity.0)).collect();
+        let rows = history::table(admin).get_all(&names).await;
+        let now = admin.driver.moment().now;
+        for (key, row) in keys.into_iter().zip(rows) {
+            // One unreadable row must not stop the questions about all other keys.
+            let Ok(stored) = row else { continue };
+            if let Some(due) = stored.unwrap_or_default().due(&key.attempt, now) {
+                let waiting = WaitingKey { identity: key.attempt.identity, due };
+                by_address.entry(key.url.to_owned()).or_default().push(waiting);
+            }
+        }
+    }
+    Ok(by_address)
+}

@@ -1,0 +1,101 @@
+//! The keys that wait for a question to one address, and how fast that address gets them.
+//!
+//! Each address has its own limits, so a slow service holds up no other.
+
+use std::collections::VecDeque;
+
+use latchkey_api::questions::Answer;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::time::StoreTime;
+
+use crate::questions::history::Due;
+
+const SECOND_US: u64 = 1_000_000;
+
+/// How many questions are under way at once.
+const RUNNING_MAX: usize = 32;
+
+/// After this many questions in a row without an answer, the address gets only probes.
+const FAILURES_MAX: u32 = 5;
+
+/// How many probes are sent each second, and how many are under way at once.
+const PROBES_MAX: usize = 2;
+
+/// A key that is due for a question.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WaitingKey {
+    pub(super) identity: Identity,
+    pub(super) due: Due,
+}
+
+pub(super) struct Queue {
+    /// The most questions in any second.
+    rate: usize,
+    /// The key that has waited longest comes first.
+    waiting: VecDeque<WaitingKey>,
+    /// When the questions of the last second began.
+    started: VecDeque<StoreTime>,
+    running: usize,
+    failures_in_a_row: u32,
+}
+
+impl Queue {
+    pub(super) fn new(rate: u32) -> Self {
+        Self {
+            rate: usize::try_from(rate).unwrap_or(usize::MAX),
+            waiting: VecDeque::new(),
+            started: VecDeque::new(),
+            running: 0,
+            failures_in_a_row: 0,
+        }
+    }
+
+    pub(super) fn replace(&mut self, mut keys: Vec<WaitingKey>) {
+        keys.sort_by_key(|key| key.due.since);
+        self.waiting = keys.into();
+    }
+
+    pub(super) fn has_waiting_keys(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// The next key, if the limits allow a question at `now`. Call [`Self::end`] after that question.
+    pub(super) fn start(&mut self, now: StoreTime) -> Option<Identity> {
+        // The distance counts in both directions, because the store's clock can jump back.
+        self.started.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
+        let is_failing = self.failures_in_a_row >= FAILURES_MAX;
+        let (rate, running_max) = if is_failing {
+            (self.rate.min(PROBES_MAX), PROBES_MAX)
+        } else {
+            (self.rate, RUNNING_MAX)
+        };
+        if self.started.len() >= rate || self.running >= running_max {
+            return None;
+        }
+        // The service may fail only for some keys. So a probe takes the key with the fewest questions, and
+        // a new key does not wait behind a thousand that always fail.
+        let place = if is_failing {
+            self.waiting.iter().enumerate().min_by_key(|(_, key)| key.due.count)?.0
+        } else {
+            0
+        };
+        let key = self.waiting.remove(place)?;
+        self.started.push_back(now);
+        self.running += 1;
+        Some(key.identity)
+    }
+
+    /// `answer` is `None` if the question says nothing about the service.
+    pub(super) fn end(&mut self, answer: Option<Answer>) {
+        self.running = self.running.saturating_sub(1);
+        match answer {
+            Some(Answer::NoAnswer) => {
+                self.failures_in_a_row = self.failures_in_a_row.saturating_add(1)
+            }
+            Some(Answer::Done | Answer::NotDone | Answer::StillWorking) => {
+                self.failures_in_a_row = 0
+            }
+            None => {}
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Reads a service's response to a question.
+//!
+//! Only an explicit answer about this very key and fence counts. A 404 can come from a proxy, or from a
+//! service that has not committed the payment yet, so it never means "not done".
+
+use std::collections::BTreeMap;
+
+use data_encoding::BASE64;
+use latchkey_api::keys::HeaderLine;
+use latchkey_api::questions::Answer;
+use latchkey_api::text::is_unseen;
+use latchkey_core::record::Record;
+use serde::Deserialize;
+use serde_json::Value;
+
+/// The longest text of a service that is kept, in characters.
+const DETAIL_MAX: usize = 300;
+
+/// Each value of a list repeats its name, so a small answer could otherwise fill the memory.
+const HEADER_LINES_MAX: usize = 64;
+const HEADER_NAME_MAX: usize = 256;
+
+/// What a question has brought.
+pub(crate) struct ServiceReply {
+    pub(crate) statement: Statement,
+    /// The service's own text, or why there is no answer.
+    pub(crate) detail: String,
+}
+
+/// An [`Answer`] with its content.
+pub(crate) enum Statement {
+    /// With the result for retries, or with the reason why that is invalid. The request is done either way.
+    Done(Result<DoneResult, String>),
+    NotDone,
+    StillWorking,
+    NoAnswer,
+}
+
+/// What retries get after "done".
+pub(crate) struct DoneResult {
+    pub(crate) status: u16,
+    /// `None` if the service has given at most a status.
+    pub(crate) content: Option<Content>,
+}
+
+/// The headers and the body of a response.
+pub(crate) struct Content {
+    pub(crate) headers: Vec<HeaderLine>,
+    pub(crate) body: Vec<u8>,
+}
+
+/// A member that appears twice is an error, so an answer cannot say two things.
+#[derive(Deserialize)]
+struct RawAnswer {
+    key: String,
+    fence: u64,
+    answer: String,
+    response: Option<Value>,
+    detail: Option<Value>,
+}
+
+#[derive(Deserialize)]
+struct RawResponse {
+    status: u16,
+    headers: Option<BTreeMap<String, RawHeader>>,
+    body: Option<String>,
+    body_base64: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum RawHeader {
+    One(String),
+    Several(Vec<String>),
+}
+
+impl ServiceReply {
+    /// Reads the response to a question about the latest attempt of `record`.
+    pub(crate) fn read(status: u16, body: &[u8], record: &Record) -> Self {
+        if status != 200 {
+            return Self::none(&format!("The status is {status}. Only 200 counts as an answer."));
+        }
+        // Serde would also read a list as the members in their order.
+        let is_object = body.trim_ascii_start().starts_with(b"{");
+        let Some(raw) = serde_json::from_slice::<RawAnswer>(body).ok().filter(|_| is_object) else {
+            return Self::none(
+                "The body is not a JSON object with the texts `key` and `answer` and the whole number `fence`.",
+            );
+        };
+        if raw.key != record.candidate.derived_key {
+            return Self::none("The answer is about another key. Repeat the question's `key`.");
+        }
+        if raw.fence != record.fence.0 {
+            return Self::none(
+                "The answer is about another attempt. Repeat the question's `fence`.",
+            );
+        }
+        let statement = match (raw.answer.as_str(), raw.response) {
+            ("done", None) => Statement::Done(Ok(DoneResult { status: 200, content: None })),
+            ("done", Some(response)) => Statement::Done(read_response(response)),
+            ("not_done", None) => Statement::NotDone,
+            ("not_done", Some(_)) => {
+                return Self::none(
+                    "The answer is `not_done`, but has a `response`. Only `done` can have one.",
+                );
+            }
+            ("still_working", _) => Statement::StillWorking,
+            _ => return Self::none("`answer` is not `done`, `not_done` or `still_working`."),
+        };
+        let detail = raw.detail.as_ref().and_then(Value::as_str).unwrap_or_default();
+        Self { statement, detail: printable(detail) }
+    }
+
+    /// The question has brought no answer, for this reason.
+    pub(crate) fn none(why: &str) -> Self {
+        Self { statement: Statement::NoAnswer, detail: printable(why) }
+    }
+
+    pub(crate) const fn answer(&self) -> Answer {
+        match self.statement {
+            Statement::Done(_) => Answer::Done,
+            Statement::NotDone => Answer::NotDone,
+            Statement::StillWorking => Answer::StillWorking,
+            Statement::NoAnswer => Answer::NoAnswer,
+        }
+    }
+
+    /// The status for retries, if the answer is "done" and has a valid one.
+    pub(crate) const fn status(&self) -> Option<u16> {
+        if let Statement::Done(Ok(result)) = &self.statement { Some(result.status) } else { None }
+    }
+}
+
+/// The start of a text that a service controls, safe for a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    let visible = |it: char| if it.is_control() || is_unseen(it) { ' ' } else { it };
+    text.chars().take(DETAIL_MAX).map(visible).collect()
+}
+
+fn read_response(response: Value) -> Result<DoneResult, String> {
+    let is_object = response.is_object();
+    let Some(raw) = serde_json::from_value::<RawResponse>(response).ok().filter(|_| is_object)
+    else {
+        return Err("response: must be an object with a number as `status`. Headers and body must be texts.".to_owned());
+    };
+    let body = match (raw.body, raw.body_base64) {
+        (Some(_), Some(_)) => return Err("response: has both `body` and `body_base64`.".to_owned()),
+        (Some(text), None) => text.into_bytes(),
+        (None, Some(encoded)) => BASE64
+            .decode(encoded.as_bytes())
+            .map_err(|_| "response.body_base64: is not Base64 with padding.".to_owned())?,
+        (None, None) if raw.headers.is_none() => {
+            return Ok(DoneResult { status: raw.status, content: None });
+        }
+        (None, None) => Vec::new(),
+    };
+    let mut headers = Vec::new();
+    for (name, header) in raw.headers.unwrap_or_default() {
+        if name.len() > HEADER_NAME_MAX {
+            return Err(format!(
+                "response.headers: a name is longer than {HEADER_NAME_MAX} bytes."
+            ));
+        }
+        let values = match header {
+            RawHeader::One(value) => vec![value],
+            RawHeader::Several(values) => values,
+        };
+        for value in values {
+            if headers.len() == HEADER_LINES_MAX {
+                return Err(format!("response.headers: are more than {HEADER_LINES_MAX}."));
+            }
+            headers.push(HeaderLine { name: name.to_ascii_lowercase(), value });
+        }
+    }
+    Ok(DoneResult { status: raw.status, content: Some(Content { headers, body }) })
+}

@@ -1,0 +1,48 @@
+//! Asks services about keys whose outcome is unknown.
+//!
+//! A run finds the keys that are due. The questions go out between two runs.
+
+use std::time::Duration;
+
+use latchkey_admin_api::Asker;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::context::Context;
+use super::runner::{Task, TaskError, Timer};
+
+/// The time limit for finding the keys, if the store hangs.
+const FIND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// If very many keys are open, finding them takes about a tenth of the time, but no pause is longer than this.
+const LONGEST_PAUSE: Duration = Duration::from_secs(10);
+
+pub(super) struct AskServices {
+    asker: Asker,
+    /// How long the last run took.
+    took: Duration,
+}
+
+impl Task for AskServices {
+    fn new(context: &Context) -> Option<Self> {
+        Some(Self { asker: context.admin.as_ref()?.asker()?, took: Duration::ZERO })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        let began = Instant::now();
+        let found = timeout(FIND_TIMEOUT, self.asker.find_keys()).await;
+        self.took = began.elapsed();
+        match found {
+            Ok(found) => Ok(found?),
+            Err(_) => Err(TaskError::timeout(FIND_TIMEOUT)),
+        }
+    }
+
+    async fn wait(&mut self, timer: &mut Timer) {
+        let shortest_pause = (10 * self.took).min(LONGEST_PAUSE);
+        let pause = async { tokio::join!(timer.wait(), sleep(shortest_pause)) };
+        tokio::select! {
+            _ = pause => {}
+            () = self.asker.keep_asking() => {}
+        }
+    }
+}
