@@ -8,7 +8,9 @@ mod secrets;
 mod settings;
 mod url;
 
-pub(crate) use caller::{CallError, CallResponse, Caller};
+#[cfg(test)]
+pub(crate) use caller::CallError;
+pub(crate) use caller::Caller;
 pub use secrets::WebhookSecrets;
 pub use settings::WebhookSettings;
 pub use url::{WebhookUrl, host_of};

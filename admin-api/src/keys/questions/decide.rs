@@ -49,6 +49,12 @@ pub(super) async fn done(
             ));
         }
     };
+    if outcome.status() >= 400 && key.attempt.record.terms.allows_forged_events() {
+        // The service may have refused a forgery, whose result must not keep the real event out.
+        let why = "The service has refused this event, which anyone could have forged. Release the key, so \
+                   that the real event can run.";
+        return Next::LeaveToPerson(why.to_owned());
+    }
     let what = What::Resolve { outcome, force: false, grounds: Grounds::Answer };
     follow(admin, key, question_id, &what).await
 }
