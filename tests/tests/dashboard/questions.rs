@@ -45,12 +45,7 @@ fn command_line(server: &str, token: &str, arguments: &[&str]) -> anyhow::Result
 async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address() {
     let has_failed = Arc::new(AtomicBool::new(false));
     let url = start_service(Arc::clone(&has_failed)).await;
-    let secret = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&secret, "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
-    let flags: Vec<&'static str> = vec![
-        format!("--ask=payments={url}").leak(),
-        format!("--webhook-secret-file={}", secret.path().display()).leak(),
-    ];
+    let flags: Vec<&'static str> = vec![format!("--ask=payments={url}").leak()];
     let options = Options { flags: flags.leak(), ..Options::on(StoreKind::Redis) };
     let both_rules_ask = |setup: &mut Setup| {
         for rule in ["payments", "direct"] {

@@ -9,13 +9,16 @@ use latchkey_tests::manual::{ROOT, pages};
 use crate::map::source_paths;
 
 /// Tests have no internet. Open an address before you add it here.
-const PUBLIC: [&str; 29] = [
+const PUBLIC: [&str; 32] = [
     "https://api.slack.com/reference/surfaces/formatting#escaping",
     "https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md",
     "https://crates.io/crates/idempotent-proxy-server",
     "https://dashboard.stripe.com/search?query={upstream_key}",
     "https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies",
     "https://docs.rs/crate/idna_adapter/latest",
+    "https://docs.stripe.com/api/payment_intents/cancel",
+    "https://docs.stripe.com/payments/paymentintents/lifecycle",
+    "https://docs.stripe.com/search",
     "https://gateway.envoyproxy.io/docs/tasks/extensibility/envoy-patch-policy/",
     "https://gateway.envoyproxy.io/docs/tasks/observability/proxy-accesslog/",
     "https://gist.github.com/henriquemoody/6580488",
