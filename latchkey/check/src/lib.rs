@@ -10,6 +10,7 @@ use std::path::Path;
 
 mod change;
 mod checks;
+mod edit;
 mod endpoint;
 mod finding;
 mod input;
