@@ -58,6 +58,8 @@ pub(crate) const PARTS_MAX: usize = 8;
 pub(crate) const METHODS_MAX: usize = 16;
 /// Each is tried on every request.
 pub(crate) const HOSTS_MAX: usize = 64;
+/// Each is tried on every request.
+pub(crate) const PATHS_MAX: usize = 256;
 /// The longest request line that most servers accept.
 pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;
 /// A regular expression is tried on every request.

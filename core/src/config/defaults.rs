@@ -45,6 +45,10 @@ fn complete_previous(
     entry.insert("source".to_owned(), json!(source));
     for (name, unchanged) in unchanged {
         let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
+        if name == "client" && field.is_none() {
+            // The entry's source implies its client.
+            continue;
+        }
         let mut field = field.unwrap_or_else(|| json!({}));
         for defaults in defaults.iter_mut().flatten() {
             keep_own_key(Some(&field).filter(|_| name == "key"), defaults, source);

@@ -28,6 +28,13 @@ pub use senders::{Sender, Source};
 /// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
 
+/// The namespace of a configuration that names none.
+pub const DEFAULT_NAMESPACE: &str = "default";
+
+/// The name of a rule that has neither a name nor a source. It must not depend on the rule's paths or
+/// position: stored keys, statistics and the server's settings refer to a rule by its name.
+pub const DEFAULT_RULE: &str = "default";
+
 /// A configuration that was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {

@@ -42,6 +42,9 @@ pub struct Rule {
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
+    /// Whether the rule names none of `direct`, `cluster` and `attached`. The filter then calls directly,
+    /// and a program that writes Envoy's configuration may choose another way.
+    pub has_default_execute: bool,
     /// The terms of its records. [`Self::terms_for`] adds those for strangers.
     pub terms: Terms,
     /// What a duplicate of a running request gets.

@@ -71,10 +71,11 @@ pub(super) fn one_answer() -> Value {
 pub(super) fn one_way() -> Value {
     let mode = |mode| json!({ "properties": { "mode": { "const": mode } } });
     let ways = ["cluster", "direct"];
+    let direct = json!({ "cluster": nothing(), "direct": { "enum": [null, true] } });
     let nowhere = absent(&["cluster", "direct", "timeout_ms", "listen_ms"]);
     json!([
         { "allOf": [mode("detached"), only("cluster", &ways)] },
-        { "allOf": [mode("detached"), only("direct", &ways)] },
+        { "allOf": [mode("detached"), { "properties": direct }] },
         { "allOf": [mode("attached"), { "required": ["mode"], "properties": nowhere }] },
     ])
 }

@@ -17,9 +17,9 @@ pub struct Match {
     pub methods: Vec<String>,
     /// One of these hosts. Empty means all hosts.
     pub hosts: Vec<Host>,
-    /// The path, without its query, in lower case if case is ignored. `None`: no path, only routes
-    /// that name the rule.
-    pub path: Option<PathMatch>,
+    /// One of these paths, without its query, in lower case if case is ignored. If there are none, the
+    /// rule only guards routes that name it.
+    pub paths: Vec<PathMatch>,
     /// Whether `/Payments` is `/payments`.
     pub ignore_case: bool,
 }
@@ -66,9 +66,9 @@ impl Match {
     /// Whether the rule guards a request to this target.
     #[must_use]
     pub fn matches(&self, target: &Target<'_>) -> bool {
-        let Some(by_path) = &self.path else { return false };
+        let is_listed = |path| self.paths.iter().any(|it| it.matches(path, self.ignore_case));
         self.has_method(target)
-            && target.paths().any(|path| by_path.matches(path, self.ignore_case))
+            && target.paths().any(is_listed)
             && (self.hosts.is_empty() || self.hosts.iter().any(|host| host.matches(&target.host)))
     }
 }

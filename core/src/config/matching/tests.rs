@@ -4,7 +4,7 @@ fn on(hosts: &[&str], path: PathMatch) -> Match {
     Match {
         methods: vec!["POST".to_owned()],
         hosts: hosts.iter().map(|host| Host::new(host)).collect(),
-        path: Some(path),
+        paths: vec![path],
         ignore_case: true,
     }
 }

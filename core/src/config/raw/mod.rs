@@ -31,14 +31,17 @@ pub(super) struct Config {
     pub(super) schema: Option<String>,
     /// Part of every key's identity. Deployments with different namespaces can share a store.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
+    #[serde(default = "Config::namespace")]
     pub(super) namespace: String,
     /// What `namespace` was before a change. Its keys are still found.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) previous_namespace: Option<String>,
     /// 1 to 8 secrets. New keys use the first. The others only recognise older keys.
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = CANDIDATES_MAX)))]
+    #[serde(default = "Config::secrets")]
     pub(super) secrets: Vec<Secret>,
     /// The connection to the server.
+    #[serde(default)]
     pub(super) state: State,
     /// Limits per worker.
     #[serde(default)]
@@ -78,10 +81,11 @@ pub(super) struct Secret {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct State {
-    /// Envoy's cluster of `latchkey` servers.
-    #[cfg_attr(feature = "schema", schemars(with = "Name"))]
-    pub(super) cluster: String,
-    /// The environment variable with the server's token.
+    /// Envoy's cluster of `latchkey` servers. `latchkey` by default.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(super) cluster: Option<String>,
+    /// The environment variable with the server's token. If you set neither this nor `cluster`, the filter
+    /// sends `LATCHKEY_TOKEN` if that is set. If you set only `cluster`, it sends no token.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) token_env: Option<String>,
     /// Whether the filter starts if that variable is not set. It then sends no token.
@@ -128,7 +132,32 @@ pub(super) struct Limits {
 
 // === defaults ===
 
+impl Config {
+    fn namespace() -> String {
+        super::DEFAULT_NAMESPACE.to_owned()
+    }
+
+    fn secrets() -> Vec<Secret> {
+        vec![Secret { id: "1".to_owned(), env: "LATCHKEY_SECRET".to_owned() }]
+    }
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            cluster: Some(Self::CLUSTER.to_owned()),
+            token_env: Some(Self::TOKEN_ENV.to_owned()),
+            token_optional: true,
+            timeout_ms: Self::timeout_ms(),
+            stream: false,
+        }
+    }
+}
+
 impl State {
+    pub(super) const CLUSTER: &str = "latchkey";
+    pub(super) const TOKEN_ENV: &str = "LATCHKEY_TOKEN";
+
     /// A healthy store answers in a few ms; a client waits for this at most three times.
     fn timeout_ms() -> u32 {
         crate::network::TIMEOUT_MS

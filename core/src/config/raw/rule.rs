@@ -23,9 +23,14 @@ use crate::record::OnAmbiguous;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Rule {
-    /// The rule's name, for operators and for the metadata of routes. Not `off`.
-    #[cfg_attr(feature = "schema", schemars(with = "Name", extend("not" = { "const": NO_RULE })))]
-    pub(in crate::config) name: String,
+    /// The rule's name, for operators and for the metadata of routes. Not `off`. By default, the rule's
+    /// `source`, or else `default`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>", extend("not" = { "const": NO_RULE })))]
+    pub(in crate::config) name: Option<String>,
+    /// The rule guards requests whose path starts with one of these, 1 to 256.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Path>>", length(min = 1, max = PATHS_MAX)))]
+    pub(in crate::config) paths: Option<Vec<String>>,
     /// Defaults for clients of a known API. The rule's own fields override them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) profile: Option<Profile>,
@@ -54,7 +59,7 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) label_repeats: bool,
     /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
     /// 512 bytes of UTF-8 without control characters.
-    pub(in crate::config) client: Client,
+    pub(in crate::config) client: Option<Client>,
     /// Whether anyone can send requests under this rule. `true` limits all keys that your service does not
     /// confirm, and `false` limits none. By default, Latchkey judges by `client`, `profile` and `source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,8 +78,8 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(length(max = PREVIOUS_MAX)))]
     pub(in crate::config) previous: Vec<Previous>,
-    /// How the upstream is called. `detached` needs either `cluster` or `direct`. `attached` takes no
-    /// other field.
+    /// How the upstream is called. By default, directly.
+    #[serde(default)]
     pub(in crate::config) execute: Execute,
     /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least six
     /// times `state.timeout_ms`. 4,000 to 4,999 count as 5,000. Gateways renew leases, so this does not
@@ -98,6 +103,7 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) on_mismatch: OnMismatch,
     /// Whether a request with an unknown outcome may run again. With `ask`, `held_ttl_s` must be at least
     /// an hour longer than `execute.listen_ms`.
+    #[serde(default = "Rule::on_ambiguous")]
     pub(in crate::config) on_ambiguous: OnAmbiguous,
     /// Whether a second operator has to approve each release, resolve and delete of its keys. Stored keys
     /// without a result get this with their next retry.
@@ -304,9 +310,9 @@ pub(in crate::config) struct Recipe {
     pub(in crate::config) query_exclude: Vec<String>,
 }
 
-/// How the upstream is called. `detached` needs exactly one of `cluster` and `direct`. `attached`
-/// needs nothing else.
-#[derive(Debug, Serialize, Deserialize)]
+/// How the upstream is called. `detached` takes at most one of `cluster` and `direct`. `attached`
+/// takes nothing else.
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_way())))]
 #[serde(deny_unknown_fields)]
@@ -321,8 +327,8 @@ pub(in crate::config) struct Execute {
     pub(in crate::config) cluster: Option<String>,
     /// Calls the route's cluster directly. Only if no other filter follows and the route rewrites
     /// nothing.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(in crate::config) direct: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(in crate::config) direct: Option<bool>,
     /// The timeout for the whole response in ms, up to an hour. 30,000 by default. After it the outcome
     /// is unknown, until a late answer comes. Keep the listener's `stream_idle_timeout` above it.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
@@ -449,6 +455,11 @@ pub(in crate::config) struct Store {
 // === defaults ===
 
 impl Rule {
+    /// The only choice that never runs a payment twice, whatever the service does.
+    fn on_ambiguous() -> OnAmbiguous {
+        OnAmbiguous::Hold
+    }
+
     /// Renewed every third of it; long enough that a pause of a few seconds loses nothing.
     fn lease_ms() -> u64 {
         15_000

@@ -79,6 +79,27 @@ impl Source {
         Self::Eventbridge,
     ];
 
+    /// Its value in `source`, which is also the default name of its rule and its client.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::StandardWebhooks => "standard-webhooks",
+            Self::StripeEvents => "stripe-events",
+            Self::GithubEvents => "github-events",
+            Self::CloudEvents => "cloud-events",
+            Self::PubsubPush => "pubsub-push",
+            Self::Sns => "sns",
+            Self::Shopify => "shopify",
+            Self::Paypal => "paypal",
+            Self::Adyen => "adyen",
+            Self::Slack => "slack",
+            Self::Square => "square",
+            Self::Mollie => "mollie",
+            Self::Twilio => "twilio",
+            Self::Eventbridge => "eventbridge",
+        }
+    }
+
     /// Its facts.
     #[must_use]
     pub const fn sender(self) -> Sender {

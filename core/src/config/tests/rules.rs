@@ -19,7 +19,7 @@ fn methods_are_those_that_http_does_not_call_idempotent() {
 fn a_rule_without_a_path_is_found_by_its_name_alone() {
     for matches in [json!({}), json!({"methods": ["PUT"]})] {
         let config = changed("/rules/0/match", matches).unwrap();
-        assert_eq!(config.rules[0].matches.path, None);
+        assert_eq!(config.rules[0].matches.paths, []);
         for method in ["POST", "PUT"] {
             assert!(!guards(&config, method, "api.example", "/payments"));
         }
@@ -28,7 +28,7 @@ fn a_rule_without_a_path_is_found_by_its_name_alone() {
     }
     let mut config = example();
     config["rules"][0].as_object_mut().unwrap().remove("match");
-    assert_eq!(read(&config).unwrap().rules[0].matches.path, None);
+    assert_eq!(read(&config).unwrap().rules[0].matches.paths, []);
 }
 
 #[test]

@@ -73,12 +73,20 @@ fn secret((at, raw): (usize, raw::Secret)) -> Checked<SecretRef> {
 }
 
 fn state(raw: raw::State) -> Checked<StateEndpoint> {
-    name("state.cluster", &raw.cluster)?;
+    // A configuration that names its cluster has always sent a token only on request.
+    let raw = match (&raw.cluster, &raw.token_env) {
+        (None, None) => {
+            raw::State { timeout_ms: raw.timeout_ms, stream: raw.stream, ..Default::default() }
+        }
+        (Some(_), _) | (_, Some(_)) => raw,
+    };
+    let cluster = raw.cluster.unwrap_or_else(|| raw::State::CLUSTER.to_owned());
+    name("state.cluster", &cluster)?;
     if let Some(env) = &raw.token_env {
         name("state.token_env", env)?;
     }
     range("state.timeout_ms", raw.timeout_ms, STATE_TIMEOUT_MIN_MS, STATE_TIMEOUT_MAX_MS)?;
-    let raw::State { cluster, token_env, token_optional, timeout_ms, stream } = raw;
+    let raw::State { token_env, token_optional, timeout_ms, stream, .. } = raw;
     Ok(StateEndpoint { cluster, token_env, token_optional, timeout_ms, stream })
 }
 

@@ -18,14 +18,19 @@ const CACHE_BYTES: usize = 64 << 20;
 /// resolved form, so those must not stand in for a plain one.
 const PLAIN: &str = r"(/\.*[^/.;][^/;]*)+";
 
-/// The rule's path as a regular expression.
+/// The rule's paths as one regular expression.
 pub(super) fn pattern(matches: &Match) -> Option<String> {
-    let pattern = match matches.path.as_ref()? {
+    if matches.paths.is_empty() {
+        return None;
+    }
+    let of_path = |path: &PathMatch| match path {
         PathMatch::Prefix(prefix) => literal(prefix) + ".*",
         PathMatch::Exact(path) => literal(path),
         PathMatch::Regex(regex) => regex.pattern().to_owned(),
     };
-    Some(if matches.ignore_case { format!("(?i:{pattern})") } else { pattern })
+    let pattern = matches.paths.iter().map(of_path).collect::<Vec<_>>().join("|");
+    let flag = if matches.ignore_case { "i" } else { "" };
+    Some(format!("(?{flag}:{pattern})"))
 }
 
 /// A pattern that matches only `text`.

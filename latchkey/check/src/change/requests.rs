@@ -59,7 +59,7 @@ pub(super) fn moves(report: &mut Report<'_>) -> Vec<Move> {
     let mut examples = examples.unwrap_or_default();
     for (at, rule) in old.config.rules.iter().enumerate() {
         let is_reached = examples.keys().any(|[from, _]| *from == Handling::Rule(at));
-        if !is_decided || (before.is_none() && rule.matches.path.is_none() && !is_reached) {
+        if !is_decided || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
             by_name(configs, rule, &mut examples);
             if is_decided && after.is_some() {
                 let what = format!("no route names the old rule `{}` now", rule.name);

@@ -72,13 +72,12 @@ fn belongs_to(route: &Route<'_>, sender: &Rule) -> bool {
         path == own || sender.matches.ignore_case && path.eq_ignore_ascii_case(own)
     };
     route.node.text(RULE) == Some(sender.name.as_str())
-        || match &sender.matches.path {
-            Some(PathMatch::Prefix(own)) => ["prefix", "path", "path_separated_prefix"]
+        || sender.matches.paths.iter().any(|own| match own {
+            PathMatch::Prefix(own) => ["prefix", "path", "path_separated_prefix"]
                 .into_iter()
                 .filter_map(|field| text(field)?.get(..own.len()))
                 .any(|start| is(start, own)),
-            Some(PathMatch::Exact(own)) => text("path").is_some_and(|path| is(path, own)),
-            Some(PathMatch::Regex(own)) => text("safe_regex.regex") == Some(own.pattern()),
-            None => false,
-        }
+            PathMatch::Exact(own) => text("path").is_some_and(|path| is(path, own)),
+            PathMatch::Regex(own) => text("safe_regex.regex") == Some(own.pattern()),
+        })
 }

@@ -2,7 +2,7 @@
 //!
 //! A header is safe if a filter before Latchkey sets or verifies it.
 
-use latchkey_core::config::{ClientName, Rule};
+use latchkey_core::config::{ClientName, PathMatch, Rule};
 
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
@@ -179,9 +179,14 @@ fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
 
 /// Whether the filter requires a token for the rule's requests. Its first matching rule decides.
 pub(super) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
+    let weakest = rule.matches.paths.iter().map(|it| jwt_required_at(config, rule, Some(it))).min();
+    weakest.unwrap_or_else(|| jwt_required_at(config, rule, None))
+}
+
+fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Proof {
     let mut sure = true;
     for asked in config.items("rules") {
-        let overlap = overlap(&asked, rule, rule.matches.path.as_ref());
+        let overlap = overlap(&asked, rule, path);
         let asks = asked.get("requires").is_some() || asked.get("requirement_name").is_some();
         match overlap {
             Overlap::None => {}
@@ -191,7 +196,7 @@ pub(super) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
         }
     }
     let elsewhere = ["requirement_map", "filter_state_rules"];
-    let touches = |it: &Node<'_>| overlap(it, rule, rule.matches.path.as_ref()) != Overlap::None;
+    let touches = |it: &Node<'_>| overlap(it, rule, path) != Overlap::None;
     if elsewhere.iter().any(|it| config.get(it).is_some())
         || config.items("rules").iter().any(touches)
     {

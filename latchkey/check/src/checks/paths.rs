@@ -40,7 +40,7 @@ fn hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 }
 
 fn paths(case: &Case<'_>, found: &mut Findings) {
-    if case.config.rules.iter().all(|rule| rule.matches.path.is_none()) {
+    if case.config.rules.iter().all(|rule| rule.matches.paths.is_empty()) {
         return;
     }
     let manager = &case.guard.manager.node;

@@ -24,29 +24,34 @@ pub(crate) struct Traffic<'a> {
     rule: &'a Rule,
     /// Whether a route can name the rule. The filter checks this first.
     named: bool,
-    /// `None` for any path.
-    path: Option<&'a PathMatch>,
+    /// Empty for any path.
+    paths: &'a [PathMatch],
 }
 
 impl<'a> Traffic<'a> {
     /// Requests before the filter.
-    pub(crate) const fn before(rule: &'a Rule) -> Self {
-        Self { rule, named: true, path: rule.matches.path.as_ref() }
+    pub(crate) fn before(rule: &'a Rule) -> Self {
+        Self { rule, named: true, paths: &rule.matches.paths }
     }
 
     /// Requests after the filter. With `by_name`, routes name the rule, so the path can be any.
-    pub(crate) const fn beyond(rule: &'a Rule, by_name: bool) -> Self {
-        let path = if by_name { None } else { rule.matches.path.as_ref() };
-        Self { rule, named: false, path }
+    pub(crate) fn beyond(rule: &'a Rule, by_name: bool) -> Self {
+        let paths = if by_name { &[] } else { rule.matches.paths.as_slice() };
+        Self { rule, named: false, paths }
     }
 
-    /// The overlap with this route, and whether this rule guards the route.
-    fn on(self, route: &Node<'_>) -> (Overlap, bool) {
-        let overlap = overlap(route, self.rule, self.path);
+    /// Each of its paths. `None` stands for any path.
+    fn paths(self) -> Vec<Option<&'a PathMatch>> {
+        if self.paths.is_empty() { vec![None] } else { self.paths.iter().map(Some).collect() }
+    }
+
+    /// The overlap of one path with this route, and whether this rule guards the route.
+    fn on(self, route: &Node<'_>, path: Option<&PathMatch>) -> (Overlap, bool) {
+        let overlap = overlap(route, self.rule, path);
         match route.text(RULE).filter(|_| self.named) {
             Some(name) if name == self.rule.name => (Overlap::Some, true),
             Some(_) => (overlap, false),
-            None => (overlap, !self.named || self.path.is_some()),
+            None => (overlap, !self.named || path.is_some()),
         }
     }
 }
@@ -68,13 +73,17 @@ impl<'a> Gateway<'a> {
         let hosts = hosts_for(config.items("virtual_hosts"), &traffic.rule.matches.hosts);
         let mut taken = Vec::new();
         for host in hosts {
+            // The paths of which some requests have not found their route yet.
+            let mut unrouted = traffic.paths();
             for node in host.items("routes") {
-                let (overlap, guarded) = traffic.on(&node);
-                if overlap != Overlap::None && guarded {
+                let mut is_taken = false;
+                unrouted.retain(|path| {
+                    let (overlap, guarded) = traffic.on(&node, *path);
+                    is_taken |= overlap != Overlap::None && guarded;
+                    overlap != Overlap::All
+                });
+                if is_taken {
                     taken.push(Route { config: config.clone(), host: host.clone(), node });
-                }
-                if overlap == Overlap::All {
-                    break;
                 }
             }
         }

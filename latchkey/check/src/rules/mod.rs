@@ -138,8 +138,10 @@ fn fingerprint(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings)
 
 fn is_json_rpc(rule: &Rule) -> bool {
     let is_rpc = |part: &str| ["rpc", "jsonrpc", "json-rpc", "mcp"].contains(&part);
-    let by_path = matches!(&rule.matches.path, Some(PathMatch::Exact(path) | PathMatch::Prefix(path))
-        if path.split('/').any(is_rpc));
+    let by_path = rule.matches.paths.iter().any(|path| match path {
+        PathMatch::Exact(path) | PathMatch::Prefix(path) => path.split('/').any(is_rpc),
+        PathMatch::Regex(_) => false,
+    });
     by_path || rule.key.body.iter().flatten().next().is_some_and(|it| it == "params")
 }
 
@@ -192,14 +194,15 @@ pub(crate) fn client_wait_ms(rule: &Rule) -> u64 {
 
 /// Whether `outer` matches every request that `inner` matches.
 pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
-    let (Some(outer_path), Some(inner_path)) = (&outer.path, &inner.path) else { return false };
+    let is_covered = |path| outer.paths.iter().any(|by| covers_path(by, path, outer.ignore_case));
     let hosts = outer.hosts.is_empty()
         || (!inner.hosts.is_empty()
             && inner.hosts.iter().all(|it| outer.hosts.iter().any(|by| covers_host(by, it))));
     inner.methods.iter().all(|method| outer.methods.contains(method))
         && hosts
         && (outer.ignore_case || !inner.ignore_case)
-        && covers_path(outer_path, inner_path, outer.ignore_case)
+        && !inner.paths.is_empty()
+        && inner.paths.iter().all(is_covered)
 }
 
 fn covers_host(outer: &Host, inner: &Host) -> bool {

@@ -58,18 +58,18 @@ fn paths(rule: &Rule) -> Vec<String> {
     let ignores_case = rule.matches.ignore_case;
     let case = if ignores_case { ", case_sensitive: false" } else { "" };
     let exact = |path: &str| format!("path: {}{case}", quoted(path));
-    match &rule.matches.path {
-        None => Vec::new(),
-        Some(PathMatch::Prefix(path)) => vec![format!("prefix: {}{case}", quoted(path))],
-        Some(PathMatch::Exact(path)) if is_open(rule) => vec![exact(path)],
-        Some(PathMatch::Exact(path)) => vec![exact(path), exact(&format!("{path}/"))],
-        Some(PathMatch::Regex(path)) => {
+    let of_path = |path: &PathMatch| match path {
+        PathMatch::Prefix(path) => vec![format!("prefix: {}{case}", quoted(path))],
+        PathMatch::Exact(path) if is_open(rule) => vec![exact(path)],
+        PathMatch::Exact(path) => vec![exact(path), exact(&format!("{path}/"))],
+        PathMatch::Regex(path) => {
             let flag = if ignores_case { "(?i)" } else { "" };
             let slash = if is_open(rule) { "" } else { "/?" };
             let regex = format!("{flag}(?:{}){slash}", path.pattern());
             vec![format!("safe_regex: {{ regex: {} }}", quoted(&regex))]
         }
-    }
+    };
+    rule.matches.paths.iter().flat_map(of_path).collect()
 }
 
 /// What a route asks of the request's headers. Other requests take a route that needs an API key.
@@ -93,11 +93,11 @@ fn header_conditions(rule: &Rule, config: &Config) -> Vec<String> {
         return conditions;
     }
     // Some senders check an endpoint with GET, but a wider path can have other pages too.
-    let is_exact = matches!(rule.matches.path, Some(PathMatch::Exact(_)));
+    let is_exact = matches!(rule.matches.paths[..], [PathMatch::Exact(_)]);
     let checks = if is_exact { "GET|HEAD|OPTIONS" } else { "OPTIONS" };
     conditions.push(fits(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
     // Some servers read `/;a/payments` and `/hooks/..;/payments` as `/payments`.
-    let has_parameters = rule.matches.path.as_ref().is_some_and(|path| match path {
+    let has_parameters = rule.matches.paths.iter().any(|path| match path {
         PathMatch::Prefix(path) | PathMatch::Exact(path) => path.contains(';'),
         PathMatch::Regex(path) => path.pattern().contains(';'),
     });

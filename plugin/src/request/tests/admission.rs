@@ -57,7 +57,7 @@ fn an_unsafe_request_without_a_rule_passes_visibly_or_is_rejected() {
 fn the_first_rule_that_matches_holds() {
     let mut config = config(&json!({}));
     let mut wider = config.rules[0].clone();
-    wider.matches.path = Some(PathMatch::Prefix("/".to_owned()));
+    wider.matches.paths = vec![PathMatch::Prefix("/".to_owned())];
     config.rules.push(wider);
     assert_eq!(plan(&config, &request(&[])).rule, 0);
     assert_eq!(plan(&config, &request(&[(":path", b"/refunds")])).rule, 1);

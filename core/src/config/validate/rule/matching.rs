@@ -2,10 +2,14 @@
 
 use super::super::checks::{at_most, count, error, name};
 use super::{At, Checked};
-use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
+use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATHS_MAX, PATTERN_BYTES_MAX};
 use crate::config::{Host, Match, PathMatch, PathRegex, raw};
 
-pub(super) fn matches(path: At<'_>, raw: raw::Match) -> Checked<Match> {
+pub(super) fn matches(
+    path: At<'_>,
+    raw: raw::Match,
+    prefixes: Option<Vec<String>>,
+) -> Checked<Match> {
     methods(path, &raw.methods)?;
     at_most(&path("match.hosts"), raw.hosts.len(), HOSTS_MAX)?;
     let hosts = raw.hosts.iter().enumerate();
@@ -13,7 +17,7 @@ pub(super) fn matches(path: At<'_>, raw: raw::Match) -> Checked<Match> {
     let hosts = hosts.collect::<Checked<Vec<_>>>()?;
     let folded = |text: String| if raw.ignore_case { text.to_ascii_lowercase() } else { text };
     let by_path = match (raw.path_prefix, raw.path_exact, raw.path_regex) {
-        (None, None, None) if hosts.is_empty() => None,
+        (None, None, None) if hosts.is_empty() || prefixes.is_some() => None,
         (None, None, None) => {
             let reason = "hosts need a path. Use `\"path_prefix\": \"/\"` for all paths";
             return error(path("match"), reason);
@@ -35,7 +39,21 @@ pub(super) fn matches(path: At<'_>, raw: raw::Match) -> Checked<Match> {
             return error(path("match"), reason);
         }
     };
-    Ok(Match { methods: raw.methods, hosts, path: by_path, ignore_case: raw.ignore_case })
+    let mut paths = Vec::from_iter(by_path);
+    if let Some(prefixes) = prefixes {
+        if !paths.is_empty() {
+            return error(
+                path("paths"),
+                "does not work with a path in `match`. Remove one of them",
+            );
+        }
+        count(&path("paths"), prefixes.len(), PATHS_MAX)?;
+        for (at, prefix) in prefixes.into_iter().enumerate() {
+            slash(&path(&format!("paths[{at}]")), &prefix)?;
+            paths.push(PathMatch::Prefix(folded(prefix)));
+        }
+    }
+    Ok(Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case })
 }
 
 fn methods(path: At<'_>, methods: &[String]) -> Checked<()> {

@@ -13,8 +13,9 @@ use crate::bounds::{
     STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
 };
 use crate::config::{
-    ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict, OnStateFailure,
-    OnStoreLoss, Previous, Profile, ResponseRule, Rule, RuleMode, StoreRule, UpstreamKey, raw,
+    ClientName, ClientRule, DEFAULT_RULE, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict,
+    OnStateFailure, OnStoreLoss, Previous, Profile, ResponseRule, Rule, RuleMode, Source,
+    StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::http::classify::Statuses;
@@ -35,8 +36,10 @@ type At<'a> = &'a dyn Fn(&str) -> String;
 
 pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -> Checked<Rule> {
     let path = |field: &str| format!("rules[{at}].{field}");
-    name(&path("name"), &raw.name)?;
-    if raw.name == NO_RULE {
+    let default_name = raw.source.map_or(DEFAULT_RULE, Source::name);
+    let rule_name = raw.name.clone().unwrap_or_else(|| default_name.to_owned());
+    name(&path("name"), &rule_name)?;
+    if rule_name == NO_RULE {
         return error(path("name"), format!("`{NO_RULE}` is reserved for routes without a rule"));
     }
     let terms = terms(&path, &raw)?;
@@ -67,16 +70,20 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         heeds_loss,
         source: raw.source,
         mode: raw.mode.unwrap_or(mode),
-        matches: matches(&path, raw.matches)?,
+        matches: matches(&path, raw.matches, raw.paths)?,
         key,
         label: raw.label.map_or(Ok(Vec::new()), |it| label(&path("label"), &it))?,
-        client: client(&path, raw.client)?,
+        client: client(&path, raw.client, raw.source)?,
         open_to_strangers: raw.open_to_strangers,
         stranger_keys_max,
         fingerprints,
         previous: previous(&path, raw.previous, namespace)?,
+        has_default_execute: matches!(
+            raw.execute,
+            raw::Execute { mode: raw::Mode::Detached, cluster: None, direct: None, .. }
+        ),
         execute: execute(&path, raw.execute)?,
-        name: raw.name,
+        name: rule_name,
         terms,
         on_conflict: on_conflict(&path, &raw.on_conflict)?,
         mismatch_status: raw.on_mismatch.status,
@@ -88,6 +95,9 @@ pub(super) fn rule(at: usize, raw: raw::Rule, mode: RuleMode, namespace: &str) -
         retry: retry(&path, &raw.retry)?,
         unkeyed_retries: raw.unkeyed_retries,
     };
+    if raw.name.is_none() && rule.matches.paths.is_empty() {
+        return error(path("paths"), "is missing");
+    }
     time_to_ask(&path, &rule)?;
     Ok(rule)
 }
@@ -120,7 +130,7 @@ fn previous(path: At<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Checked<V
         let namespace = raw.namespace.unwrap_or_else(|| namespace.to_owned());
         name(&path("namespace"), &namespace)?;
         let key = key(&path, &raw.key.unwrap_or_default(), raw.source)?;
-        let client = client(&path, raw.client.unwrap_or_default())?;
+        let client = client(&path, raw.client, raw.source)?;
         let fingerprints = fingerprints(&path, raw.fingerprint.unwrap_or_default(), &key)?;
         Ok(Previous { namespace, key, client, fingerprints })
     };
@@ -161,7 +171,10 @@ fn terms(path: At<'_>, raw: &raw::Rule) -> Checked<Terms> {
     })
 }
 
-fn client(path: At<'_>, raw: raw::Client) -> Checked<ClientRule> {
+fn client(path: At<'_>, raw: Option<raw::Client>, source: Option<Source>) -> Checked<ClientRule> {
+    let implied =
+        raw::Client { fixed: source.map(|it| it.name().to_owned()), ..Default::default() };
+    let raw = raw.unwrap_or(implied);
     let one = "use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`";
     if raw.jwt_payload.is_some() && raw.jwt_claim.is_none() {
         return error(path("client.jwt_payload"), "only works with `jwt_claim`");
@@ -246,12 +259,12 @@ fn execute(path: At<'_>, raw: raw::Execute) -> Checked<Execute> {
             let listen_ms = raw.listen_ms.unwrap_or(LISTEN_DEFAULT_MS);
             range(&path("execute.listen_ms"), listen_ms, 0, LISTEN_MAX_MS)?;
             let to = match (raw.cluster, raw.direct) {
-                (Some(cluster), false) => {
+                (Some(cluster), None | Some(false)) => {
                     name(&path("execute.cluster"), &cluster)?;
                     ExecuteTo::Cluster(cluster)
                 }
-                (None, true) => ExecuteTo::Direct,
-                (Some(_), true) | (None, false) => {
+                (None, None | Some(true)) => ExecuteTo::Direct,
+                (Some(_), Some(true)) | (None, Some(false)) => {
                     let reason = "set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener";
                     return error(path("execute"), reason);
                 }
@@ -267,7 +280,7 @@ fn execute(path: At<'_>, raw: raw::Execute) -> Checked<Execute> {
                 let reason = "does not work with `attached`, where Envoy hangs up at the route's timeout. Remove it, or use a detached mode";
                 return error(path("execute.listen_ms"), reason);
             }
-            if raw.cluster.is_some() || raw.direct {
+            if raw.cluster.is_some() || raw.direct == Some(true) {
                 let reason = "`attached` uses the route's cluster. Remove `cluster` and `direct`";
                 return error(path("execute"), reason);
             }
