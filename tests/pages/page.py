@@ -1,0 +1,154 @@
+"""Reads a page of the manual as a list of steps. `tests/README.md` describes what a page can say."""
+
+import re
+import subprocess
+from dataclasses import dataclass, field
+from pathlib import Path
+
+COMMENT_START = "<!-- test:"
+FENCE = re.compile(r"( *)(`{3,})\s*([\w-]*)")
+SHELL_LANGUAGES = ("sh", "bash", "shell")
+BLOCK_OPTIONS = ("file", "background", "fails", "retry", "skip")
+ACTIONS = ("stop", "run", "start", "postgres", "redis")
+
+
+class PageError(Exception):
+    """The page is wrong at this line."""
+
+    def __init__(self, line, message):
+        super().__init__(message)
+        self.line = line
+
+
+@dataclass
+class Command:
+    line: int
+    text: str
+    output: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Commands:
+    """A block of commands, with the options from the comments before it."""
+
+    line: int
+    commands: list[Command]
+    options: dict[str, str]
+
+
+@dataclass
+class File:
+    line: int
+    name: str
+    text: str
+
+
+@dataclass
+class Action:
+    """A comment that does something by itself."""
+
+    line: int
+    name: str
+    arguments: str
+
+
+def is_complete(command):
+    """Whether a shell would run this text, and not ask for another line."""
+    if command.endswith("\\"):
+        return False
+    parsed = subprocess.run(["bash", "-n"], input=command, text=True, capture_output=True, check=False)
+    # For an open here-document, bash only warns.
+    return parsed.returncode == 0 and not parsed.stderr
+
+
+def console_commands(first_line, lines):
+    commands = []
+    is_open = False
+    for number, line in enumerate(lines, first_line):
+        if is_open:
+            commands[-1].text += "\n" + line
+        elif line.startswith("$ "):
+            commands.append(Command(number, line[2:]))
+        elif commands:
+            commands[-1].output.append(line)
+            continue
+        else:
+            raise PageError(number, "A console block starts with `$ `. For output alone, use a text block.")
+        is_open = not is_complete(commands[-1].text)
+    if is_open:
+        raise PageError(commands[-1].line, "This command does not end.")
+    return commands
+
+
+def shell_commands(first_line, lines):
+    commands = []
+    is_open = False
+    for number, line in enumerate(lines, first_line):
+        if is_open:
+            commands[-1].text += "\n" + line
+        elif line.strip() and not line.startswith("#"):
+            commands.append(Command(number, line))
+        else:
+            continue
+        is_open = not is_complete(commands[-1].text)
+    if is_open:
+        raise PageError(commands[-1].line, "This command does not end.")
+    return commands
+
+
+def block_step(line, language, lines, options):
+    """What to do for a code block, or None."""
+    if "skip" in options:
+        if len(options["skip"].split()) < 2:
+            raise PageError(line, "Say why the test skips this block.")
+        return None
+    if "file" in options:
+        return File(line, options["file"], "\n".join(lines) + "\n")
+    if language == "console":
+        return Commands(line, console_commands(line + 1, lines), options)
+    if language in SHELL_LANGUAGES:
+        return Commands(line, shell_commands(line + 1, lines), options)
+    if options:
+        raise PageError(line, f"`{next(iter(options))}` needs a console or sh block.")
+    if any(text.startswith("$ ") for text in lines):
+        raise PageError(line, "This block has commands. Mark it as `console`, so that they are tested.")
+    return None
+
+
+def read_steps(path: Path):
+    text = path.read_text()
+    visible_text = re.sub(r"<!--.*?-->", "", text, flags=re.DOTALL)
+    lines = enumerate(text.splitlines(), 1)
+    steps, options = [], {}
+    for number, line in lines:
+        if line.lstrip().startswith(COMMENT_START):
+            comment = line.lstrip().removeprefix(COMMENT_START)
+            while "-->" not in comment:
+                _, more = next(lines, (None, None))
+                if more is None:
+                    raise PageError(number, "This comment does not end.")
+                comment += "\n" + more
+            name, arguments = re.match(r"\s*(\S*)\s*(.*?)\s*-->", comment, re.DOTALL).groups()
+            if name in ACTIONS:
+                steps.append(Action(number, name, arguments))
+            elif name in BLOCK_OPTIONS:
+                options[name] = arguments
+            else:
+                raise PageError(number, f"Unknown `{name}`. Use one of {', '.join(BLOCK_OPTIONS + ACTIONS)}.")
+            if name == "file" and Path(arguments).name not in visible_text:
+                raise PageError(number, f"The page does not tell the reader to name this file {arguments}.")
+        elif fence := FENCE.match(line):
+            indent, ticks, language = fence.groups()
+            block = []
+            for _, inner in lines:
+                if inner.strip() == ticks:
+                    break
+                block.append(inner.removeprefix(indent))
+            # The README's `sh` blocks build the project. They have a test of their own.
+            is_build = path.name == "README.md" and language in SHELL_LANGUAGES and not options
+            if not is_build and (step := block_step(number, language, block, options)):
+                steps.append(step)
+            options = {}
+    if options:
+        raise PageError(len(text.splitlines()), f"No block follows `{next(iter(options))}`.")
+    return steps
