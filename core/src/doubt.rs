@@ -133,6 +133,8 @@ pub enum Doubt {
         /// When this doubt ends.
         until: StoreTime,
     },
+    /// The service has said that this key's request has succeeded.
+    ServiceSaidDone,
     /// The same order has succeeded with another key.
     OtherKeySucceeded(OtherKey),
     /// The same order has another key, which may have had an effect or may still run.
@@ -167,7 +169,7 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
         Decision::Release => against_release(case, now),
         Decision::Resolve { status } if is_success(status) => against_success(case),
         // A client that hears "failed" pays again with a new key.
-        Decision::Resolve { .. } => still_working(case.record, now).into_iter().collect(),
+        Decision::Resolve { .. } => against_failure(case.record, now),
     }
 }
 
@@ -187,6 +189,14 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     doubts
 }
 
+/// Whether one of the `others` has paid the order of the key with this `record`.
+#[must_use]
+pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
+    let case = Case { record, decision: Decision::Release, evidence: None, others };
+    let has_paid = |other: &OtherKey| other.standing == Standing::Succeeded;
+    others.keys.iter().any(|other| has_paid(other) && is_same_order(&case, other))
+}
+
 /// Whether the key's next retry runs even without a release.
 fn next_retry_runs(record: &Record) -> bool {
     let State::Retryable { unknown, released, .. } = record.state else { return false };
@@ -194,8 +204,16 @@ fn next_retry_runs(record: &Record) -> bool {
     released || (record.sent < record.terms.attempts_max && !would_be_held)
 }
 
+/// What speaks against the view that the request has had no effect.
+fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
+    if record.is_said_done {
+        return vec![Doubt::ServiceSaidDone];
+    }
+    Vec::from_iter(still_working(record, now))
+}
+
 fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
-    let mut doubts = Vec::from_iter(still_working(case.record, now));
+    let mut doubts = against_failure(case.record, now);
     for other in &case.others.keys {
         let doubt = if is_same_order(case, other) {
             match other.standing {

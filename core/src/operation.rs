@@ -253,6 +253,14 @@ pub enum OperatorEvent {
     Close,
     /// Leaves the key to a person: it is no longer asked about.
     StopAsking,
+    /// The service has said that the attempt with the seen fence has succeeded. That stays true whatever
+    /// has happened to the key since the question, so the seen revision does not matter.
+    NoteDone {
+        /// The execution of that attempt.
+        execution: ExecutionId,
+        /// Whether another key has paid the same order.
+        is_order_paid_twice: bool,
+    },
 }
 
 /// The reply to an operation.
@@ -413,6 +421,8 @@ pub enum OperatorReply {
     Kept,
     /// The key is no longer asked about.
     StoppedAsking,
+    /// The record knows that the service has said "done".
+    NotedDone,
     /// An execution is running, and `force` was not given.
     Live,
     /// The record's state does not allow it.

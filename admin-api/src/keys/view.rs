@@ -245,6 +245,12 @@ fn happenings(record: &Record) -> Vec<Happening> {
             add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
             let by = match by {
                 CompletedBy::Execution(_) => "by the execution",
+                CompletedBy::Operator if record.is_said_done => {
+                    "after the service had answered \"done\""
+                }
+                CompletedBy::Operator if record.terms.on_ambiguous == OnAmbiguous::Ask => {
+                    "by the service's answer or by an operator"
+                }
                 CompletedBy::Operator => "by an operator",
             };
             let detail = format!("Status {}, {by}.", outcome.status);

@@ -9,8 +9,11 @@ use data_encoding::BASE64;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
+use latchkey_core::label::is_success;
+use latchkey_core::questions::is_status_of_result;
 use latchkey_core::record::Record;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 /// The longest text of a service that is kept, in characters.
@@ -36,6 +39,11 @@ pub(crate) enum Statement {
     NoAnswer,
 }
 
+/// Whether a "done" with this `result` may mean that money has moved. An invalid result may.
+pub(crate) fn may_be_success(result: &Result<DoneResult, String>) -> bool {
+    result.as_ref().map_or(true, |result| is_success(result.status))
+}
+
 /// What retries get after "done".
 pub(crate) struct DoneResult {
     pub(crate) status: u16,
@@ -57,6 +65,8 @@ struct RawAnswer {
     answer: String,
     response: Option<Value>,
     detail: Option<Value>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -65,6 +75,8 @@ struct RawResponse {
     headers: Option<BTreeMap<String, RawHeader>>,
     body: Option<String>,
     body_base64: Option<String>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -96,7 +108,7 @@ impl ServiceReply {
             );
         }
         let statement = match (raw.answer.as_str(), raw.response) {
-            ("done", None) => Statement::Done(Ok(DoneResult { status: 200, content: None })),
+            ("done", None) => Statement::Done(without_response(&raw.unknown)),
             ("done", Some(response)) => Statement::Done(read_response(response)),
             ("not_done", None) => Statement::NotDone,
             ("not_done", Some(_)) => {
@@ -137,12 +149,34 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
 
+/// An unknown member may be a misspelt `response`, or a `status` in the wrong place. To ignore it would tell
+/// the client of a declined card that it has paid.
+fn without_response(unknown: &BTreeMap<String, IgnoredAny>) -> Result<DoneResult, String> {
+    match unknown.keys().next() {
+        Some(name) => {
+            Err(format!("`{name}`: is unknown. Status, headers and body belong in `response`."))
+        }
+        None => Ok(DoneResult { status: 200, content: None }),
+    }
+}
+
 fn read_response(response: Value) -> Result<DoneResult, String> {
     let is_object = response.is_object();
     let Some(raw) = serde_json::from_value::<RawResponse>(response).ok().filter(|_| is_object)
     else {
         return Err("response: must be an object with a number as `status`. Headers and body must be texts.".to_owned());
     };
+    if let Some(name) = raw.unknown.keys().next() {
+        return Err(format!(
+            "response.{name}: is unknown. Use `status`, `headers`, and `body` or `body_base64`."
+        ));
+    }
+    if !is_status_of_result(raw.status) {
+        return Err(format!(
+            "response.status: {} is not a final result. Use a status such as 201 or 402.",
+            raw.status
+        ));
+    }
     let body = match (raw.body, raw.body_base64) {
         (Some(_), Some(_)) => return Err("response: has both `body` and `body_base64`.".to_owned()),
         (Some(text), None) => text.into_bytes(),

@@ -98,8 +98,7 @@ impl StoredQuestions {
             && (last.fence, last.answer, last.status) == (new.fence, new.answer, new.status)
             && (last.is_trial, &last.detail) == (new.is_trial, &new.detail)
         {
-            // A "done" is written before its decision, and again after it.
-            let count = last.count.saturating_add(u32::from(last.at_us != new.at_us));
+            let count = last.count.saturating_add(1);
             *last = AnsweredQuestion { count, ..new };
             return;
         }
@@ -173,20 +172,6 @@ pub(crate) async fn begin<'a>(
 }
 
 impl BegunQuestion<'_> {
-    /// Stores `answer`, while the question stays this server's.
-    pub(crate) async fn note(
-        &self,
-        admin: &Admin,
-        answer: &AnsweredQuestion,
-    ) -> Result<(), StoreError> {
-        let add = |stored: Option<StoredQuestions>, _: Moment| {
-            let mut stored = stored.unwrap_or_default();
-            stored.add(answer.clone());
-            (Some(stored.put(self.attempt.record)), ())
-        };
-        table(admin).update(Name(self.attempt.identity.0), add).await
-    }
-
     /// Stores `answer`, and begins the pause before the next question.
     pub(crate) async fn end(
         &self,

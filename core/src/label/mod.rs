@@ -44,6 +44,9 @@ impl Standing {
     pub fn of(record: &Record) -> Self {
         // Under `reexecute`, attempt 1 may have paid although attempt 2 was declined.
         let has_unknown_attempt = record.history.iter().any(|past| past.suspected);
+        if record.is_said_done && record.unresolved() {
+            return Self::Succeeded;
+        }
         match &record.state {
             State::InProgress { .. } => Self::Running,
             State::Held { .. } => Self::Unknown,

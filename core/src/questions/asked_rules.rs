@@ -35,6 +35,9 @@ pub enum AskedRuleError {
          namespace"
     )]
     InvalidName,
+    /// The value has `*` in place of a name.
+    #[error("`*` does not stand for all rules or namespaces. Write one `RULE=URL` for each rule")]
+    Wildcard,
     /// The address of this rule is not a URL for HTTP.
     #[error(
         "the address for `{0}` is invalid. Write a URL that begins with `https://` or `http://`"
@@ -65,19 +68,23 @@ impl AskedRules {
     }
 
     /// Adds one value. The first `/` ends the namespace, so the rule `v1/pay` is written `default/v1/pay=URL`.
+    /// A rule whose name begins with `/`, as a path does, needs no namespace.
     ///
     /// # Errors
     /// If the value has another form, or its rule has an address already.
     pub fn add(&mut self, value: &str, is_trial: bool) -> Result<(), AskedRuleError> {
         let (name, url) = value.split_once('=').ok_or(AskedRuleError::InvalidName)?;
         let (namespace, rule) = match name.split_once('/') {
+            Some(("", _)) | None => (None, name),
             Some((namespace, rule)) => (Some(namespace), rule),
-            None => (None, name),
         };
         // A URL without a rule can have `=` in its query.
         let is_url = name.contains("://");
         if is_url || !is_word(rule) || !namespace.is_none_or(is_word) {
             return Err(AskedRuleError::InvalidName);
+        }
+        if rule == "*" || namespace == Some("*") {
+            return Err(AskedRuleError::Wildcard);
         }
         let after_scheme = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
         if !after_scheme.is_some_and(|rest| is_word(rest) && !rest.starts_with(['/', '?', '#'])) {
@@ -180,9 +187,22 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_that_is_named_like_a_path_needs_no_namespace() {
+        let rules = parse(&["/v1/pay=http://127.0.0.1/"], &[]).unwrap();
+        assert!(rules.decides("default", "/v1/pay"));
+    }
+
+    #[test]
+    fn a_wildcard_is_an_error_and_not_the_name_of_a_rule() {
+        for value in ["*=http://127.0.0.1/", "*/pay=http://127.0.0.1/", "eu/*=http://127.0.0.1/"] {
+            assert_eq!(parse(&[value], &[]), Err(AskedRuleError::Wildcard), "{value}");
+        }
+    }
+
+    #[test]
     fn invalid_values_are_rejected_without_repeating_the_address() {
         let url = "http://127.0.0.1/?token=secret";
-        for name in ["", "=", "/pay=", "eu/=", "p y="] {
+        for name in ["", "=", "eu/=", "p y="] {
             let error = parse(&[&format!("{name}{url}")], &[]);
             assert_eq!(error, Err(AskedRuleError::InvalidName), "{name}");
         }

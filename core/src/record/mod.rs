@@ -294,6 +294,8 @@ pub struct Record {
     /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
     /// They still count towards `attempts_max`.
     pub closed: u32,
+    /// Whether the service has answered a question with "done", and not with a failure such as 402.
+    pub is_said_done: bool,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.

@@ -26,6 +26,7 @@
 //! * After a **loss of data**, a claim that heeds the loss does not run.
 //! * A retry does not run before the upstream's **`Retry-After`**.
 //! * The rejection of a **closed** attempt is not the key's result.
+//! * A **"done"** that comes after an operator's decision holds the key again, or counts as a duplicate.
 //! * A **forged event** does not keep the real event out.
 //! * A request that ran while its rule only **observed** counts as the key's first attempt. The service
 //!   is not asked about it.

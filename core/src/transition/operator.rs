@@ -1,9 +1,11 @@
 //! What operators do: Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
-//! is an operator too, and also has Close and `StopAsking`.
+//! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 
 use super::{Env, Safeguard, Step, lease_left_us};
+use crate::label::is_success;
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
-use crate::record::{CompletedBy, OnAmbiguous, REST_US, Record, Sealed, State};
+use crate::record::counter::Counter;
+use crate::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, State};
 use crate::time::StoreTime;
 
 pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, env: &Env) -> Step {
@@ -17,6 +19,9 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
         OperatorEvent::Close => close(record, seen, env),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
+        OperatorEvent::NoteDone { execution, is_order_paid_twice } => {
+            note_done(record, *execution, seen.fence, *is_order_paid_twice, env)
+        }
     }
 }
 
@@ -65,6 +70,47 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
         State::Retryable { last_status: None, not_before, unknown: false, released: false };
     record.enter(retryable, env);
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
+}
+
+/// Remembers a success that only the service knows of, and undoes what was decided without it.
+///
+/// An operator releases `order-7` while the question is under way, and then the service says "done". If no
+/// retry has come yet, the key is held again. Otherwise the order may have been paid twice, and that is counted.
+fn note_done(
+    mut record: Record,
+    execution: ExecutionId,
+    fence: Fence,
+    is_order_paid_twice: bool,
+    env: &Env,
+) -> Step {
+    let is_latest_attempt = record.execution == execution;
+    if !is_latest_attempt && !record.history.has(&execution) {
+        // The key was deleted, and another request has it now.
+        return unchanged(record, OperatorReply::Changed);
+    }
+    // An operator who has decided after the first "done" knew of it, so a second one undoes nothing.
+    let is_news = !record.is_said_done;
+    // A client that has heard "failed" pays again with a new key.
+    let has_failed =
+        matches!(&record.state, State::Completed { outcome, .. } if !is_success(outcome.status));
+    let is_duplicate = is_order_paid_twice || (is_news && (has_failed || !is_latest_attempt));
+    let is_newly_suspected = is_duplicate && record.history.suspect(execution, fence);
+    if !is_news && !is_newly_suspected {
+        return unchanged(record, OperatorReply::NotedDone);
+    }
+
+    record.is_said_done = true;
+    record.note_effect();
+    if is_news && let State::Retryable { last_status, .. } = record.state {
+        record.sent = record.sent.max(1);
+        record.closed = 0;
+        record.enter(State::Held { last_status, lost_lease: false }, env);
+    } else {
+        // Whoever saw the key before must look at it again.
+        record.revision = record.revision.saturating_add(1);
+    }
+    let step = Step::changed(Some(record), Reply::Operator(OperatorReply::NotedDone));
+    if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
 }
 
 /// The revision stays, so that the server's proposal for the key remains valid.

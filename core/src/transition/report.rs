@@ -249,5 +249,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         timed_out_at: None,
         kept_until: StoreTime(0),
         closed: 0,
+        is_said_done: false,
     }
 }

@@ -41,6 +41,9 @@ pub struct Record {
     /// How many of the sent attempts the service has closed. Older servers drop it, and then count them as unknown.
     #[prost(uint32, tag = "22")]
     pub closed: u32,
+    /// Whether the service has answered that an attempt has succeeded. Older servers drop it.
+    #[prost(bool, tag = "23")]
+    pub is_said_done: bool,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }

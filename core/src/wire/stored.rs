@@ -78,6 +78,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         timed_out_at_us: record.timed_out_at.map_or(0, |at| at.0),
         kept_until_us: record.kept_until.0,
         closed: record.closed,
+        is_said_done: record.is_said_done,
     };
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
@@ -137,6 +138,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         timed_out_at: Some(StoreTime(record.timed_out_at_us)).filter(|at| at.0 > 0),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
+        is_said_done: record.is_said_done,
     })
 }
 

@@ -42,6 +42,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         timed_out_at: None,
         kept_until: StoreTime::default(),
         closed: 0,
+        is_said_done: false,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

@@ -66,8 +66,7 @@ pub async fn questions(plan: &QuestionsPlan, print: impl Fn(String)) -> anyhow::
         let arrivals_us = stage.questions_us().await?;
         let highest_rate = most_in_one_second(&arrivals_us);
         check_paid_once(&stage, keys).await?;
-        // Questions that leave evenly can arrive closer together.
-        is_good &= elapsed <= LIMIT && highest_rate <= rate + rate.div_ceil(5);
+        is_good &= elapsed <= LIMIT && highest_rate <= rate;
         let (seconds, questions) = (elapsed.as_secs(), arrivals_us.len());
         print(format!("| {kind:?} | {keys} | {seconds} s | {questions} | {highest_rate} |"));
     }

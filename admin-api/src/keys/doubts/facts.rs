@@ -31,6 +31,11 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             );
             (DoubtKind::StillWorking, fact, None)
         }
+        doubt::Doubt::ServiceSaidDone => {
+            let fact =
+                "The service has answered that this request is done. Resolve the key as paid.";
+            (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
+        }
         doubt::Doubt::OtherKeySucceeded(other) => {
             let fact = if other.is_same_rule {
                 format!("Order {order} was paid with another key at {}.", time(other.at))

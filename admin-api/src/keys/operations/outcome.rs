@@ -70,7 +70,9 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
             OperatorReply::Resolved => OperationOutcome::Resolved,
             OperatorReply::AlreadyCompleted => OperationOutcome::AlreadyCompleted,
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
-            OperatorReply::Kept | OperatorReply::StoppedAsking => OperationOutcome::Kept,
+            OperatorReply::Kept | OperatorReply::StoppedAsking | OperatorReply::NotedDone => {
+                OperationOutcome::Kept
+            }
             OperatorReply::Live => OperationOutcome::Live,
             OperatorReply::WrongState => OperationOutcome::Refused,
             OperatorReply::TooSoon => OperationOutcome::TooSoon,

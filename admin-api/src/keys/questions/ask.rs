@@ -8,7 +8,6 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::questions::PATIENCE_US;
 use latchkey_state::StoreError;
 use tokio::time::timeout;
-use tracing::warn;
 
 use super::Asked;
 use super::decide::{self, Next};
@@ -51,12 +50,6 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         result: String::new(),
         is_trial,
     };
-    // If this server dies before the key is resolved, the history still warns against a release.
-    if answer == Answer::Done
-        && let Err(error) = begun.note(admin, &entry).await
-    {
-        warn!(identity = %identity.to_hex(), %error, "the answer \"done\" is not in the key's history yet");
-    }
 
     let next = match reply.statement {
         Statement::StillWorking | Statement::NoAnswer => Next::AskAgain(String::new()),

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::find::AskedKey;
+use super::success;
 use crate::Admin;
 use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
@@ -19,7 +20,7 @@ use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
 use crate::keys::operations::{
     Grounds, Requester, Target, What, commit, prepare, proposal, supplied,
 };
-use crate::questions::answer::{Content, DoneResult, printable};
+use crate::questions::answer::{Content, DoneResult, may_be_success, printable};
 use crate::webhooks::host_of;
 
 const TRIAL: &str = "Trial mode: the answer has changed nothing.";
@@ -32,8 +33,35 @@ pub(super) enum Next {
     LeaveToPerson(String),
 }
 
+impl Next {
+    fn with_warning(mut self, warning: &str) -> Self {
+        let (Self::Nothing(text) | Self::AskAgain(text) | Self::LeaveToPerson(text)) = &mut self;
+        *text = format!("{warning} {text}");
+        self
+    }
+}
+
 /// Resolves the key. `question_id` goes into the audit log.
 pub(super) async fn done(
+    admin: &Arc<Admin>,
+    key: &AskedKey<'_>,
+    question_id: &str,
+    result: Result<DoneResult, String>,
+) -> Next {
+    if key.attempt.is_trial || !may_be_success(&result) {
+        return resolve(admin, key, question_id, result).await;
+    }
+    match success::note(admin, &key.attempt).await {
+        Ok(None) => resolve(admin, key, question_id, result).await,
+        Ok(Some(warning)) => resolve(admin, key, question_id, result).await.with_warning(warning),
+        Err(error) => {
+            warn!(identity = %key.attempt.identity.to_hex(), %error, "cannot store the answer \"done\"");
+            Next::AskAgain("The store did not confirm the answer.".to_owned())
+        }
+    }
+}
+
+async fn resolve(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
     question_id: &str,
@@ -118,12 +146,8 @@ async fn change_key(
     let identity = key.attempt.identity;
     let is_done = matches!(what, What::Resolve { .. });
     let Some(record) = current_record(admin, key).await? else {
-        if is_done {
-            warn!(identity = %identity.to_hex(), "the service has answered \"done\" for a key that has changed meanwhile");
-        }
-        return Ok(Next::Nothing(
-            "The key has changed meanwhile, so the answer has changed nothing.".to_owned(),
-        ));
+        let why = "The key has changed meanwhile, so the answer has not decided it.";
+        return Ok(Next::Nothing(why.to_owned()));
     };
     // A service neither approves nor replaces what a person has proposed.
     if let Some(waiting) = proposal::read(admin, identity, &record).await?

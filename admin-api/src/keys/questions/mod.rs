@@ -1,12 +1,13 @@
 //! Asks services about keys whose outcome is unknown, and follows their answers.
 //!
 //! `find` looks for keys that are due, and `queue` paces them for each address. `ask` sends one question,
-//! and `decide` changes its key as an operator would.
+//! and `decide` changes its key as an operator would. `success` stores a "done" before anything else can go wrong.
 
 mod ask;
 mod decide;
 mod find;
 mod queue;
+mod success;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -118,7 +119,7 @@ impl Asker {
             }
         };
         if let Some(queue) = self.addresses.remove(&id).and_then(|url| self.queues.get_mut(&url)) {
-            queue.end(answer);
+            queue.end(answer, self.admin.driver.moment().now);
         }
     }
 }

@@ -33,8 +33,9 @@ pub(super) struct Queue {
     rate: usize,
     /// The key that has waited longest comes first.
     waiting: VecDeque<WaitingKey>,
-    /// When the questions of the last second began.
-    started: VecDeque<StoreTime>,
+    /// When the questions of the last second ended. A question reaches the service at some time between its
+    /// start and its end, so it counts against the rate from its start until a second after its end.
+    ended: VecDeque<StoreTime>,
     running: usize,
     failures_in_a_row: u32,
 }
@@ -44,7 +45,7 @@ impl Queue {
         Self {
             rate: usize::try_from(rate).unwrap_or(usize::MAX),
             waiting: VecDeque::new(),
-            started: VecDeque::new(),
+            ended: VecDeque::new(),
             running: 0,
             failures_in_a_row: 0,
         }
@@ -62,14 +63,14 @@ impl Queue {
     /// The next key, if the limits allow a question at `now`. Call [`Self::end`] after that question.
     pub(super) fn start(&mut self, now: StoreTime) -> Option<Identity> {
         // The distance counts in both directions, because the store's clock can jump back.
-        self.started.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
+        self.ended.retain(|at| at.0.abs_diff(now.0) < SECOND_US);
         let is_failing = self.failures_in_a_row >= FAILURES_MAX;
         let (rate, running_max) = if is_failing {
             (self.rate.min(PROBES_MAX), PROBES_MAX)
         } else {
             (self.rate, RUNNING_MAX)
         };
-        if self.started.len() >= rate || self.running >= running_max {
+        if self.running + self.ended.len() >= rate || self.running >= running_max {
             return None;
         }
         // The service may fail only for some keys. So a probe takes the key with the fewest questions, and
@@ -80,13 +81,13 @@ impl Queue {
             0
         };
         let key = self.waiting.remove(place)?;
-        self.started.push_back(now);
         self.running += 1;
         Some(key.identity)
     }
 
     /// `answer` is `None` if the question says nothing about the service.
-    pub(super) fn end(&mut self, answer: Option<Answer>) {
+    pub(super) fn end(&mut self, answer: Option<Answer>, now: StoreTime) {
+        self.ended.push_back(now);
         self.running = self.running.saturating_sub(1);
         match answer {
             Some(Answer::NoAnswer) => {

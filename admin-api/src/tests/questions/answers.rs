@@ -8,11 +8,11 @@ use axum::response::IntoResponse as _;
 use latchkey_api::audit::Action;
 use latchkey_api::questions::Answer;
 use latchkey_core::operation::{FailKind, FilterEvent};
-use latchkey_core::record::{self, OnAmbiguous, Outcome, State};
+use latchkey_core::record::{self, OnAmbiguous, Outcome, State, Strangers};
 use serde_json::json;
 
 use super::{
-    Service, answer_to, ask, hold, is_held, pass, questions, record, run, says, start,
+    Service, answer_to, ask, hold, hold_claim, is_held, pass, questions, record, run, says, start,
     why_left_to_person,
 };
 use crate::secrets::seal::ResponseCipher;
@@ -67,7 +67,7 @@ async fn done_stores_the_response_in_the_name_of_the_service() {
         (json!({ "status": 201, "headers": headers, "body": "paid" }), response(b"paid")),
         (json!({ "status": 201, "headers": headers, "body_base64": "/wA=" }), response(&[255, 0])),
     ] {
-        let members = json!({ "answer": "done", "response": supplied, "unknown": 1 });
+        let members = json!({ "answer": "done", "response": supplied });
         let (world, mut asker, service) = start(members).await;
         hold(&world, "a").await;
         ask(&mut asker).await;
@@ -173,6 +173,9 @@ async fn done_with_a_response_that_cannot_be_stored_is_left_to_a_person() {
     for response in [
         json!({ "status": 201, "headers": { "set-cookie": "a=b" }, "body": "" }),
         json!({ "status": 99 }),
+        json!({ "status": 503 }),
+        json!({ "status": 429, "body": "later" }),
+        json!({ "status": 201, "bdy": "paid" }),
         json!({ "body": "no status" }),
         json!({ "status": 201, "body": { "id": 7 } }),
         json!({ "status": 201, "body_base64": "?" }),
@@ -184,4 +187,37 @@ async fn done_with_a_response_that_cannot_be_stored_is_left_to_a_person() {
         assert!(why_left_to_person(&world, "a").await.contains("do not release"), "{response}");
         assert_eq!(questions(&world, "a").await.answers[0].answer, Answer::Done);
     }
+}
+
+#[tokio::test]
+async fn done_with_a_misplaced_status_is_not_taken_for_a_success() {
+    for members in [
+        json!({ "answer": "done", "status": 402 }),
+        json!({ "answer": "done", "respons": { "status": 402 } }),
+    ] {
+        let (world, mut asker, _) = start(members).await;
+        hold(&world, "a").await;
+        ask(&mut asker).await;
+        assert!(why_left_to_person(&world, "a").await.contains("belong in `response`"));
+    }
+}
+
+#[tokio::test]
+async fn other_unknown_members_are_ignored() {
+    let members = json!({ "answer": "done", "response": { "status": 402 }, "order": [1] });
+    let (world, mut asker, _) = start(members).await;
+    hold(&world, "a").await;
+    ask(&mut asker).await;
+    assert_eq!(stored_outcome(&world, "a").await.status(), 402);
+}
+
+#[tokio::test]
+async fn the_refusal_of_an_event_that_anyone_could_have_forged_is_left_to_a_person() {
+    let refused = json!({ "answer": "done", "response": { "status": 400 } });
+    let (world, mut asker, _) = start(refused).await;
+    let mut event = claim("a", OnAmbiguous::Ask, 1);
+    event.terms.strangers = Some(Strangers { keys_max: 10, is_certain: true, are_events: true });
+    hold_claim(&world, event).await;
+    ask(&mut asker).await;
+    assert!(why_left_to_person(&world, "a").await.contains("forged"));
 }

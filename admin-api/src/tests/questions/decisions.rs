@@ -55,7 +55,7 @@ async fn nobody_asks_while_a_gateway_listens() {
 }
 
 #[tokio::test]
-async fn an_answer_about_an_earlier_attempt_changes_nothing_and_a_late_done_prevents_a_release() {
+async fn an_answer_about_an_earlier_attempt_decides_nothing_and_a_late_done_prevents_a_release() {
     for late_answer in ["not_done", "done"] {
         let (world, mut asker, service) = start(says(late_answer)).await;
         hold(&world, "a").await;
@@ -67,7 +67,9 @@ async fn an_answer_about_an_earlier_attempt_changes_nothing_and_a_late_done_prev
         let before = record(&world, "a").await;
         service.hangs.send_replace(false);
         finish_asking(&mut asker).await;
-        assert_eq!(record(&world, "a").await, before);
+        assert_eq!(record(&world, "a").await.state, before.state);
+        let duplicates = world.driver.counts().await.unwrap().suspected_duplicates;
+        assert_eq!(duplicates, u64::from(late_answer == "done"));
 
         service.answer(says("not_done"));
         ask(&mut asker).await;
@@ -104,8 +106,8 @@ async fn with_a_second_person_one_operator_approves_the_answer() {
 
 #[tokio::test]
 async fn an_answer_neither_approves_nor_replaces_the_proposal_of_a_person() {
-    for answer in ["done", "not_done"] {
-        let (world, mut asker, _) = start(says(answer)).await;
+    for answer in [json!({ "answer": "done", "response": { "status": 402 } }), says("not_done")] {
+        let (world, mut asker, _) = start(answer).await;
         let mut guarded = claim("a", OnAmbiguous::Ask, 1);
         guarded.terms.second_person = true;
         hold_claim(&world, guarded).await;
@@ -139,6 +141,8 @@ async fn an_order_that_another_key_has_paid_is_resolved_but_not_released() {
         ask(&mut asker).await;
         if answer == "done" {
             assert!(matches!(record(&world, "a").await.state, State::Completed { .. }));
+            assert!(questions(&world, "a").await.answers[0].result.contains("paid twice"));
+            assert_eq!(world.driver.counts().await.unwrap().suspected_duplicates, 1);
         } else {
             assert!(why_left_to_person(&world, "a").await.contains("paid with another key"));
         }

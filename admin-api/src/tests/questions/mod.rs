@@ -3,6 +3,7 @@
 mod answers;
 mod decisions;
 mod pace;
+mod successes;
 
 use std::sync::{Arc, Mutex};
 

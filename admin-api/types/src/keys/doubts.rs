@@ -48,6 +48,8 @@ pub enum DoubtKind {
     OldEvidence,
     /// Other keys could not be checked.
     CannotCheck,
+    /// The service has answered a question about this key with "done".
+    ServiceSaidDone,
 }
 
 /// What speaks against each decision about a key.

@@ -55,6 +55,11 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
     }
 }
 
+/// Whether `status` usually ends a request, so that retries get it again.
+pub(crate) fn is_usually_final(status: u16) -> bool {
+    usual(status, OnAmbiguous::Hold) == FINAL
+}
+
 /// Whether the work may have been done although `status` reports a failure.
 pub(crate) fn may_hide_success(status: u16) -> bool {
     usual(status, OnAmbiguous::Hold) == UNKNOWN

@@ -43,6 +43,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         timed_out_at: None,
         kept_until: StoreTime(0),
         closed: 0,
+        is_said_done: false,
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)

@@ -20,6 +20,7 @@ const HOUR: u64 = 3_600 * SECOND;
 const fn name(doubt: &Doubt) -> &'static str {
     match doubt {
         Doubt::StillWorking { .. } => "still working",
+        Doubt::ServiceSaidDone => "said done",
         Doubt::OtherKeySucceeded(_) => "other succeeded",
         Doubt::OtherKeyOpen(_) => "other open",
         Doubt::LineFitsOtherKey(_) => "line fits other",

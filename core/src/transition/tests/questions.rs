@@ -7,8 +7,8 @@ use crate::doubt::{
 };
 use crate::label::Standing;
 use crate::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Timing,
-    Verdict,
+    Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen, Ticket,
+    Timing, Verdict,
 };
 use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
 use crate::record::mark::{Mark, MarkKind};
@@ -314,6 +314,43 @@ fn an_outage_of_the_store_is_no_reason_to_ask_or_close() {
 fn pauses_double_up_to_twenty_seconds() {
     let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause_us(count) / SECOND);
     assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
+}
+
+// --- done ---
+
+fn note_done(store: &mut Store, ticket: &Ticket) -> OperatorReply {
+    let seen = Seen { fence: ticket.fence, revision: 0 };
+    let event = OperatorEvent::NoteDone { execution: ticket.execution, is_order_paid_twice: false };
+    store.operator(seen, event)
+}
+
+#[test]
+fn done_holds_a_closed_key_again() {
+    let (mut store, ticket) = closed();
+    assert_eq!(note_done(&mut store, &ticket), OperatorReply::NotedDone);
+    assert_eq!(store.filter(FilterEvent::Claim(claim(2, ASK))), ASKING);
+    assert!(store.the_record().is_undecided());
+    assert_eq!(Standing::of(store.the_record()), Standing::Succeeded);
+    let record = store.the_record().clone();
+    assert_eq!(decode_record(&encode_record(record.clone())).unwrap(), record);
+}
+
+#[test]
+fn a_second_done_does_not_undo_the_release_of_an_operator_who_knew_of_the_first() {
+    let (mut store, ticket) = asking();
+    note_done(&mut store, &ticket);
+    assert_eq!(store.release(false), OperatorReply::Released);
+    let released = store.the_record().clone();
+    note_done(&mut store, &ticket);
+    assert_eq!(*store.the_record(), released);
+}
+
+#[test]
+fn done_about_another_request_changes_nothing() {
+    let (mut store, ticket) = asking();
+    let stranger = Ticket { execution: execution(9), ..ticket };
+    assert_eq!(note_done(&mut store, &stranger), OperatorReply::Changed);
+    assert!(!store.the_record().is_said_done);
 }
 
 // --- doubts ---

@@ -36,7 +36,11 @@ pub(super) fn all(detail: &KeyDetail) -> String {
         output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
     }
     if let Some(response) = &detail.response {
-        let by = if response.by_operator { "an operator's" } else { "the upstream's" };
+        let by = match (response.by_operator, &detail.questions) {
+            (true, Some(_)) => "from an answer or an operator",
+            (true, None) => "an operator's",
+            (false, _) => "the upstream's",
+        };
         output += &format!(
             "\nOutcome: {by}, status {}. The response is encrypted with the client's key.\n",
             response.status

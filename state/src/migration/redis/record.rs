@@ -38,6 +38,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         timed_out_at_us: 0,
         kept_until_us: 0,
         closed: 0,
+        is_said_done: false,
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),

@@ -106,6 +106,7 @@ impl Packed {
             timed_out_at: None,
             kept_until: StoreTime(0),
             closed: 0,
+            is_said_done: false,
         }
     }
 

@@ -25,12 +25,20 @@ enum Content {
 pub(super) fn response(it: Page, identity: String) -> AnyView {
     let stored =
         Memo::new(move |_| it.detail.with(|it| it.as_ref().and_then(|it| it.response.clone())));
-    let drawn = move || stored.get().map(|stored| filled(it.app, &identity, &stored));
+    let was_asked = move || {
+        it.detail
+            .with_untracked(|detail| detail.as_ref().is_some_and(|key| key.questions.is_some()))
+    };
+    let drawn = move || stored.get().map(|stored| filled(it.app, &identity, &stored, was_asked()));
     live(drawn)
 }
 
-fn filled(app: App, identity: &str, stored: &StoredResponse) -> AnyView {
-    let from = if stored.by_operator { "entered by an operator." } else { "from the upstream." };
+fn filled(app: App, identity: &str, stored: &StoredResponse, was_asked: bool) -> AnyView {
+    let from = match (stored.by_operator, was_asked) {
+        (true, true) => "from the service's answer or an operator. The timeline says which.",
+        (true, false) => "entered by an operator.",
+        (false, _) => "from the upstream.",
+    };
     view! {
         <section id="response" class="card" aria-labelledby="response-title">
             <h2 id="response-title">"Stored response"</h2>

@@ -1,0 +1,55 @@
+//! Writes into a key's record that the service has called its request a success.
+//!
+//! This comes before the key is resolved, because resolving can fail or wait for a second person. Until then,
+//! the record raises a doubt against a release.
+
+use latchkey_core::doubt::has_other_key_paid;
+use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
+use latchkey_state::{IncidentKind, StoreError};
+
+use crate::Admin;
+use crate::auth::scope::Scope;
+use crate::keys::doubts::{Search, other_keys};
+use crate::questions::history::Attempt;
+
+const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released or \
+    resolved as failed before this answer came.";
+
+const PAID_TWICE: &str = "The order may have been paid twice, because another key has paid it too.";
+
+/// Returns a warning for the key's history if the success now counts as a suspected duplicate.
+pub(super) async fn note(
+    admin: &Admin,
+    attempt: &Attempt<'_>,
+) -> Result<Option<&'static str>, StoreError> {
+    if apply(admin, attempt, false).await? {
+        return Ok(Some(DECIDED_OTHERWISE));
+    }
+    // Two keys of one order can get their answers at once. Each writes before it looks, so one sees the other.
+    let keys = [(attempt.identity, attempt.record)];
+    let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
+    let is_paid_twice = others.iter().any(|others| has_other_key_paid(attempt.record, others));
+    if is_paid_twice && apply(admin, attempt, true).await? {
+        return Ok(Some(PAID_TWICE));
+    }
+    Ok(None)
+}
+
+/// Returns whether a suspected duplicate was counted.
+async fn apply(
+    admin: &Admin,
+    attempt: &Attempt<'_>,
+    is_order_paid_twice: bool,
+) -> Result<bool, StoreError> {
+    let record = attempt.record;
+    let seen = Seen { fence: record.fence, revision: record.revision };
+    let event = OperatorEvent::NoteDone { execution: record.execution, is_order_paid_twice };
+    let operation =
+        Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
+    let applied = admin.driver.apply(vec![operation]).await?;
+    for result in applied.results {
+        result?;
+    }
+    admin.endpoint.note_incidents(applied.now, &applied.incidents);
+    Ok(applied.incidents.iter().any(|incident| incident.kind == IncidentKind::SuspectedDuplicate))
+}
