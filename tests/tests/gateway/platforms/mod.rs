@@ -11,6 +11,7 @@ use serde_json::Value;
 
 mod envoy_config;
 mod envoy_gateway;
+mod existing_envoy;
 mod istio;
 mod istio_gateway;
 mod istio_sidecar;

@@ -1,0 +1,20 @@
+//! `latchkey envoy-config --into` on ordinary configurations. `existing_envoy/run.py` runs each of them in
+//! Envoy, with and without Latchkey. Run that script yourself to choose cases, or to keep their files.
+
+use std::process::Command;
+
+use latchkey_tests::tools::{Tools, output};
+
+const SCRIPT: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/platforms/existing_envoy/run.py");
+
+#[test]
+fn a_configuration_behaves_as_before_and_pays_once_or_is_refused() -> anyhow::Result<()> {
+    let tools = Tools::find()?;
+    let mut python = Command::new("python3");
+    python.args(["-B", SCRIPT]);
+    python.arg("--envoy").arg(&tools.envoy);
+    python.arg("--latchkey").arg(&tools.latchkey);
+    python.arg("--filter").arg(&tools.filter);
+    output(&mut python).map(drop)
+}

@@ -1,0 +1,47 @@
+# The rewritten path matches the route again, so a second rewrite would show. Envoy also normalises paths and hosts.
+#
+# into: --path /v1/payments --client-jwt-claim sub
+# expect: accepted
+# pay: /v1/payments
+# pay: //v1/./payments --path-as-is
+# pay: /v1/payments -H "host: api.localhost:10000"
+# pass: /v1//products
+static_resources:
+  listeners:
+  - name: edge
+    address: { socket_address: { address: 127.0.0.1, port_value: 10000 } }
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: edge
+          normalize_path: true
+          merge_slashes: true
+          strip_any_host_port: true
+          route_config:
+            virtual_hosts:
+            - name: api
+              domains: ["*"]
+              routes:
+              - match: { prefix: /v1/ }
+                route: { cluster: payments, prefix_rewrite: /v1/eu/ }
+          http_filters:
+          - name: envoy.filters.http.jwt_authn
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication
+              providers:
+                login:
+                  local_jwks: { filename: jwks.json }
+              rules:
+              - { match: { prefix: / }, requires: { provider_name: login } }
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+  - name: payments
+    load_assignment:
+      cluster_name: payments
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8081 } } }

@@ -1,0 +1,50 @@
+# A second cluster gets a copy of each search. Payments are not copied.
+#
+# into: --path /v1/payments --client-jwt-claim sub
+# expect: accepted
+# pay: /v1/payments
+# pass: /v1/search -d q=tea -H "x-copies: 2"
+static_resources:
+  listeners:
+  - name: edge
+    address: { socket_address: { address: 127.0.0.1, port_value: 10000 } }
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: edge
+          route_config:
+            virtual_hosts:
+            - name: api
+              domains: ["*"]
+              routes:
+              - match: { prefix: /v1/search }
+                route: { cluster: payments, request_mirror_policies: [{ cluster: shadow }] }
+              - match: { prefix: /v1/ }
+                route: { cluster: payments, prefix_rewrite: / }
+          http_filters:
+          - name: envoy.filters.http.jwt_authn
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication
+              providers:
+                login:
+                  local_jwks: { filename: jwks.json }
+              rules:
+              - { match: { prefix: / }, requires: { provider_name: login } }
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+  - name: payments
+    load_assignment:
+      cluster_name: payments
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8081 } } }
+  - name: shadow
+    load_assignment:
+      cluster_name: shadow
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8082 } } }
