@@ -8,7 +8,7 @@ Fault = namedtuple("Fault", "alerts case harmless", defaults=[""])
 
 # Each name is a quote from the page. A fault can have several entries.
 FAULTS = {
-    "ambiguous": [Fault("KeysHeld ManyKeysHeld", "the service fails"), Fault("SuspectedDuplicates", "requests run twice")],
+    "unknown outcome": [Fault("KeysHeld ManyKeysHeld", "the service fails"), Fault("SuspectedDuplicates", "requests run twice")],
     "The client hangs up": [Fault("", "the client hangs up", "The request continues, and the retry gets its response.")],
     "You replace the configuration": [
         Fault("", "the configuration is replaced while a payment runs", "Running requests finish under the old one."),
@@ -55,11 +55,10 @@ def plain(text):
 
 
 def documented(page):
-    """The unknown outcome. In the sections about faults: titles, bold bullets, table rows, and sentences with `If`."""
+    """In the sections about faults: titles, bold bullets, table rows, and sentences with `If`."""
     text = re.search(r"^## What happens when something dies\n(.*?)^## What is counted", page, re.M | re.S)[1]
     rows = re.sub(r"^\|.*\n\|-.*\n", "", text, flags=re.M)
     return {plain(it).rstrip(".") for it in [
-        re.search(r"^\| (\S+) \(unknown\)", page, re.M)[1],
         *re.findall(r"^#+ (.*)", text, re.M),
         *re.findall(r"^\* \*\*(.*?)\*\*", text, re.M | re.S),
         *re.findall(r"^\| (.*?) \|", rows, re.M),

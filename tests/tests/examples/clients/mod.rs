@@ -34,11 +34,13 @@ fn patient(setup: &mut Setup) {
 }
 
 #[test]
-fn the_page_shows_only_code_that_runs() {
+fn the_page_shows_only_rust_that_runs() {
     let program = include_str!("../../../../docs/examples/pay.rs");
-    for block in include_str!("../../../../docs/clients.md").split("```").skip(1).step_by(2) {
-        assert!(block.strip_prefix("rust\n").is_some_and(|it| program.contains(it)), "{block}");
-    }
+    let (_, block) =
+        include_str!("../../../../docs/clients.md").split_once("```rust\n").expect("a block");
+    let (code, rest) = block.split_once("```").expect("the block's end");
+    assert!(program.contains(code), "{code}");
+    assert!(!rest.contains("```"), "a second block, which nothing runs: {rest}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -126,5 +126,6 @@ fn the_page_names_the_versions_that_run_and_has_only_blocks_that_compile() {
         let named = format!("{name} {}", version.split('.').take(2).collect::<Vec<_>>().join("."));
         assert!(page.contains(&named), "the page does not name {named}");
     }
-    assert_eq!(page.matches("```").count(), 2 * page.matches("```rust\n").count());
+    let blocks = ["```rust\n", "```console\n", "```json\n"].map(|it| page.matches(it).count());
+    assert_eq!(page.matches("```").count(), 2 * blocks.iter().sum::<usize>());
 }
