@@ -121,7 +121,7 @@ impl<'a> Node<'a> {
     }
 }
 
-fn lower_camel(field: &str) -> String {
+pub(crate) fn lower_camel(field: &str) -> String {
     let mut words = field.split('_');
     let first = words.next().unwrap_or_default().to_owned();
     words.fold(first, |name, word| {

@@ -6,7 +6,7 @@ use serde_json::Value;
 ///
 /// A path is what `Node::path` or `Node::path_of` returns, such as `listeners[0].name`. Its indexes
 /// count the items of the document **before any change**, so changes do not shift each other. A name
-/// in snake case also finds a field in camel case. For a new name with dots, see [`path_of_name`].
+/// in snake case also finds a field in camel case. For a new name with dots, see `path_of_name`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Change {
     pub(crate) path: String,
@@ -48,9 +48,4 @@ impl Change {
     pub(crate) fn with_comment(self, comment: impl Into<String>) -> Self {
         Self { comment: Some(comment.into()), ..self }
     }
-}
-
-/// The path of a field that has dots in its name, such as `envoy.filters.http.cors`.
-pub(crate) fn path_of_name(parent: &str, name: &str) -> String {
-    format!("{parent}[{}]", Value::from(name))
 }

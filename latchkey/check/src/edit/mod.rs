@@ -1,18 +1,84 @@
-//! Changes a YAML or JSON text, and keeps the rest of it.
+//! Changes a YAML or JSON text, and keeps the rest of it: comments, order, anchors and layout.
+//!
+//! The changes turn the document's value into a `Draft`. The `Editor` compares the draft with the
+//! `Syntax` of the text, and replaces only the bytes that differ. The result is read again, so a
+//! mistake here is an error and never a damaged file.
 
 mod change;
+mod draft;
+mod editor;
+mod lines;
+mod path;
+mod render;
+mod splices;
+mod syntax;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use change::{Action, Change, path_of_name};
+pub(crate) use change::Change;
+pub(crate) use path::path_of_name;
 
+use self::draft::Draft;
+use self::editor::Editor;
+use self::render::Style;
+use self::syntax::Syntax;
 use crate::input::{Document, InputError};
+use crate::yaml::Yaml;
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// How many changes are tried alone, to find the line for an error.
+const SUSPECTS_MAX: usize = 32;
 
 /// Returns the document's text after the changes.
+///
+/// An alias counts as a copy. It stays if it gets the same changes as its anchor. Otherwise its
+/// value is written out, so that only the places that the changes name get another value.
 ///
 /// # Errors
 /// If the document is invalid, or a change cannot be made.
 pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, InputError> {
-    match changes {
-        [] => Ok(document.text.clone()),
-        [..] => Err(InputError::whole(&document.name, "cannot be edited yet".to_owned())),
+    let text = document.text.trim_start_matches(BYTE_ORDER_MARK);
+    let mark = &document.text[..document.text.len() - text.len()];
+    let invalid = |reason| InputError::whole(&document.name, reason);
+    let yaml = Yaml::read(text).map_err(invalid)?;
+    let syntax = Syntax::read(text).map_err(invalid)?;
+    let refusal = |change: &Change, reason: &str| InputError {
+        document: document.name.clone(),
+        path: change.path.clone(),
+        line: yaml.line(&change.path),
+        reason: reason.to_owned(),
+    };
+
+    let mut draft = Draft::new(&yaml.value);
+    for change in changes {
+        draft.change(change).map_err(|reason| refusal(change, reason))?;
     }
+    if let Some(edited) = verified(text, &syntax, &yaml, &draft) {
+        return Ok(format!("{mark}{edited}"));
+    }
+
+    let reason = "cannot change this without changing other values. Write this part with plain \
+                  `name: value` lines, and run the command again";
+    for change in changes.iter().take(SUSPECTS_MAX) {
+        let mut draft = Draft::new(&yaml.value);
+        if draft.change(change).is_ok() && verified(text, &syntax, &yaml, &draft).is_none() {
+            return Err(refusal(change, reason));
+        }
+    }
+    Err(changes.first().map_or_else(|| invalid(reason.to_owned()), |first| refusal(first, reason)))
+}
+
+/// The edited text, if it has the draft's value.
+fn verified(text: &str, syntax: &Syntax, old: &Yaml, draft: &Draft) -> Option<String> {
+    let expected = draft.value();
+    // A block string would swallow a deeply indented comment below it. A quoted string does not.
+    for block_strings in [true, false] {
+        let style = Style::of(text, syntax, block_strings);
+        let edited = Editor::edit(text, &style, syntax, &old.value, draft);
+        if Yaml::read(&edited).is_ok_and(|new| new.value == expected) {
+            return Some(edited);
+        }
+    }
+    None
 }

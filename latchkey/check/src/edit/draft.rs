@@ -1,0 +1,176 @@
+//! The value that a document should get. Its items remember where they came from.
+
+use serde_json::Value;
+
+use super::change::{Action, Change};
+use super::path::{Step, first_step};
+
+/// New maps start with these fields, as Envoy's examples do. Other scalars follow, then the rest.
+const FIRST_FIELDS: [&str; 7] =
+    ["@type", "name", "key", "cluster_name", "match", "domains", "header"];
+
+#[derive(Clone, Debug)]
+pub(super) struct Draft {
+    pub(super) content: Content,
+    pub(super) comment: Option<String>,
+    /// For an item of a list, its index before any change.
+    pub(super) origin: Option<usize>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Content {
+    Scalar(Value),
+    List(Vec<Draft>),
+    Map(Vec<(String, Draft)>),
+}
+
+impl Draft {
+    pub(super) fn new(value: &Value) -> Self {
+        let content = if let Some(items) = value.as_array() {
+            let item = |(index, item)| Self { origin: Some(index), ..Self::new(item) };
+            Content::List(items.iter().enumerate().map(item).collect())
+        } else if let Some(map) = value.as_object() {
+            let mut fields: Vec<_> = map.iter().collect();
+            fields.sort_by_key(|(name, value)| {
+                let rank = FIRST_FIELDS.iter().position(|first| first == name);
+                (rank.unwrap_or(FIRST_FIELDS.len()), value.is_array() || value.is_object())
+            });
+            let fields = fields.into_iter().map(|(name, value)| (name.clone(), Self::new(value)));
+            Content::Map(fields.collect())
+        } else {
+            Content::Scalar(value.clone())
+        };
+        Self { content, comment: None, origin: None }
+    }
+
+    pub(super) fn value(&self) -> Value {
+        match &self.content {
+            Content::Scalar(value) => value.clone(),
+            Content::List(items) => items.iter().map(Self::value).collect(),
+            Content::Map(fields) => {
+                fields.iter().map(|(name, field)| (name.clone(), field.value())).collect()
+            }
+        }
+    }
+
+    /// The fields of a map with their names, or the items of a list.
+    pub(super) fn members(&self) -> Vec<(Option<&str>, &Self)> {
+        match &self.content {
+            Content::Scalar(_) => Vec::new(),
+            Content::List(items) => items.iter().map(|item| (None, item)).collect(),
+            Content::Map(fields) => {
+                fields.iter().map(|(name, field)| (Some(name.as_str()), field)).collect()
+            }
+        }
+    }
+
+    /// # Errors
+    /// Why the path does not fit the document.
+    pub(super) fn change(&mut self, change: &Change) -> Result<(), &'static str> {
+        self.change_at(&change.path, change)
+    }
+
+    fn change_at(&mut self, path: &str, change: &Change) -> Result<(), &'static str> {
+        if path.is_empty() {
+            return self.change_here(change);
+        }
+        let names: Vec<&str> = self.members().into_iter().filter_map(|(name, _)| name).collect();
+        let (step, rest) = first_step(path, &names).ok_or("invalid path")?;
+        let removes = change.action == Action::Remove;
+        if self.is_null() && !removes {
+            self.content = Content::Map(Vec::new());
+        }
+        match (&mut self.content, step) {
+            (Content::Map(fields), Step::Field(name)) => {
+                match fields.iter().position(|(existing, _)| *existing == name) {
+                    Some(at) if removes && rest.is_empty() => drop(fields.remove(at)),
+                    Some(at) => fields[at].1.change_at(rest, change)?,
+                    None if removes => {}
+                    None => {
+                        let mut field = Self::new(&Value::Null);
+                        field.change_at(rest, change)?;
+                        fields.push((name, field));
+                    }
+                }
+                Ok(())
+            }
+            (Content::List(items), Step::Item(index)) => {
+                match items.iter().position(|item| item.origin == Some(index)) {
+                    Some(at) if removes && rest.is_empty() => drop(items.remove(at)),
+                    Some(at) => items[at].change_at(rest, change)?,
+                    None if removes => {}
+                    None => return Err("the list has no such item"),
+                }
+                Ok(())
+            }
+            _ if removes => Ok(()),
+            (_, Step::Field(_)) => Err("expected a map on the way to this field"),
+            (_, Step::Item(_)) => Err("expected a list on the way to this field"),
+        }
+    }
+
+    fn change_here(&mut self, change: &Change) -> Result<(), &'static str> {
+        match &change.action {
+            Action::Set(value) => {
+                self.assign(value);
+                self.comment.clone_from(&change.comment);
+            }
+            Action::Insert { before, item } => {
+                if self.is_null() {
+                    self.content = Content::List(Vec::new());
+                }
+                let Content::List(items) = &mut self.content else { return Err("expected a list") };
+                let next = before.and_then(|index| {
+                    items.iter().position(|item| item.origin.is_some_and(|origin| origin >= index))
+                });
+                let item = Self { comment: change.comment.clone(), ..Self::new(item) };
+                items.insert(next.unwrap_or(items.len()), item);
+            }
+            Action::Remove => return Err("cannot remove the whole document"),
+        }
+        Ok(())
+    }
+
+    /// Takes a value. Items that it still has keep their origin, and so their text.
+    fn assign(&mut self, value: &Value) {
+        match (&mut self.content, Self::new(value).content) {
+            (Content::Map(fields), Content::Map(wanted)) => {
+                fields.retain(|(name, _)| value.get(name).is_some());
+                for (name, new) in wanted {
+                    match fields.iter_mut().find(|(existing, _)| *existing == name) {
+                        Some((_, field)) => field.assign(&value[&name]),
+                        None => fields.push((name, new)),
+                    }
+                }
+            }
+            (Content::List(items), Content::List(_)) => {
+                assign_items(items, value.as_array().map_or(&[], Vec::as_slice));
+            }
+            (content, wanted) => *content = wanted,
+        }
+    }
+
+    const fn is_null(&self) -> bool {
+        matches!(self.content, Content::Scalar(Value::Null))
+    }
+}
+
+/// Keeps the items that are still wanted. Others are changed into the new items at their place.
+fn assign_items(items: &mut Vec<Draft>, wanted: &[Value]) {
+    let old = std::mem::take(items);
+    let old_values: Vec<Value> = old.iter().map(Draft::value).collect();
+    let mut next = 0;
+    for (index, value) in wanted.iter().enumerate() {
+        if let Some(skipped) = old_values[next..].iter().position(|old| old == value) {
+            items.push(old[next + skipped].clone());
+            next += skipped + 1;
+        } else if old_values.get(next).is_some_and(|old| !wanted[index..].contains(old)) {
+            let mut item = old[next].clone();
+            item.assign(value);
+            items.push(item);
+            next += 1;
+        } else {
+            items.push(Draft::new(value));
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Decides which values of the text stay, change, go or are new. `Splices` does the writing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Map, Value};
+
+use super::draft::{Content, Draft};
+use super::render::Style;
+use super::splices::{Member, Slot, Splices};
+use super::syntax::{AnchorId, Child, Kind, Layout, Syntax};
+
+pub(super) struct Editor<'a> {
+    splices: Splices<'a>,
+    /// The anchors that got another value so far. An anchor that is gone has `None`.
+    changed_anchors: BTreeMap<AnchorId, Option<Value>>,
+}
+
+impl<'a> Editor<'a> {
+    pub(super) fn edit(
+        text: &'a str,
+        style: &'a Style,
+        root: &Syntax,
+        old: &Value,
+        draft: &Draft,
+    ) -> String {
+        let splices = Splices::new(text, style);
+        let mut editor = Self { splices, changed_anchors: BTreeMap::new() };
+        editor.value(root, Slot::Root, old, draft);
+        editor.splices.finish()
+    }
+
+    /// Values are visited in the order of the text, so an anchor is settled before its aliases.
+    fn value(&mut self, syntax: &Syntax, slot: Slot<'_>, old: &Value, draft: &Draft) {
+        let keeps_text = match (syntax.kind, &draft.content) {
+            (Kind::Scalar(_), _) => draft.value() == *old,
+            (Kind::Alias(anchor), _) => match self.changed_anchors.get(&anchor) {
+                Some(new) => *new == Some(draft.value()),
+                None => draft.value() == *old,
+            },
+            (Kind::Map(Layout::Pair), _) => draft.value() == *old && !self.uses_changed(syntax),
+            (Kind::Map(layout), Content::Map(fields)) => {
+                let members = self.fields(syntax, old, fields);
+                self.members(syntax, layout, &members)
+            }
+            (Kind::List(layout), Content::List(items)) => {
+                self.members(syntax, layout, &items_of(syntax, old, items))
+            }
+            (Kind::Map(_) | Kind::List(_), _) => false,
+        };
+        if !keeps_text {
+            for child in &syntax.children {
+                self.forget_anchors(child);
+            }
+            self.splices.replace(syntax, slot, draft);
+        }
+        if let Some(anchor) = &syntax.anchor {
+            let new = draft.value();
+            if new != *old {
+                self.changed_anchors.insert(anchor.id, Some(new));
+            }
+        }
+    }
+
+    /// Edits a list or a map in place. Returns false if nothing in it stays to write next to.
+    fn members(&mut self, syntax: &Syntax, layout: Layout, members: &[Member<'_>]) -> bool {
+        if !members.iter().any(Member::stays) {
+            return members.is_empty();
+        }
+        for member in members {
+            match member {
+                Member::Kept { child, old, draft } => {
+                    self.value(&child.value, Slot::of(child, layout), old, draft);
+                }
+                Member::Removed(child) => self.forget_anchors(child),
+                Member::Untouched(_) | Member::New { .. } => {}
+            }
+        }
+        self.splices.add_and_remove(syntax, layout, members);
+        true
+    }
+
+    /// The fields in the order of the text, and then the new ones.
+    fn fields<'m>(
+        &self,
+        syntax: &'m Syntax,
+        old: &'m Value,
+        wanted: &'m [(String, Draft)],
+    ) -> Vec<Member<'m>> {
+        let drafts: BTreeMap<&str, &Draft> =
+            wanted.iter().map(|(name, draft)| (name.as_str(), draft)).collect();
+        let own_fields = syntax.children.iter().filter(|child| !child.merges);
+        let written: BTreeSet<&str> = own_fields.filter_map(|it| it.name.as_deref()).collect();
+        // `<<` has to go if it could bring back a field that is not wanted.
+        let merged = self.merged(syntax, old).filter(|merged| {
+            let mut names = merged.keys().map(String::as_str).chain(written.iter().copied());
+            names.all(|name| drafts.contains_key(name))
+        });
+
+        let mut members = Vec::new();
+        for child in &syntax.children {
+            let name = child.name.as_deref().unwrap_or_default();
+            members.push(match drafts.get(name) {
+                _ if child.merges && merged.is_some() => Member::Untouched(child),
+                Some(draft) if !child.merges => Member::Kept { child, old: &old[name], draft },
+                Some(_) | None => Member::Removed(child),
+            });
+        }
+        for (name, draft) in wanted.iter().filter(|(name, _)| !written.contains(name.as_str())) {
+            let inherited = merged.as_ref().and_then(|merged| merged.get(name));
+            if inherited != Some(&draft.value()) {
+                members.push(Member::New { name: Some(name), draft });
+            }
+        }
+        members
+    }
+
+    /// What a map gets through `<<` after the changes, if that is known.
+    fn merged(&self, map: &Syntax, old: &Value) -> Option<Map<String, Value>> {
+        let merges: Vec<&Child> = map.children.iter().filter(|child| child.merges).collect();
+        if merges.is_empty() {
+            return None;
+        }
+        if !merges.iter().any(|merge| self.uses_changed(&merge.value)) {
+            return old.as_object().cloned();
+        }
+        let [Child { value: Syntax { kind: Kind::Alias(anchor), .. }, .. }] = merges[..] else {
+            return None;
+        };
+        self.changed_anchors.get(anchor)?.as_ref()?.as_object().cloned()
+    }
+
+    fn uses_changed(&self, syntax: &Syntax) -> bool {
+        let mut found = false;
+        syntax.walk(&mut |value| {
+            found |=
+                matches!(value.kind, Kind::Alias(id) if self.changed_anchors.contains_key(&id));
+        });
+        found
+    }
+
+    fn forget_anchors(&mut self, removed: &Child) {
+        removed.value.walk(&mut |value| {
+            if let Some(anchor) = &value.anchor {
+                self.changed_anchors.insert(anchor.id, None);
+            }
+        });
+    }
+}
+
+/// The old and the new items of a list, in order.
+fn items_of<'m>(list: &'m Syntax, old: &'m Value, wanted: &'m [Draft]) -> Vec<Member<'m>> {
+    let mut members = Vec::new();
+    let mut next = 0;
+    for draft in wanted {
+        match draft.origin.filter(|index| (next..list.children.len()).contains(index)) {
+            Some(index) => {
+                members.extend(list.children[next..index].iter().map(Member::Removed));
+                members.push(Member::Kept {
+                    child: &list.children[index],
+                    old: &old[index],
+                    draft,
+                });
+                next = index + 1;
+            }
+            None => members.push(Member::New { name: None, draft }),
+        }
+    }
+    members.extend(list.children[next..].iter().map(Member::Removed));
+    members
+}

@@ -1,0 +1,40 @@
+//! Paths such as `listeners[0].name`.
+
+use serde_json::Value;
+
+use crate::node::lower_camel;
+
+/// The first part of a path.
+pub(super) enum Step {
+    Field(String),
+    Item(usize),
+}
+
+/// The path of a field that has dots in its name, such as `envoy.filters.http.cors`.
+pub(crate) fn path_of_name(parent: &str, name: &str) -> String {
+    format!("{parent}[{}]", Value::from(name))
+}
+
+/// Splits off the first step. `names` are the fields that exist there, which may contain dots.
+pub(super) fn first_step<'a>(path: &'a str, names: &[&str]) -> Option<(Step, &'a str)> {
+    if let Some(quoted) = path.strip_prefix('[').filter(|rest| rest.starts_with('"')) {
+        let mut strings = serde_json::Deserializer::from_str(quoted).into_iter::<String>();
+        let name = strings.next()?.ok()?;
+        return Some((Step::Field(name), quoted[strings.byte_offset()..].strip_prefix(']')?));
+    }
+    if let Some(indexed) = path.strip_prefix('[') {
+        let (index, rest) = indexed.split_once(']')?;
+        return Some((Step::Item(index.parse().ok()?), rest));
+    }
+    let path = path.strip_prefix('.').unwrap_or(path);
+    let starts_path = |name: &str| {
+        path.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    };
+    if let Some(name) = names.iter().filter(|it| starts_path(it)).max_by_key(|it| it.len()) {
+        return Some((Step::Field((*name).to_owned()), &path[name.len()..]));
+    }
+    let (name, rest) = path.split_at(path.find(['.', '[']).unwrap_or(path.len()));
+    let camel = lower_camel(name);
+    let name = if names.contains(&camel.as_str()) { camel } else { name.to_owned() };
+    Some((Step::Field(name), rest))
+}

@@ -1,0 +1,193 @@
+//! Writes new content in the style of the document. Lines end with `\n` here.
+
+use serde_json::Value;
+
+use super::draft::{Content, Draft};
+use super::lines::Lines;
+use super::syntax::{Kind, Layout, Syntax};
+
+/// Words that some YAML parser does not read as a string.
+const KEYWORDS: [&str; 12] =
+    ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "inf", "infinity", "nan"];
+
+/// How a document is written.
+pub(super) struct Style {
+    pub(super) newline: &'static str,
+    /// What follows a colon or a comma in brackets. Compact JSON has nothing there.
+    pub(super) space: &'static str,
+    json: bool,
+    /// One level of indentation.
+    step: String,
+    /// How far a list's dashes are indented below the list's name.
+    list_step: usize,
+    block_strings: bool,
+}
+
+impl Style {
+    pub(super) fn of(text: &str, root: &Syntax, block_strings: bool) -> Self {
+        let lines = Lines(text);
+        let json = matches!(root.kind, Kind::Map(Layout::Flow) | Kind::List(Layout::Flow));
+        let step = if json {
+            let first = root.children.first().filter(|child| lines.follows_break(child.start));
+            first.map_or("  ", |child| lines.indentation(child.start)).to_owned()
+        } else {
+            " ".repeat(first_step(lines, root, Kind::Map(Layout::Block)).unwrap_or(2).max(1))
+        };
+        let has_crlf = text.split_once('\n').is_some_and(|(line, _)| line.ends_with('\r'));
+        let colon = root.children.first().and_then(|child| child.after_sign);
+        let compact = json && colon.is_some_and(|after| !text[after..].starts_with(' '));
+        Self {
+            newline: if has_crlf { "\r\n" } else { "\n" },
+            space: if compact { "" } else { " " },
+            json,
+            step,
+            list_step: first_step(lines, root, Kind::List(Layout::Block)).unwrap_or(0),
+            block_strings,
+        }
+    }
+
+    /// A field or an item whose name or dash stands at `column`. The first line is not indented.
+    pub(super) fn block_member(&self, name: Option<&str>, draft: &Draft, column: usize) -> String {
+        let mut text = String::new();
+        for line in draft.comment.iter().flat_map(|comment| comment.lines()) {
+            text += format!("# {line}").trim_end();
+            text += &new_line(column);
+        }
+        match name {
+            Some(name) => text + &self.string(name) + ":" + &self.block_value(draft, column, false),
+            None => text + "-" + &self.block_value(draft, column, true),
+        }
+    }
+
+    /// What follows the colon of a name at `column`, or a dash there.
+    pub(super) fn block_value(&self, draft: &Draft, column: usize, after_dash: bool) -> String {
+        if let Content::Scalar(Value::String(string)) = &draft.content
+            && let Some(block) = self.block_string(string, column + self.step.len())
+        {
+            return block;
+        }
+        if draft.members().is_empty() {
+            return format!(" {}", self.flow_value(draft, None));
+        }
+        if after_dash {
+            return format!(" {}", self.block_members(draft, column + 2));
+        }
+        let is_list = matches!(draft.content, Content::List(_));
+        let column = column + if is_list { self.list_step } else { self.step.len() };
+        new_line(column) + &self.block_members(draft, column)
+    }
+
+    pub(super) fn block_members(&self, draft: &Draft, column: usize) -> String {
+        let members = draft.members().into_iter();
+        let members: Vec<_> =
+            members.map(|(name, it)| self.block_member(name, it, column)).collect();
+        members.join(&new_line(column))
+    }
+
+    fn block_string(&self, string: &str, column: usize) -> Option<String> {
+        let fits = self.block_strings
+            && string.contains('\n')
+            && !string.starts_with(char::is_whitespace)
+            && !string.ends_with("\n\n")
+            && !string.contains(|sign| sign != '\n' && needs_escape(sign));
+        if !fits {
+            return None;
+        }
+        let mut text = if string.ends_with('\n') { " |" } else { " |-" }.to_owned();
+        for line in string.lines() {
+            text += &new_line(if line.is_empty() { 0 } else { column });
+            text += line;
+        }
+        Some(text)
+    }
+
+    /// A field or an item in brackets. With the `indentation` of its line, it takes several lines.
+    pub(super) fn flow_member(
+        &self,
+        name: Option<&str>,
+        draft: &Draft,
+        indentation: Option<&str>,
+    ) -> String {
+        let value = self.flow_value(draft, indentation);
+        match name {
+            Some(name) => format!("{}:{}{value}", self.string(name), self.space),
+            None => value,
+        }
+    }
+
+    pub(super) fn flow_value(&self, draft: &Draft, indentation: Option<&str>) -> String {
+        let (open, close) = match &draft.content {
+            Content::Scalar(Value::String(string)) => return self.string(string),
+            Content::Scalar(scalar) => return scalar.to_string(),
+            Content::List(_) => ('[', ']'),
+            Content::Map(_) => ('{', '}'),
+        };
+        let inner = indentation.map(|outer| format!("{outer}{}", self.step));
+        let members = draft.members().into_iter();
+        let members: Vec<_> =
+            members.map(|(name, it)| self.flow_member(name, it, inner.as_deref())).collect();
+        if members.is_empty() {
+            return format!("{open}{close}");
+        }
+        if let Some((outer, inner)) = indentation.zip(inner) {
+            let members = members.join(&format!(",\n{inner}"));
+            return format!("{open}\n{inner}{members}\n{outer}{close}");
+        }
+        let padding = if open == '{' && !self.json { " " } else { "" };
+        format!("{open}{padding}{}{padding}{close}", members.join(&format!(",{}", self.space)))
+    }
+
+    fn string(&self, string: &str) -> String {
+        if !self.json && is_plain(string) { string.to_owned() } else { double_quoted(string) }
+    }
+}
+
+/// A line break, and the indentation up to `column`.
+pub(super) fn new_line(column: usize) -> String {
+    format!("\n{}", " ".repeat(column))
+}
+
+/// A string that is valid in both YAML and JSON.
+pub(super) fn double_quoted(string: &str) -> String {
+    let mut text = String::new();
+    for sign in Value::from(string).to_string().chars() {
+        if needs_escape(sign) {
+            text += &format!("\\u{:04x}", u32::from(sign));
+        } else {
+            text.push(sign);
+        }
+    }
+    text
+}
+
+pub(super) fn single_quoted(string: &str) -> Option<String> {
+    (!string.contains(needs_escape)).then(|| format!("'{}'", string.replace('\'', "''")))
+}
+
+fn needs_escape(sign: char) -> bool {
+    sign.is_control()
+        || matches!(sign, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+/// Whether every parser reads it as this string without quotes, also in brackets.
+fn is_plain(string: &str) -> bool {
+    let is_word = string.starts_with(|sign: char| sign.is_ascii_alphabetic() || sign == '/')
+        && !KEYWORDS.contains(&string.to_ascii_lowercase().as_str());
+    let is_duration =
+        string.starts_with(|sign: char| sign.is_ascii_digit()) && string.ends_with('s');
+    (is_word || is_duration)
+        && string.chars().all(|sign| sign.is_ascii_alphanumeric() || "_-./".contains(sign))
+}
+
+/// How far the first value of this kind is indented below its name.
+fn first_step(lines: Lines<'_>, root: &Syntax, kind: Kind) -> Option<usize> {
+    let mut step = None;
+    root.walk(&mut |parent| {
+        if step.is_none() && parent.kind == Kind::Map(Layout::Block) {
+            step = parent.children.iter().find(|it| it.value.kind == kind).map(|field| {
+                lines.column(field.value.content.start).saturating_sub(lines.column(field.start))
+            });
+        }
+    });
+    step
+}
