@@ -47,6 +47,12 @@ macro_rules! lints {
                 match self { $(Self::$lint => $id,)* }
             }
 
+            /// Its place in the manual. The path works in the repository, and after a packaged server's address.
+            #[must_use]
+            pub const fn docs(self) -> &'static str {
+                match self { $(Self::$lint => concat!("docs/check.md#", $id),)* }
+            }
+
             /// How serious it is.
             #[must_use]
             pub const fn severity(self) -> Severity {

@@ -37,10 +37,11 @@ pub fn human(findings: &Findings) -> String {
     for Finding { lint, place, what, keys, instead, fix } in findings.all() {
         let (severity, id, why) = (lint.severity().name(), lint.id(), lint.why());
         let keys = keys.as_ref().map(|it| format!("  keys: {it}\n")).unwrap_or_default();
+        let docs = lint.docs();
         let label = if fix.is_some() { "fix" } else { "instead" };
         let _infallible = writeln!(
             text,
-            "{severity}[{id}]: {what}\n  at: {place}\n{keys}  why: {why}\n  {label}: {instead}\n"
+            "{severity}[{id}]: {what}\n  at: {place}\n{keys}  why: {why}\n  {label}: {instead}\n  docs: {docs}\n"
         );
     }
     if findings.keeps_keys {
@@ -74,6 +75,7 @@ struct FindingJson<'a> {
     instead: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     fix: Option<&'a Fix>,
+    docs: &'static str,
 }
 
 /// The findings as JSON.
@@ -89,6 +91,7 @@ pub fn json(findings: &Findings) -> String {
             why: lint.why(),
             instead,
             fix: fix.as_ref(),
+            docs: lint.docs(),
         }
     });
     pretty(&FindingsJson {

@@ -12,7 +12,8 @@ Exit codes:
   1  at least one error, or with --strict at least one warning
   2  a file is unreadable or invalid; standard error has the reason
 
-docs/check.md explains each finding.
+Each finding names its place in the manual, such as docs/check.md#failure-policy-open. That path
+works in the repository, and after the address of a packaged server's dashboard.
 
 Examples:
   latchkey check filter.json

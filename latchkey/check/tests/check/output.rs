@@ -34,11 +34,13 @@ fn text_output_starts_with_errors() {
       at: envoy.yaml:137: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.failure_policy (listener ingress)
       why: If the filter fails, every request passes unguarded.
       instead: failure_policy: FAIL_RELOAD
+      docs: docs/check.md#failure-policy-open
 
     warning[clients-anonymous]: all clients without a name count as one client
       at: envoy.yaml:158: static_resources.listeners[0].filter_chains[0].filters[0].typed_config.http_filters[1].typed_config.config.configuration.value: rules[0].client.missing (listener ingress)
       why: All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.
       instead: `"missing": "reject"`, or `bypass` if they need no guard
+      docs: docs/check.md#clients-anonymous
 
     1 error, 1 warning, 0 notes
     "#);
@@ -59,7 +61,8 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
           "why": "Keys belong to a client. A renewed credential looks like a new client, so a retry with it executes again.",
-          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`"
+          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`",
+          "docs": "docs/check.md#client-is-credential"
         },
         {
           "id": "clients-anonymous",
@@ -70,7 +73,8 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "all clients without a name count as one client",
           "why": "All clients without a name share their keys. A client that guesses or reuses another's key gets the other's response.",
-          "instead": "`\"missing\": \"reject\"`, or `bypass` if they need no guard"
+          "instead": "`\"missing\": \"reject\"`, or `bypass` if they need no guard",
+          "docs": "docs/check.md#clients-anonymous"
         },
         {
           "id": "state-failure-passes",
@@ -81,7 +85,8 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "requests pass unguarded while the state is unreachable",
           "why": "While the state is unreachable, retries are executed again, unguarded.",
-          "instead": "`\"on_state_failure\": \"reject\"`, unless a second execution is harmless"
+          "instead": "`\"on_state_failure\": \"reject\"`, unless a second execution is harmless",
+          "docs": "docs/check.md#state-failure-passes"
         }
       ],
       "errors": 0,
