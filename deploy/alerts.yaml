@@ -22,9 +22,10 @@
 groups:
 - name: latchkey-settings
   rules:
-  # CHANGE: set `url` to the `docs` folder in your copy of this repository, without a final slash. On
-  # GitHub, that is the address of any page up to `/blob/main/docs`. Each `runbook_url` then opens its
-  # section of the manual. Until then, it opens the alert in Prometheus, at its `--web.external-url`.
+  # CHANGE: set `url` to your dashboard's address and `/docs`, as https://latchkey.bank.example/docs.
+  # Each `runbook_url` then opens its section of the manual. Until then, it opens the alert in
+  # Prometheus, at its `--web.external-url`. For links that work while all servers are down, use the
+  # `docs` folder in your copy of this repository. On GitHub, its address ends with `/blob/main/docs`.
   - record: latchkey:docs
     expr: vector(1)
     labels: { url: "" }

@@ -22,7 +22,7 @@
 //! | `openapi`, this file | Join the handlers into one router, and into one document. |
 //! | `notifications` | Tells people what needs them. |
 //! | `monitoring`, `settlements` | What operators watch, and decisions from a provider's file. |
-//! | `keys`, `access`, `dashboard` | Keys and their changes; signing in; the dashboard's files. |
+//! | `keys`, `access`, `dashboard`, `manual` | Keys and their changes; signing in; the files of the dashboard and the manual. |
 //! | `questions` | What a server asks a service about a key, and the stored answers. |
 //! | `audit`, `statistics`, `middleware` | The audit log; sums of requests; the guard around all handlers. |
 //! | `auth` | Who sends a request, and what they may do. |
@@ -48,6 +48,7 @@ mod auth;
 mod dashboard;
 mod http;
 mod keys;
+mod manual;
 mod middleware;
 mod monitoring;
 pub mod namespaces;
@@ -87,7 +88,7 @@ pub use notifications::{Notifier, NotifyError};
 pub use openapi::document;
 pub use questions::counts::QuestionCount;
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
-pub use settings::{AdminSettings, Dashboard, REDACTED, Rights, SsoSettings};
+pub use settings::{AdminSettings, Dashboard, ManualFiles, REDACTED, Rights, SsoSettings};
 pub use settlements::{
     SettlementWorker, WorkerError, encode_file, restore_columns, run_as_file_reader,
 };
@@ -241,6 +242,7 @@ impl AdminPlane {
             Router::new().nest(&self.0.settings.base_path, routes)
         };
         let routes = routes.merge(dashboard::routes(Arc::clone(&self.0)));
+        let routes = routes.merge(manual::routes(Arc::clone(&self.0)));
         middleware::guard::around(routes, Arc::clone(&self.0))
     }
 }

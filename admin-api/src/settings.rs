@@ -46,6 +46,9 @@ pub struct SsoSettings {
     pub groups: Vec<(String, Rights)>,
 }
 
+/// The files of the manual's site, by their paths. A path that ends with `.gz` is sent compressed.
+pub type ManualFiles = std::collections::BTreeMap<String, Vec<u8>>;
+
 /// The files of the dashboard.
 #[derive(Clone, Copy)]
 pub struct Dashboard {
@@ -53,6 +56,8 @@ pub struct Dashboard {
     pub index: &'static str,
     /// The other files by name, compressed with gzip.
     pub assets: &'static [(&'static str, &'static [u8])],
+    /// Returns the manual that it links to. Only packaged servers have any files.
+    pub manual: fn() -> &'static ManualFiles,
 }
 
 impl std::fmt::Debug for Dashboard {

@@ -186,6 +186,19 @@ mod tests {
     }
 
     #[test]
+    fn the_help_has_each_command_in_one_group_and_says_where_to_start() {
+        let help = crate::help::with_groups(Cli::command()).render_help().to_string();
+        let mut listed: Vec<_> = crate::help::GROUPS.iter().flat_map(|it| it.1).copied().collect();
+        let command_line = Cli::command();
+        let mut names: Vec<_> = command_line.get_subcommands().map(|it| it.get_name()).collect();
+        listed.sort_unstable();
+        names.sort_unstable();
+        assert_eq!(listed, names, "each command needs its place in GROUPS");
+        assert!(names.iter().all(|name| help.contains(&format!("\n  {name}  "))), "{help}");
+        assert!(help.contains("Run `latchkey up`") && help.contains("\nSet up:\n  up "), "{help}");
+    }
+
+    #[test]
     fn no_flag_takes_a_secret() {
         let parsed = Cli::try_parse_from(["latchkey", "serve", "--token", "hunter2"]);
         assert!(parsed.is_err());

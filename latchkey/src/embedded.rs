@@ -10,6 +10,7 @@ pub(crate) static FILTER: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/filt
 pub(crate) static DASHBOARD: Dashboard = Dashboard {
     index: include_str!(concat!(env!("OUT_DIR"), "/index.html")),
     assets: &include!(concat!(env!("OUT_DIR"), "/assets.rs")),
+    manual: crate::manual::files,
 };
 
 #[cfg(test)]

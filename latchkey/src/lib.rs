@@ -10,7 +10,7 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
+use clap::{CommandFactory as _, FromArgMatches as _};
 
 mod api_keys;
 pub mod cli;
@@ -19,7 +19,9 @@ pub mod config;
 mod data_loss;
 mod embedded;
 mod environment;
+pub mod help;
 pub mod logs;
+pub mod manual;
 mod output;
 pub mod serve;
 pub mod store;
@@ -32,5 +34,10 @@ pub fn main() -> ExitCode {
     if let Some(code) = latchkey_admin_api::run_as_file_reader() {
         return code;
     }
-    cli::Cli::parse().command.run()
+    let mut command_line = help::with_groups(cli::Cli::command());
+    let matches = command_line.get_matches_mut();
+    match cli::Cli::from_arg_matches(&matches) {
+        Ok(cli) => cli.command.run(),
+        Err(error) => error.format(&mut command_line).exit(),
+    }
 }

@@ -1,10 +1,7 @@
-//! The manual's tables of settings, findings, endpoints and alerts say what the code says.
+//! The manual's tables of findings, endpoints and alerts say what the code says.
 
 #[path = "../../tests/src/manual/generated.rs"]
 mod generated;
-#[expect(dead_code, reason = "the manual leaves out deprecated settings")]
-#[path = "../src/config/table.rs"]
-mod settings;
 
 use latchkey_api::Named as _;
 use latchkey_api::problem::Code;
@@ -22,17 +19,10 @@ fn text(value: &Value) -> String {
 }
 
 #[test]
-fn the_manual_has_every_setting() {
-    let rows = settings::SETTINGS.iter().map(|settings::Row { name, default, help, .. }| {
-        let default: Vec<_> = default.split(',').map(code).collect();
-        [code(name), default.join(", "), help.replace('<', "&lt;")]
-    });
-    assert_table("server.md", "SETTINGS", ["setting", "default", "meaning"], rows);
-}
-
-#[test]
 fn the_manual_has_every_finding() {
-    let row = |it: &Lint| [code(it.id()), it.severity().name().into(), it.why().into()];
+    // The output of `check` links to these anchors.
+    let name = |it: &Lint| format!("`{id}`<a id=\"{id}\"></a>", id = it.id());
+    let row = |it: &Lint| [name(it), it.severity().name().into(), it.why().into()];
     let head = ["finding", "severity", "why it matters"];
     assert_table("check.md", "lints!", head, Lint::ALL.iter().map(row));
 }

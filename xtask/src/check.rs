@@ -10,7 +10,7 @@ use crate::{Failure, Outcome, fail, scripts, wasm};
 
 /// The test programs that run, next to the unit tests of all libraries. Most tests of the others
 /// need Envoy, a store or a browser. `corpus` tries hundreds of thousands of inputs.
-const PROGRAMS: [&str; 15] = [
+const PROGRAMS: [&str; 16] = [
     "audit",
     "check",
     "cli",
@@ -20,6 +20,7 @@ const PROGRAMS: [&str; 15] = [
     "driver",
     "help",
     "proto",
+    "reference",
     "reqwest",
     "schema",
     "server",

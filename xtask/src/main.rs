@@ -10,6 +10,7 @@ mod check;
 mod command;
 mod demo;
 mod dist;
+mod docs;
 mod fuzz;
 mod progress;
 mod scripts;
@@ -67,9 +68,13 @@ Latchkey's commands
         Builds the filter (wasm), the server with its dashboard, and what tests run. Prints
         where the filter and the server are. Their version names the commit, as with `dist`.
 
+  cargo xtask docs
+        Builds the manual as a site with search in target/site, and prints the file to open.
+
   cargo xtask dist
-        Builds a release in target/dist: server, filter, images, Debian package, chart, man pages,
-        completions, bill of materials and checksums. The same commit gives the same bytes.
+        Builds a release in target/dist: server, filter, images, Debian package, chart, manual,
+        man pages, completions, bill of materials and checksums.
+        The same commit gives the same bytes.
 
   cargo xtask tool NAME
   cargo xtask tool envoy VERSION
@@ -128,6 +133,7 @@ fn main() -> ExitCode {
         "fuzz" => fuzz::run(&rest),
         "build" => build::run(&rest),
         "dist" => dist::run(&rest),
+        "docs" => docs::run(&rest),
         "tool" => tools::run(&rest),
         "help" | "--help" | "-h" => {
             print!("{HELP}");

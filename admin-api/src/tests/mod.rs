@@ -6,6 +6,7 @@ mod contract;
 mod growth;
 mod http;
 mod keys;
+mod manual;
 mod middleware;
 mod monitoring;
 mod properties;

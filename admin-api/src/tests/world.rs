@@ -50,6 +50,7 @@ pub(super) struct World {
 
 /// The default settings.
 pub(super) fn defaults() -> AdminSettings {
+    static NO_MANUAL: crate::ManualFiles = crate::ManualFiles::new();
     AdminSettings {
         base_path: String::new(),
         read_only: false,
@@ -63,6 +64,7 @@ pub(super) fn defaults() -> AdminSettings {
         dashboard: crate::Dashboard {
             index: include_str!("../../../dashboard/static/index.html"),
             assets: &[],
+            manual: || &NO_MANUAL,
         },
         secure: false,
         sso: None,

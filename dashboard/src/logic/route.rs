@@ -81,6 +81,20 @@ impl Route {
         }
     }
 
+    /// The page of the manual that explains it, below `/docs/`.
+    #[must_use]
+    pub const fn manual_page(&self) -> &'static str {
+        match self {
+            Self::Overview | Self::Conflicts | Self::Clients | Self::Gateways => "dashboard.md",
+            Self::InFlight | Self::Key(_) => "stuck-keys.md",
+            Self::Settle => "settling.md",
+            Self::Budgets => "rules.md#retry-budgets",
+            Self::Audit => "security.md#the-audit-log",
+            Self::Access => "access.md",
+            Self::Unknown => "introduction.md",
+        }
+    }
+
     fn identity(&self) -> &str {
         if let Self::Key(identity) = self { identity } else { "" }
     }
@@ -115,6 +129,17 @@ mod tests {
             for route in Route::MAIN.into_iter().chain([key]) {
                 assert_eq!(Route::at(base, &format!("{base}{}", route.path())), route);
             }
+        }
+    }
+
+    #[test]
+    fn each_page_links_to_a_heading_of_the_manual() {
+        for route in Route::MAIN.into_iter().chain([Route::Unknown]) {
+            let link = route.manual_page();
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let path = format!("{}/../docs/{file}", env!("CARGO_MANIFEST_DIR"));
+            let text = std::fs::read_to_string(path).expect(link).to_lowercase().replace(' ', "-");
+            assert!(heading.is_empty() || text.contains(&format!("#-{heading}\n")), "{link}");
         }
     }
 

@@ -93,7 +93,7 @@ prometheusRule:
   enabled: false
   labels: {} # What your Prometheus selects.
   alertLabels: {} # For all alerts, for example `team: payments`.
-  # The address of the `docs` folder in your copy of this repository. On GitHub, it ends with `/blob/main/docs`.
+  # Your dashboard's address and `/docs`, or the `docs` folder in your copy of this repository (`/blob/main/docs` on GitHub).
   # Each alert's `runbook_url` then opens its section of the manual. By default, it opens the alert in Prometheus.
   docsUrl: ""
   # Changes to `enabled`, `expr`, `for`, `labels` and `annotations` of single alerts. For example:

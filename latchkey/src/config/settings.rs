@@ -20,25 +20,12 @@ pub fn process_variables() -> Variables {
     std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect()
 }
 
-/// The variables that other commands and gateways read, or that hold secrets.
-const OTHER_VARIABLES: [&str; 9] = [
-    "ADMIN_TOKEN",
-    "API_KEYS",
-    "CA_FILE",
-    "CONFIG",
-    "ENVOY",
-    "SECRET",
-    "SERVER",
-    "TOKEN",
-    "WEBHOOK_SECRET",
-];
-
 /// The variables that look like settings, but are unknown. A misspelt one can turn a protection off.
 pub fn unknown_variables(variables: &Variables) -> impl Iterator<Item = &String> {
     let is_unknown = |name: &str| {
         // Kubernetes sets these for each Service whose name begins with `latchkey`.
         let is_of_kubernetes = name.split('_').any(|word| ["PORT", "SERVICE"].contains(&word));
-        !is_of_kubernetes && !OTHER_VARIABLES.contains(&name)
+        !is_of_kubernetes && !table::OTHER_VARIABLES.iter().any(|(other, _)| *other == name)
     };
     let is_setting = |name: &String| all_rows().any(|row| variable(row.name) == *name);
     variables
@@ -90,7 +77,7 @@ fn all_rows() -> impl Iterator<Item = Row> {
     SETTINGS.iter().chain(DEPRECATED).copied()
 }
 
-fn argument(Row { name, kind, default, help }: Row) -> Arg {
+fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
     let default = if default.is_empty() { String::new() } else { format!(" [default: {default}]") };
     let argument = Arg::new(name).long(name.replace('_', "-"));
     let argument = argument.help(format!("{help}{default}")).hide(help.is_empty());

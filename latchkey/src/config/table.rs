@@ -9,6 +9,9 @@ pub(crate) struct Row {
     /// Empty if the setting has no default.
     pub(crate) default: &'static str,
     pub(crate) help: &'static str,
+    /// A value for the manual, or empty if the help and the default say enough.
+    #[allow(dead_code, reason = "the test that writes the manual reads it")]
+    pub(crate) example: &'static str,
 }
 
 /// The kind of a setting's value.
@@ -44,96 +47,112 @@ table! {
         kind: Kind::Text("PART"),
         default: "",
         help: "Run only the `state` endpoint or only the `admin` API [default: both]",
+        example: "state",
     };
     LISTEN = Row {
         name: "listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7070",
         help: "IP address and port for filters. Port 0 is any free port",
+        example: "",
     };
     METRICS_LISTEN = Row {
         name: "metrics_listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7071",
         help: "IP address and port for metrics, or `off`",
+        example: "",
     };
     ADMIN_LISTEN = Row {
         name: "admin_listen",
         kind: Kind::Text("ADDRESS"),
         default: "127.0.0.1:7072",
         help: "IP address and port for the admin API, or `off`",
+        example: "",
     };
     ADMIN_BASE_PATH = Row {
         name: "admin_base_path",
         kind: Kind::Text("PATH"),
         default: "",
         help: "Prefix of the admin API's paths behind a proxy, for example `/latchkey`",
+        example: "",
     };
     ADMIN_HOSTS = Row {
         name: "admin_hosts",
         kind: Kind::Text("HOSTS"),
         default: "",
         help: "Host names of the admin API or of a proxy in front, separated by commas",
+        example: "latchkey.bank.example,latchkey.internal",
     };
     ADMIN_TRUSTED_PROXIES = Row {
         name: "admin_trusted_proxies",
         kind: Kind::Text("NETWORKS"),
         default: "",
         help: "Proxies whose X-Forwarded-For names the client: addresses or networks, separated by commas",
+        example: "127.0.0.1,127.0.1.0/24",
     };
     ADMIN_READ_ONLY = Row {
         name: "admin_read_only",
         kind: Kind::Boolean,
         default: "false",
         help: "Reject all changes in the admin API",
+        example: "",
     };
     ADMIN_ENVIRONMENT = Row {
         name: "admin_environment",
         kind: Kind::Text("NAME"),
         default: "",
         help: "Name of this deployment, for example `production`",
+        example: "",
     };
     ADMIN_STUCK_AFTER_S = Row {
         name: "admin_stuck_after_s",
         kind: Kind::Seconds,
         default: "300",
         help: "Requests that run for longer count as stuck",
+        example: "",
     };
     ADMIN_LINKS = Row {
         name: "admin_links",
         kind: Kind::Text("LINKS"),
         default: "",
         help: "Links from a key, for example `Logs=https://logs.example/?q={identity}`, separated by spaces",
+        example: "",
     };
     ADMIN_REDACT = Row {
         name: "admin_redact",
         kind: Kind::Text("NAMES"),
         default: latchkey_admin_api::REDACTED,
         help: "Fields of stored bodies that the admin API never shows, separated by commas",
+        example: "card,iban,email",
     };
     ADMIN_OIDC_ISSUER = Row {
         name: "admin_oidc_issuer",
         kind: Kind::Text("URL"),
         default: "",
         help: "OpenID provider for single sign-on in the dashboard",
+        example: "https://login.bank.example/realms/staff",
     };
     ADMIN_OIDC_CLIENT_ID = Row {
         name: "admin_oidc_client_id",
         kind: Kind::Text("ID"),
         default: "",
         help: "This server's client id at the OpenID provider",
+        example: "",
     };
     ADMIN_OIDC_CLIENT_SECRET_FILE = Row {
         name: "admin_oidc_client_secret_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "File with the client secret",
+        example: "",
     };
     ADMIN_OIDC_GROUPS = Row {
         name: "admin_oidc_groups",
         kind: Kind::Text("GROUPS"),
         default: "",
         help: "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
+        example: "",
     };
     ASK = Row {
         name: "ask",
@@ -141,48 +160,56 @@ table! {
         default: "",
         help: "Ask this address about the unknown outcomes of a rule with `on_ambiguous: ask`. \
                `NAMESPACE/RULE=URL` is for one namespace. Repeatable",
+        example: "payments=https://payments.internal/latchkey",
     };
     ASK_TRIAL = Row {
         name: "ask_trial",
         kind: Kind::List("RULE=URL"),
         default: "",
         help: "Like `ask`, but answers are only shown, and keys wait for a person. Repeatable",
+        example: "refunds=https://payments.internal/latchkey",
     };
     ASK_RATE = Row {
         name: "ask_rate",
         kind: Kind::Count,
         default: "50",
         help: "The most questions a second that one address gets",
+        example: "",
     };
     NOTIFY_URL = Row {
         name: "notify_url",
         kind: Kind::Text("URL"),
         default: "",
         help: "Address for notifications, for example an incoming webhook of Slack",
+        example: "https://chat.example/hooks/abc",
     };
     DASHBOARD_URL = Row {
         name: "dashboard_url",
         kind: Kind::Text("URL"),
         default: "",
         help: "Address at which people open the dashboard, for the links in notifications",
+        example: "https://latchkey.bank.example",
     };
     WEBHOOK_SECRET_FILE = Row {
         name: "webhook_secret_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "File with the secret that signs questions and notifications",
+        example: "",
     };
     AUDIT_RETENTION_DAYS = Row {
         name: "audit_retention_days",
         kind: Kind::Days,
         default: "400",
         help: "How long the audit log is kept",
+        example: "",
     };
     STATISTICS = Row {
         name: "statistics",
         kind: Kind::Boolean,
         default: "true",
         help: "Keep statistics by rule and client for a day",
+        example: "",
     };
     STORE = Row {
         name: "store",
@@ -190,72 +217,84 @@ table! {
         default: "",
         help: "The store: sqlite:<file>, postgres://<host>/<database> or redis://<host> [default: a SQLite \
                file in the data directory]",
+        example: "postgres://latchkey@db.internal/latchkey?password_file=/run/secrets/db",
     };
     DATA_DIR = Row {
         name: "data_dir",
         kind: Kind::Text("DIRECTORY"),
         default: "",
         help: "Directory of the SQLite file [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]",
+        example: "",
     };
     STORE_WAIT_S = Row {
         name: "store_wait_s",
         kind: Kind::Seconds,
         default: "30",
         help: "How long to wait at the start for a store that is unavailable",
+        example: "",
     };
     STORE_MUST_EXIST = Row {
         name: "store_must_exist",
         kind: Kind::Boolean,
         default: "false",
         help: "Do not start with a store that is new or empty",
+        example: "",
     };
     TOKEN_FILE = Row {
         name: "token_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "File with the token that filters must send",
+        example: "/run/secrets/latchkey-token",
     };
     SECRET_FILE = Row {
         name: "secret_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "File with the gateways' secret, to read and record responses",
+        example: "",
     };
     TLS_CERT_FILE = Row {
         name: "tls_cert_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "Certificate of all listeners, PEM. Turns on TLS",
+        example: "",
     };
     TLS_KEY_FILE = Row {
         name: "tls_key_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "Private key of the certificate, PEM",
+        example: "",
     };
     GATEWAY_CA_FILE = Row {
         name: "gateway_ca_file",
         kind: Kind::Text("FILE"),
         default: "",
         help: "Authority of the gateways' certificates, PEM. Only gateways with one can connect",
+        example: "",
     };
     LOG = Row {
         name: "log",
         kind: Kind::Text("FILTER"),
         default: "info",
         help: "Log level, or directives such as `info,latchkey_state=debug`",
+        example: "",
     };
     LOG_FORMAT = Row {
         name: "log_format",
         kind: Kind::Text("FORMAT"),
         default: "text",
         help: "`text`, or `json` for a JSON object per line",
+        example: "",
     };
     OUTPUT_FORMAT = Row {
         name: "output_format",
         kind: Kind::Text("FORMAT"),
         default: "auto",
         help: "The addresses on standard output: `text`, `json`, or `auto` for the logs' format if both go to one place",
+        example: "",
     };
 }
 
@@ -268,5 +307,31 @@ table! {
         kind: Kind::Text("MODE"),
         default: "",
         help: "",
+        example: "",
     };
 }
+
+/// The variables that other commands and gateways read, or that hold secrets. Each name follows `LATCHKEY_`, and
+/// has its text for the manual.
+pub(crate) const OTHER_VARIABLES: [(&str, &str); 9] = [
+    (
+        "SECRET",
+        "The gateways' secret. Gateways encrypt stored responses with it. The server needs it to show \
+         and record responses, and to sign the audit log.",
+    ),
+    ("TOKEN", "The token that gateways send to the server. Set it for both."),
+    ("WEBHOOK_SECRET", "The secret with which the server signs questions and notifications."),
+    (
+        "ADMIN_TOKEN",
+        "Your own token, for `latchkey keys` and the other commands that call the server.",
+    ),
+    ("SERVER", "The address of the admin API for these commands, as `--server`."),
+    ("CA_FILE", "A file with another authority that these commands trust, as `--ca-file`."),
+    (
+        "API_KEYS",
+        "Your clients' API keys, as `CLIENT:KEY,CLIENT:KEY`. `latchkey envoy-config` writes them into \
+         the configuration that it prints.",
+    ),
+    ("ENVOY", "The Envoy program that `latchkey up` starts, as `--envoy`."),
+    ("CONFIG", "The TOML file with the server's settings, as `--config`."),
+];

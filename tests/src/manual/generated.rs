@@ -19,14 +19,23 @@ pub fn assert_table<const N: usize>(
         let cells = row.map(|cell| cell.trim().replace('\n', " ").replace('|', "\\|"));
         table += &format!("| {} |\n", cells.join(" | "));
     }
+    assert_generated(page, source, &table);
+}
+
+/// The same for any Markdown.
+///
+/// # Panics
+/// If the page has another text there, or its markers are missing.
+#[allow(unreachable_pub, reason = "only public in one package")]
+pub fn assert_generated(page: &str, source: &str, markdown: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs").join(page);
     let text = std::fs::read_to_string(&path).expect(page);
     let (start, end) = (format!("<!-- generated from {source} -->\n"), "<!-- end -->");
     let (before, rest) = text.split_once(&start).expect(&start);
     let (written, after) = rest.split_once(end).expect(end);
     if std::env::var_os("LATCHKEY_UPDATE").is_some() {
-        std::fs::write(path, [before, &start, &table, end, after].concat()).expect(page);
+        std::fs::write(path, [before, &start, markdown, end, after].concat()).expect(page);
     } else {
-        assert_eq!(written, table, "Run this test with LATCHKEY_UPDATE=1 to update {page}");
+        assert_eq!(written, markdown, "Run this test with LATCHKEY_UPDATE=1 to update {page}");
     }
 }

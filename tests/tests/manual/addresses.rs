@@ -93,7 +93,7 @@ fn exists(page: &Path, link: &str) -> bool {
     let is_anchor = |heading: &str| {
         let mut name = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
         name.retain(|it| it.is_alphanumeric() || "-_".contains(it));
-        heading.starts_with('#') && name == anchor
+        heading.starts_with('#') && name == anchor || heading.contains(&format!("id=\"{anchor}\""))
     };
     match anchor {
         "" => file.exists(),

@@ -5,3 +5,4 @@ mod conformance;
 mod first_screen;
 mod map;
 mod nothing_left;
+mod pages;

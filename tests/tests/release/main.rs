@@ -9,6 +9,7 @@ mod git;
 mod image;
 mod own_envoy;
 mod package;
+mod site;
 mod up;
 
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ use std::sync::LazyLock;
 
 use anyhow::Context as _;
 use latchkey_tests::manual;
-use latchkey_tests::tools::{Tools, can_run, output, program};
+use latchkey_tests::tools::{Tools, can_run, fetched, output, program};
 
 /// The version of the workspace.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -34,7 +35,8 @@ fn pack(name: &str) -> anyhow::Result<PathBuf> {
     output(Command::new("strip").arg("-o").arg(&server).arg(&tools.latchkey))?;
     let release = folder.join(name);
     let mut pack = program(&tools.binary("latchkey-dist")?);
-    pack.arg(server).arg(&tools.filter).arg(&release).env("SOURCE_DATE_EPOCH", "1000000000");
+    pack.arg(server).arg(&tools.filter).arg(fetched(&["site"])?);
+    pack.arg(&release).env("SOURCE_DATE_EPOCH", "1000000000");
     output(&mut pack)?;
     Ok(release)
 }

@@ -16,6 +16,7 @@ fn the_package_and_the_manual_have_the_pages_that_messages_name() -> anyhow::Res
         let path = format!("usr/share/doc/latchkey/{}", page.strip_prefix(manual::ROOT)?.display());
         assert!(lists.iter().all(|it| it.contains(&path)), "{path} is missing");
     }
+    assert!(lists.iter().all(|it| it.contains("usr/share/doc/latchkey/html/index.html")));
     Ok(())
 }
 

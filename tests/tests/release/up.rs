@@ -67,7 +67,7 @@ impl Home {
     }
 }
 
-async fn logs(up: &mut Process, text: &str) -> Result<()> {
+pub(crate) async fn logs(up: &mut Process, text: &str) -> Result<()> {
     let look = async || {
         let alive = up.check_alive();
         Ok(if up.log()?.contains(text) { Some(Ok(())) } else { alive.err().map(Err) })

@@ -68,6 +68,11 @@ impl Tree {
         }
     }
 
+    /// The files with their paths, without the folders.
+    pub(crate) fn into_files(self) -> impl Iterator<Item = (String, Vec<u8>)> {
+        self.0.into_iter().filter_map(|(path, entry)| Some((path, entry.file?)))
+    }
+
     fn add(&mut self, path: &str, entry: Entry) {
         for (end, _) in path.match_indices('/') {
             let folder = Entry { file: None, mode: 0o755, owner: 0 };

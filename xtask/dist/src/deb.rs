@@ -55,7 +55,7 @@ Section: net
 Priority: optional
 Description: makes unsafe HTTP requests safe to retry, at the gateway
  The server that keeps the state, and the filter that Envoy loads.
- Start with /usr/share/doc/latchkey/docs/install.md.
+ The manual is in /usr/share/doc/latchkey/html, and the server shows it at /docs.
 ",
         architecture()?
     );

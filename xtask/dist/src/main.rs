@@ -1,4 +1,4 @@
-//! Packs a release: `latchkey-dist SERVER FILTER FOLDER`. `cargo xtask dist` builds both and runs it.
+//! Packs a release: `latchkey-dist SERVER FILTER SITE FOLDER`. `cargo xtask dist` builds these and runs it.
 //!
 //! The same files and the same `SOURCE_DATE_EPOCH` give the same bytes.
 
@@ -7,6 +7,7 @@ mod deb;
 mod image;
 mod manual;
 mod sbom;
+mod site;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -26,14 +27,15 @@ const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 
 fn main() -> anyhow::Result<()> {
     let arguments: Vec<_> = std::env::args_os().skip(1).map(PathBuf::from).collect();
-    let [server, filter, folder] = &arguments[..] else {
-        bail!("usage: latchkey-dist SERVER FILTER FOLDER. `cargo xtask dist` runs it for you");
+    let [server, filter, site, folder] = &arguments[..] else {
+        bail!("usage: latchkey-dist SERVER FILTER SITE FOLDER. `cargo xtask dist` runs it for you");
     };
     let time = std::env::var("SOURCE_DATE_EPOCH").context("SOURCE_DATE_EPOCH is not set")?;
     let time = time.parse().context("SOURCE_DATE_EPOCH is not a number of seconds")?;
-    let program = read(server)?;
+    let mut program = read(server)?;
+    site::add_to(&mut program, site)?;
     let filter = read(filter)?;
-    let manual = manual::tree()?;
+    let manual = manual::tree(site)?;
     let mut release = Release::create(folder)?;
 
     let binary = format!("latchkey-{VERSION}-linux-{}", architecture()?);

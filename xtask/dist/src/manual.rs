@@ -21,8 +21,9 @@ const COMPLETIONS: [(Shell, &str); 3] = [
 ];
 
 /// All of them, where a package installs them.
-pub(crate) fn tree() -> anyhow::Result<Tree> {
+pub(crate) fn tree(site: &Path) -> anyhow::Result<Tree> {
     let mut tree = Tree::default();
+    tree.read_below(site, &format!("{DOCUMENTATION}/html/"))?;
     for folder in ["docs", "deploy"] {
         tree.read_below(&Path::new(WORKSPACE).join(folder), &format!("{DOCUMENTATION}/{folder}/"))?;
     }

@@ -47,8 +47,10 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("gunicorn", || python::modules("gunicorn")),
     ("helm", helm),
     ("java", java),
+    ("jq", || any_version("jq")),
     ("kubernetes", kubernetes),
     ("libraries", || packages("libraries")),
+    ("mdbook", mdbook),
     ("mypy", mypy),
     ("nginx", nginx),
     ("node-20", || node("node-20", "v20.")),
@@ -60,6 +62,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("ruff", ruff),
     ("services", || packages("services")),
     ("shellcheck", shellcheck),
+    ("site", crate::docs::build),
     ("skopeo", || any_version("skopeo")),
     ("sqlite3", || any_version("sqlite3")),
     ("valkey", valkey),
@@ -169,6 +172,12 @@ fn node(name: &str, line: &str) -> Outcome<PathBuf> {
 /// Always the pinned one, since the modules of a build decide which configuration it accepts.
 fn nginx() -> Outcome<PathBuf> {
     conda::program("nginx", "sbin/nginx")
+}
+
+/// Only the pinned version, since `xtask/site` adapts its theme, and a release must have the same bytes.
+pub(crate) fn mdbook() -> Outcome<PathBuf> {
+    let found = suitable("mdbook", "--version", |version| version.trim() == "mdbook v0.5.2");
+    found.map_or_else(|| conda::program("mdbook", "bin/mdbook"), Ok)
 }
 
 fn promtool() -> Outcome<PathBuf> {

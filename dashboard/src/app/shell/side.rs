@@ -25,6 +25,7 @@ pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
             }
         })
         .collect_view();
+    let manual = move || format!("{}/docs/{}", dom::base(), route.with(Route::manual_page));
     view! {
         <header class="side">
             <div class="side-top">
@@ -38,6 +39,9 @@ pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
                 <button type="button" class="quiet" on:click=move |_| app.finding.set(true)>
                     {icon(icons::SEARCH)}<span>"Find a key"</span><kbd>"/"</kbd>
                 </button>
+                <a class="button quiet" href=manual target="_blank">
+                    {icon(icons::FILE)}<span>"Manual"</span>
+                </a>
                 {scheme_button()}
                 {person(app)}
             </div>

@@ -1,0 +1,47 @@
+//! The first page of `--help`. clap lists commands without groups, so this writes the list.
+
+use std::fmt::Write as _;
+
+use clap::Command;
+
+/// The commands by what you want to do. A test checks that each command is here once.
+pub const GROUPS: [(&str, &[&str]); 5] = [
+    ("Set up", &["up", "envoy-config", "check", "serve"]),
+    ("Decide stuck keys", &["keys"]),
+    (
+        "See what happens",
+        &["stats", "conflicts", "outages", "budgets", "gateways", "report", "report-link"],
+    ),
+    ("Manage access", &["token", "session", "me", "audit"]),
+    ("Maintain", &["store", "completion"]),
+];
+
+const WHERE_TO_START: &str = "\
+New to Latchkey? Run `latchkey up`. It starts a gateway with a sample service, and prints what to try.
+Do you run Envoy already? Start with `latchkey envoy-config --help`.";
+
+const WHERE_TO_READ_ON: &str = "\
+`latchkey help COMMAND` explains a command. The manual begins with docs/tutorial.md.
+It is in the repository, and a packaged server shows it too: http://127.0.0.1:7072/docs/tutorial.md";
+
+/// `command_line` with its commands in groups.
+pub(crate) fn with_groups(command_line: Command) -> Command {
+    let heading = *command_line.get_styles().get_header();
+    let literal = *command_line.get_styles().get_literal();
+    let names = GROUPS.iter().flat_map(|(_, names)| names.iter());
+    let width = names.map(|name| name.len()).max().unwrap_or_default();
+    let mut list = String::new();
+    for (title, names) in GROUPS {
+        let _infallible = writeln!(list, "{heading}{title}:{heading:#}");
+        for name in names {
+            let about = command_line.find_subcommand(name).and_then(Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            let _infallible = writeln!(list, "  {literal}{name:width$}{literal:#}  {about}");
+        }
+        list.push('\n');
+    }
+    command_line.help_template(format!(
+        "{{about}}\n\n{WHERE_TO_START}\n\n{{usage-heading}} {{usage}}\n\n\
+         {list}{heading}Options:{heading:#}\n{{options}}\n\n{WHERE_TO_READ_ON}"
+    ))
+}

@@ -1,0 +1,136 @@
+//! The commands on the manual's pages work, and print what the pages show. `tests/pages/` runs them.
+
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use latchkey_tests::manual::{ROOT, pages};
+use latchkey_tests::tools::{self, Tools, can_run, fetched, output, program};
+
+const SUMMARY: &str = include_str!("../../../docs/SUMMARY.md");
+
+/// A page in these parts must run its commands, or say why it cannot.
+const TESTED_PARTS: [&str; 2] = ["Start", "Guides"];
+
+const NAMESPACES: [&str; 8] =
+    ["unshare", "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "true"];
+
+/// Programs that a page may use. They are only fetched for such a page.
+const FETCHED: [&str; 3] = ["jq", "redis-cli", "sqlite3"];
+
+/// Defines a test for each page, and the list of these pages.
+macro_rules! tested_pages {
+    ($($test:ident: $page:literal,)*) => {
+        const TESTED: &[&str] = &[$($page),*];
+        $(
+            #[test]
+            fn $test() -> anyhow::Result<()> {
+                follow(&Path::new(ROOT).join($page)).map(drop)
+            }
+        )*
+    };
+}
+
+tested_pages! {
+    readme: "README.md",
+}
+
+/// Runs the page's commands. Returns false if this machine cannot.
+fn follow(page: &Path) -> anyhow::Result<bool> {
+    if !can_run(&NAMESPACES, "the commands of a page") {
+        return Ok(false);
+    }
+    let (text, tools, links) =
+        (std::fs::read_to_string(page)?, Tools::find()?, tempfile::tempdir()?);
+    let mut programs =
+        vec![("latchkey", tools.latchkey), ("envoy", tools.envoy), ("payments", tools.payments)];
+    for name in FETCHED.into_iter().filter(|name| text.contains(name)) {
+        programs.push((name, fetched(&[name])?));
+    }
+    if text.contains("<!-- test: redis") {
+        programs.push(("redis-server", tools::redis_server()?));
+    }
+    for (name, file) in programs {
+        symlink(file.canonicalize()?, links.path().join(name))?;
+    }
+    let mut path = vec![links.path().to_owned()];
+    if text.contains("<!-- test: postgres") {
+        let postgres = tools::postgres()?.canonicalize()?;
+        path.push(postgres.parent().context("Postgres is in no folder")?.to_owned());
+    }
+    path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+
+    let mut runner = program(Path::new("python3"));
+    runner.arg(Path::new(ROOT).join("tests/pages/run.py")).arg(page);
+    output(runner.env("PATH", std::env::join_paths(path)?))?;
+    Ok(true)
+}
+
+/// The file names that some lines of `SUMMARY.md` link to.
+fn listed(summary: &str) -> Vec<&str> {
+    summary.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect()
+}
+
+fn in_docs(name: &str) -> PathBuf {
+    Path::new(ROOT).join("docs").join(name)
+}
+
+#[test]
+fn every_page_is_in_the_contents_once() -> anyhow::Result<()> {
+    let mut contents: Vec<_> = listed(SUMMARY).into_iter().map(in_docs).collect();
+    let mut files: Vec<_> = pages()?.into_iter().map(|(file, _)| file).collect();
+    files.retain(|file| file.starts_with(in_docs("")) && !file.ends_with("SUMMARY.md"));
+    contents.sort();
+    files.sort();
+    assert_eq!(contents, files, "docs/SUMMARY.md must list each page once");
+    Ok(())
+}
+
+#[test]
+fn every_page_with_commands_has_a_test() -> anyhow::Result<()> {
+    let mut guides = Vec::new();
+    for title in TESTED_PARTS {
+        let (_, rest) = SUMMARY.split_once(&format!("\n# {title}\n")).context(title)?;
+        guides
+            .extend(listed(rest.split("\n# ").next().unwrap_or_default()).into_iter().map(in_docs));
+    }
+    let mut untested = Vec::new();
+    for (file, text) in pages()? {
+        let is_marked = text.contains("```console") || text.contains("\n<!-- test:");
+        let has_test = TESTED.iter().any(|page| Path::new(ROOT).join(page) == file);
+        if (is_marked || guides.contains(&file)) && !has_test {
+            untested.push(file);
+        }
+    }
+    assert!(untested.is_empty(), "add these to `tested_pages!`: {untested:#?}");
+    Ok(())
+}
+
+#[test]
+fn a_page_that_is_wrong_fails_with_the_reason() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let page = folder.path().join("page.md");
+    let console = |lines: &str| format!("```console\n{lines}\n```\n");
+    let new_id = "$ cat /proc/sys/kernel/random/uuid\n0b1c2d3e-0000-4000-8000-00000000000a";
+
+    std::fs::write(&page, console(&format!("{new_id}\n$ seq 3\n1\n...")))?;
+    if !follow(&page)? {
+        return Ok(());
+    }
+    for (text, reason) in [
+        (console("$ echo 201\n409"), "is not printed"),
+        (console("$ seq 2\n1"), "prints more"),
+        (console("$ false"), "exits with 1"),
+        (console(&format!("{new_id}\n{new_id}")), "is not printed"),
+        ("```sh\nno-such-program apply\n```\n".to_owned(), "exits with 127"),
+        ("```text\n$ true\n```\n".to_owned(), "Mark it as `console`"),
+        (format!("<!-- test: skip -->\n{}", console("$ false")), "Say why"),
+        (format!("<!-- test: fails -->\n{}", console("$ true")), "none does"),
+        (format!("<!-- test: background -->\n{}", console("$ true\nready")), "has ended"),
+    ] {
+        std::fs::write(&page, &text)?;
+        let error = format!("{:#}", follow(&page).expect_err(&text));
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+    Ok(())
+}
