@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-use latchkey_core::config::{Config, ConfigError};
+use latchkey_core::config::{Config, ConfigError, ConfigErrors};
 
 use crate::finding::Place;
 use crate::yaml::Yaml;
@@ -27,9 +27,10 @@ pub struct Document {
 /// Why a file is unusable.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize)]
 #[error(
-    "{document}{}: {path}{}{reason}",
+    "{document}{}: {path}{}{reason}{}",
     line.map(|line| format!(":{line}")).unwrap_or_default(),
-    if path.is_empty() { "" } else { ": " }
+    if path.is_empty() { "" } else { ": " },
+    others.iter().flat_map(|other| ["\n".to_owned(), other.to_string()]).collect::<String>()
 )]
 pub struct InputError {
     /// The file.
@@ -40,6 +41,9 @@ pub struct InputError {
     pub line: Option<u64>,
     /// What is wrong.
     pub reason: String,
+    /// The other errors of the same file.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<Self>,
 }
 
 impl Document {
@@ -99,7 +103,8 @@ impl Document {
             let reason = "the filter's configuration is JSON. To check Envoy's, use `latchkey check --envoy`";
             return Err(InputError::whole(&self.name, reason.to_owned()));
         }
-        Config::from_json(self.text.as_bytes()).map_err(|error| InputError::config(self, "", error))
+        Config::from_json(self.text.as_bytes())
+            .map_err(|error| InputError::config(self, "", &error))
     }
 
     /// Returns the place of a field.
@@ -123,7 +128,13 @@ impl Document {
 
 impl InputError {
     pub(crate) fn whole(document: &str, reason: String) -> Self {
-        Self { document: document.to_owned(), path: String::new(), line: None, reason }
+        Self {
+            document: document.to_owned(),
+            path: String::new(),
+            line: None,
+            reason,
+            others: Vec::new(),
+        }
     }
 
     /// The plugin at `path` has no embedded configuration.
@@ -133,10 +144,16 @@ impl InputError {
     }
 
     /// An invalid configuration of the filter, embedded at the path `at` or in a file of its own.
-    pub(crate) fn config(document: &Document, at: &str, error: ConfigError) -> Self {
-        // `serde_path_to_error` returns these for text that is not JSON.
-        let field = Some(error.path).filter(|path| path != "." && path != "?");
-        let line = Yaml::read(&document.text).ok().and_then(|yaml| match (at, &field) {
+    pub(crate) fn config(document: &Document, at: &str, errors: &ConfigErrors) -> Self {
+        let yaml = Yaml::read(&document.text).ok();
+        let mut placed = errors.iter().map(|error| Self::field(document, yaml.as_ref(), at, error));
+        let first = placed.next().unwrap_or_else(|| Self::whole(&document.name, String::new()));
+        Self { others: placed.collect(), ..first }
+    }
+
+    fn field(document: &Document, yaml: Option<&Yaml>, at: &str, error: &ConfigError) -> Self {
+        let field = Some(error.path.clone()).filter(|path| path != ".");
+        let line = yaml.and_then(|yaml| match (at, &field) {
             ("", None) => None,
             ("", Some(field)) => yaml.line(field),
             (at, _) => yaml.line(at),
@@ -146,6 +163,6 @@ impl InputError {
             (at, None) => at.to_owned(),
             (at, Some(field)) => format!("{at}: {field}"),
         };
-        Self { document: document.name.clone(), path, line, reason: error.reason }
+        Self { path, line, ..Self::whole(&document.name, error.reason.clone()) }
     }
 }

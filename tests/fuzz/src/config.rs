@@ -91,8 +91,11 @@ fn read(json: &[u8]) {
     assert_eq!(outcome, Config::from_json(json), "one text, one meaning");
     match outcome {
         Ok(config) => accepted(&config),
-        Err(ConfigError { path, reason }) => {
-            assert!(!path.is_empty() && path != "?" && !reason.is_empty(), "{path}: {reason}");
+        Err(errors) => {
+            assert!(errors.iter().next().is_some(), "a refusal has a reason");
+            for ConfigError { path, reason } in errors.iter() {
+                assert!(!path.is_empty() && !reason.is_empty(), "{path}: {reason}");
+            }
         }
     }
 }

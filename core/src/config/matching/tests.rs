@@ -64,7 +64,7 @@ fn hosts_are_compared_without_case_port_and_final_dot() {
 #[test]
 fn a_rule_without_a_path_matches_no_request() {
     let mut it = on(&[], PathMatch::Prefix("/".to_owned()));
-    it.path = None;
+    it.paths.clear();
     assert!(!guards(&it, "POST", "a", "/"));
 }
 

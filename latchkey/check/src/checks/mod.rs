@@ -115,7 +115,7 @@ pub(crate) fn embedded(
     let Some((at, text)) = guard.embedded() else { return Ok(None) };
     match Config::from_json(text.as_bytes()) {
         Ok(config) => Ok(Some(Embedded { at, text, config })),
-        Err(error) => Err(InputError::config(document, &at, error)),
+        Err(error) => Err(InputError::config(document, &at, &error)),
     }
 }
 

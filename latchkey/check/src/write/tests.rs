@@ -285,7 +285,7 @@ fn reports_what_it_cannot_fill_in() {
 #[test]
 fn rejects_invalid_configurations() {
     let error = rendered("{}").unwrap_err();
-    assert_eq!(error, "filter.json: missing field `namespace` at line 1 column 2");
+    assert!(error.starts_with("filter.json") && error.contains("rules: is missing"), "{error}");
     let same = CONFIG.replace(r#""cluster": "state""#, r#""cluster": "payments""#);
     insta::assert_snapshot!(rendered(&same).unwrap_err(), @"filter.json: state.cluster: the clusters of the state (`payments`), of executions (`inner`) and of the upstream (`payments`) need different names");
 }
