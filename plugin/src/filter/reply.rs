@@ -2,8 +2,9 @@
 
 use latchkey_core::request::cors::allow_error;
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
+use latchkey_core::request::replay::doubled;
 
-use super::host::{Host, Map};
+use super::host::{Host, Map, response};
 use crate::request::Headers;
 use crate::responses::HttpResponse;
 
@@ -12,9 +13,19 @@ const READER: &str = "latchkey_reader";
 
 /// Answers the effective stream. Other streams may get `answer` next, so it keeps its permissions.
 pub(super) fn send(host: &dyn Host, answer: &mut HttpResponse) {
+    send_and_note(host, answer, |_| ());
+}
+
+/// As [`send`]. `note` gets the answer as this stream's client should see it.
+pub(super) fn send_and_note(
+    host: &dyn Host,
+    answer: &mut HttpResponse,
+    note: impl FnOnce(&HttpResponse),
+) {
     let request = || host.map(Map::RequestHeaders);
     answer.repeat(request);
     let for_all = answer.headers_for(request).map(|it| std::mem::replace(&mut answer.headers, it));
+    note(answer);
     host.answer(answer);
     if let Some(headers) = for_all {
         answer.headers = headers;
@@ -41,6 +52,17 @@ pub(super) fn replace(host: &dyn Host, answer: &mut HttpResponse) {
     }
     answer.repeat(|| host.map(Map::RequestHeaders));
     host.answer(answer);
+}
+
+/// Takes back what the route and later filters have added a second time to the headers that were `sent`.
+pub(super) fn undo_doubling(host: &dyn Host, sent: &[(String, Vec<u8>)]) {
+    let (_, now) = response(host.map(Map::ResponseHeaders));
+    for name in doubled(sent, &now) {
+        host.remove_header(Map::ResponseHeaders, name);
+        for (_, value) in sent.iter().filter(|(other, _)| other == name) {
+            host.add_header(Map::ResponseHeaders, name, value);
+        }
+    }
 }
 
 /// A route's `response_headers_to_add` can add the same permission, and browsers reject two.

@@ -70,6 +70,8 @@ pub(super) struct Shared {
     requests: RefCell<BTreeMap<u32, RequestState>>,
     /// The content types of answers that Envoy gets wrong, by stream.
     types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
+    /// The headers of replays that are on their way through later filters, by stream.
+    replayed: RefCell<BTreeMap<u32, HeaderLines>>,
     /// What the engine used when it last looked, and what was submitted since.
     memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.
@@ -77,6 +79,8 @@ pub(super) struct Shared {
     /// The id of the next execution.
     execution: Cell<u128>,
 }
+
+type HeaderLines = Vec<(String, Vec<u8>)>;
 
 // === impl Shared ===
 
@@ -114,6 +118,7 @@ impl Shared {
             worker,
             requests,
             types,
+            replayed: RefCell::default(),
             memory,
             lot,
             execution: Cell::new(u128::from_be_bytes(first_execution)),
@@ -133,6 +138,7 @@ impl Shared {
     /// Removes a stream, and returns its last state.
     pub(super) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
+        let _ = self.take_replayed(stream);
         self.timings.forget(stream);
         self.requests.try_borrow_mut().ok()?.remove(&stream)
     }
@@ -151,6 +157,20 @@ impl Shared {
     /// The content type that a stream's answer has to have instead: none in `Some(None)`.
     pub(super) fn take_type(&self, stream: u32) -> Option<Option<Vec<u8>>> {
         self.types.try_borrow_mut().ok()?.remove(&stream)
+    }
+
+    /// Remembers the headers of an answer that may repeat the response to an attached request.
+    pub(super) fn keep_replayed(&self, stream: u32, answer: &HttpResponse) {
+        if self.attaches
+            && !answer.is_problem
+            && let Ok(mut replayed) = self.replayed.try_borrow_mut()
+        {
+            replayed.insert(stream, answer.headers.clone());
+        }
+    }
+
+    pub(super) fn take_replayed(&self, stream: u32) -> Option<HeaderLines> {
+        self.replayed.try_borrow_mut().ok()?.remove(&stream)
     }
 
     pub(super) fn is_sent_on(&self, stream: u32) -> bool {

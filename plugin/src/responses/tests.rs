@@ -302,6 +302,8 @@ fn the_first_client_gets_all_but_what_belongs_to_one_connection_or_to_us() {
         "retry-after",
         "x-request-id",
         "access-control-allow-origin",
+        "date",
+        "server",
     ];
     assert_eq!(names(&answer.headers), expected);
     assert_eq!(answer.outcome, "executed");

@@ -341,7 +341,11 @@ impl Running {
             let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);
             self.shared.keep_type(stream, answer);
             log::answered(host, answer.outcome, attempt);
-            if is_paused { reply::replace(host, answer) } else { reply::send(host, answer) }
+            if is_paused {
+                reply::replace(host, answer);
+            } else {
+                reply::send_and_note(host, answer, |sent| self.shared.keep_replayed(stream, sent));
+            }
         });
     }
 

@@ -73,6 +73,8 @@ pub struct Stream {
     /// What [`Shared::arriving`] has counted of its body.
     arrived: Option<usize>,
     has_origin: bool,
+    /// Whether its rule lets Envoy's router execute.
+    is_attached: bool,
     event: Option<Box<events::Event>>,
 }
 
@@ -95,6 +97,7 @@ impl Stream {
             state: StreamState::New,
             arrived: None,
             has_origin: false,
+            is_attached: false,
             event: None,
         }
     }
@@ -174,7 +177,8 @@ impl Stream {
         if !end_of_stream && bodies.is_some_and(expect) {
             return self.reject(&request::body_unavailable(), Some(rule));
         }
-        if self.has_origin && rule.execute == Execute::Attached {
+        self.is_attached = rule.execute == Execute::Attached;
+        if self.has_origin && self.is_attached {
             reply::keep_reader(self.host.as_ref());
         }
         self.state = StreamState::Buffering { plan, cluster, size: 0 };
@@ -368,7 +372,10 @@ impl Stream {
                 Some(
                     RequestState::Waiting | RequestState::ResponsePaused | RequestState::Ending,
                 )
-                | None => self.mend_type(&shared),
+                | None => {
+                    self.mend_replay(&shared);
+                    self.mend_type(&shared);
+                }
             }
         }
         if self.has_origin
@@ -385,6 +392,13 @@ impl Stream {
             self.host.add_header(Map::ResponseHeaders, EXPOSE.0, EXPOSE.1.as_bytes());
         }
         Turn::Continue
+    }
+
+    /// A detached response was stored before it passed the route, so it needs what the route adds.
+    fn mend_replay(&self, shared: &Shared) {
+        if let Some(sent) = shared.take_replayed(self.id).filter(|_| self.is_attached) {
+            reply::undo_doubling(self.host.as_ref(), &sent);
+        }
     }
 
     /// Restores the content type of the filter's own response.

@@ -148,7 +148,7 @@ const SAID_BY_THE_GATEWAY: [&str; 6] = [
     "x-latchkey-attempts: of-the-upstream",
 ];
 
-/// Headers that the gateway sets again.
+/// Headers that Envoy sets in a replay. By default, it replaces `Server` in every response.
 const SAID_ANEW: [&str; 2] = ["date: Wed, 21 Oct 2015 07:28:00 GMT", "server: of-the-upstream"];
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
@@ -210,10 +210,8 @@ async fn a_replay_keeps_headers_about_the_result_and_drops_those_about_the_momen
         ensure!(first.header("idempotency-status").is_none(), "it was stored");
         check_gone(&first, &OF_THE_CONNECTION)?;
         check_gone(&first, &SAID_BY_THE_GATEWAY)?;
-        // In attached mode, Envoy keeps the upstream's Date.
-        if mode != Mode::Attached {
-            check_gone(&first, &SAID_ANEW)?;
-        }
+        check_there(&first, &SAID_ANEW[..1])?;
+        check_gone(&first, &SAID_ANEW[1..])?;
         if mode == Mode::Direct {
             check_gone(&first, &NAMED_BY_THE_CONNECTION)?;
         }
@@ -418,6 +416,59 @@ async fn the_rule_decides_whether_cookies_and_no_store_responses_are_stored() {
             upstream.received(name, 1)?;
         }
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_first_response_keeps_the_date_and_the_server_that_envoy_would_pass() {
+    let passes_server = |setup: &mut Setup| {
+        let setting = "server_header_transformation: PASS_THROUGH";
+        setup.ingress.insert_before("http_filters:", setting)?;
+        // The internal listener may have the setting already.
+        if setup.inner.replace(setting, setting).is_err() {
+            setup.inner.insert_before("http_filters:", setting)?;
+        }
+        Ok(())
+    };
+    play_scripted(&EVERY_MODE, passes_server, async |act, upstream, _| {
+        upstream.respond_with("signed", &[response(201, &SAID_ANEW, "made")]);
+        for book in ["unguarded", "payments"] {
+            let first = act.send(&Request::post(&path(book, "signed")).key("signed")).await?;
+            check_there(&first, &SAID_ANEW)?;
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_attached_replay_has_the_headers_of_its_route_as_often_as_the_first_response() {
+    let adds_headers = |setup: &mut Setup| {
+        let added = include_str!("replays/added_headers.yaml");
+        setup.ingress.insert_before("route: { cluster: scripted", added)
+    };
+    let attached: Vec<_> = EVERY_MODE.into_iter().filter(|it| it.0 == Mode::Attached).collect();
+    play_scripted(&attached, adds_headers, async |act, upstream, _| {
+        let own = ["link: <a>", "x-overwritten: service", "x-default: service"];
+        upstream.respond_with("added", &[response(201, &own, "made")]);
+        let request = Request::post(&path("payments", "added")).key("added");
+        let expected = [
+            "x-frame-options: DENY",
+            "cache-control: no-store",
+            "set-cookie: route=1",
+            "link: <a>",
+            "link: <b>",
+            "x-overwritten: route",
+            "x-default: service",
+        ];
+        let first = act.send(&request).await?;
+        check_there(&first, &expected)?;
+        let again = act.known(&request).await?;
+        ensure!(again.is_replayed(), "{again}");
+        check_there(&again, &expected)?;
+        ensure!(values(&again, "x-started") == values(&first, "x-started"), "{:?}", again.headers);
+        upstream.received("added", 1).map(drop)
     })
     .await;
 }
