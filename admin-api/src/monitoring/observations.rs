@@ -70,6 +70,7 @@ fn request(listed: Listed) -> ObservedRequest {
         request_id: listed.request_id,
         other_request_id: listed.other_request_id,
         rejected: listed.rejected,
+        resent: listed.resent,
         count: listed.count,
         last_at_us: listed.last_at_us,
     }

@@ -43,6 +43,9 @@ pub struct ObservedRequest {
     pub other_request_id: String,
     /// Why the rule would have rejected it, as in the access log. Empty for the others.
     pub rejected: String,
+    /// Whether Envoy's own retries or hedging sent the request more than once.
+    #[serde(default)]
+    pub resent: bool,
     /// How often it happened.
     pub count: u64,
     /// When it happened last, in µs since the Unix epoch.

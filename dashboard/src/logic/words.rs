@@ -46,6 +46,8 @@ impl Tone {
 #[must_use]
 pub fn observed_as(request: &ObservedRequest) -> String {
     match request.observed_as {
+        ObservedAs::Prevented if request.resent => "turned off Envoy's own retry".to_owned(),
+        ObservedAs::Allowed if request.resent => "let Envoy retry: it has no key".to_owned(),
         ObservedAs::Prevented => "prevented this duplicate".to_owned(),
         ObservedAs::Allowed => "let this retry run: the first result was unknown".to_owned(),
         ObservedAs::Blocked => "returned the first error again, or held the key".to_owned(),

@@ -74,16 +74,30 @@ fn observed(wholes: &[Whole]) {
         "LIKE RETRIES",
         "WOULD REJECT",
         "WOULD BLOCK",
+        "BY ENVOY",
     ];
     let mut table = Table::new(&heads);
     let observing: Vec<_> = wholes.iter().filter(|it| it.sums.observed.requests > 0).collect();
     for Whole { rule, client, sums: Sums { observed: it, .. }, .. } in &observing {
-        let numbers =
-            [it.requests, it.ran_twice(), it.prevented, it.alike, it.would_reject(), it.blocked];
+        let numbers = [
+            it.requests,
+            it.ran_twice(),
+            it.prevented,
+            it.alike,
+            it.would_reject(),
+            it.blocked,
+            it.resent,
+        ];
         table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
     }
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
+    }
+    if observing.iter().any(|it| it.sums.observed.resent > 0) {
+        print(
+            "BY ENVOY is the part of RAN TWICE that Envoy's own retries caused. It includes any retry after \
+             a failed connection, which ran only once.\n",
+        );
     }
 }
 

@@ -10,11 +10,12 @@ use crate::logic::series::{percent, rate};
 use crate::logic::time::count;
 use crate::logic::words;
 
-const HEADS: [&str; 7] = [
+const HEADS: [&str; 8] = [
     "Rule, client",
     "Requests",
     "Ran twice",
     "Share",
+    "By Envoy",
     "Preventable",
     "Would reject",
     "Would block",
@@ -42,7 +43,7 @@ pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
             view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }
         };
         let rows = list.iter().map(row).collect_view().into_any();
-        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..7, rows))
+        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..8, rows))
     };
     parts::live(move || {
         is_observed.get().then(|| {
@@ -58,13 +59,14 @@ pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
     })
 }
 
-fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 7] {
+fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 8] {
     let (name, twice) = (format!("{rule}, {}", words::counted_client(client)), day.ran_twice());
     [
         name,
         count(day.requests),
         count(twice),
         percent(rate(twice, day.requests)),
+        count(day.resent),
         count(day.prevented),
         count(day.would_reject()),
         count(day.blocked),
@@ -75,7 +77,7 @@ fn markdown(list: &ObservationList) -> String {
     let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
     let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
     format!(
-        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|\n{}",
+        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|\n{}",
         HEADS.join(" | "),
         rows.collect::<String>()
     )

@@ -56,18 +56,25 @@ pub struct Listed {
     pub other_request_id: String,
     /// Why the rule would have rejected it, as the access log says it. Empty for the others.
     pub rejected: String,
+    /// Whether Envoy's own retries ran it twice. This is no variant of [`What`], because older servers
+    /// could then not read the list.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub resent: bool,
     /// How often it was found.
     pub count: u64,
     /// When it was found last, in µs.
     pub last_at_us: u64,
 }
 
-/// The ids of the requests that a finding is about.
-#[derive(Clone, Copy)]
-pub(super) struct RequestIds<'a> {
-    /// Empty if the finding is about one request.
-    pub(super) earlier: &'a str,
-    pub(super) later: &'a str,
+/// What has led to a finding.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause<'a> {
+    /// The request alone.
+    Request,
+    /// Envoy has sent the request more than once.
+    EnvoysRetry,
+    /// The requests with these ids.
+    TwoRequests { earlier: &'a str, later: &'a str },
 }
 
 /// An entry for each request, or for all rejected requests of a client with the same path and reason.
@@ -110,13 +117,19 @@ impl List {
         what: What,
         namespace: &str,
         observation: &Observation,
-        ids: RequestIds<'_>,
+        cause: Cause<'_>,
     ) {
         let Observation { rule, client, request, rejected, name, .. } = observation;
         let rejected = if what == What::Rejected { rejected.as_str() } else { "" };
         let name =
             if rejected.is_empty() { name.clone() } else { (rejected.to_owned() + request).into() };
-        let kind = [what.statistic().position() as u8];
+        let resent = cause == Cause::EnvoysRetry;
+        let statistic = if resent { Statistic::ObservedResent } else { what.statistic() };
+        let kind = [statistic.position() as u8];
+        let (other_request_id, request_id) = match cause {
+            Cause::Request | Cause::EnvoysRetry => ("", observation.request_id.as_str()),
+            Cause::TwoRequests { earlier, later } => (earlier, later),
+        };
         let key =
             framed_digest([&kind, namespace.as_bytes(), rule.as_bytes(), client.as_bytes(), &name]);
         let listed = Listed {
@@ -125,9 +138,10 @@ impl List {
             rule: rule.clone(),
             client: client.clone(),
             request: request.clone(),
-            request_id: ids.later.to_owned(),
-            other_request_id: ids.earlier.to_owned(),
+            request_id: request_id.to_owned(),
+            other_request_id: other_request_id.to_owned(),
             rejected: rejected.to_owned(),
+            resent,
             count: 1,
             last_at_us: now.0,
         };

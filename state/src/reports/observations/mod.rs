@@ -10,7 +10,8 @@ use std::collections::btree_map::Entry;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::{
-    Comparison, PastRun, by_content, compare, kept_us, mark, observed_runs_max,
+    Comparison, PastRun, by_content, compare, is_counted, kept_us, mark, observed_runs_max,
+    of_resending,
 };
 use latchkey_core::record::Record;
 use latchkey_core::record::mark::Stored;
@@ -20,7 +21,7 @@ use sha2::{Digest as _, Sha256};
 
 pub use list::{LISTED_MAX, Listed, What};
 
-use list::RequestIds;
+use list::Cause;
 
 use crate::allowances::{Allowances, Share};
 
@@ -84,8 +85,13 @@ impl Observations {
         for observation in &observations {
             tally.count(observation, Statistic::Observed);
             if !observation.rejected.is_empty() {
-                let ids = RequestIds { earlier: "", later: &observation.request_id };
-                tally.add_finding(observation, What::Rejected, ids);
+                tally.count(observation, Statistic::ObservedRejected);
+                tally.list(observation, What::Rejected, Cause::Request);
+            }
+            if let Some(what) = of_resending(observation).map(What::from) {
+                tally.count(observation, Statistic::ObservedResent);
+                tally.count(observation, what.statistic());
+                tally.list(observation, what, Cause::EnvoysRetry);
             }
         }
         let runs_by_name = self.group_runs(&namespace, observations, now);
@@ -174,10 +180,9 @@ impl Tally<'_> {
         self.statistics.add(seconds(self.now), names, statistic, 1);
     }
 
-    fn add_finding(&self, observation: &Observation, what: What, ids: RequestIds<'_>) {
-        self.count(observation, what.statistic());
+    fn list(&self, observation: &Observation, what: What, cause: Cause<'_>) {
         let Self { namespace, now, .. } = *self;
-        self.findings.add(&[], now, |list| list.add(now, what, namespace, observation, ids));
+        self.findings.add(&[], now, |list| list.add(now, what, namespace, observation, cause));
     }
 }
 
@@ -241,8 +246,13 @@ fn compare_runs<'a>(
             // Gateways report after the response, so a slow first run can arrive after its retry.
             let (earlier, later) =
                 if is_later { (&standing_run, &run) } else { (&run, &standing_run) };
-            let ids = RequestIds { earlier: &earlier.request_id, later: &later.request_id };
-            tally.add_finding(observation, finding.into(), ids);
+            let cause =
+                Cause::TwoRequests { earlier: &earlier.request_id, later: &later.request_id };
+            let what = What::from(finding);
+            tally.list(observation, what, cause);
+            if is_counted(finding, observation) {
+                tally.count(observation, what.statistic());
+            }
         }
         if replaces {
             replacement = Some(observation);

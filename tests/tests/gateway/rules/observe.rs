@@ -135,6 +135,7 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "alike": 1,
             "key_reused": 1,
             "rejected": 4,
+            "resent": 0,
         });
         ensure!(found["day"] == expected, "{found:#}");
         let list = found["requests"].as_array().context("no list")?;
@@ -217,6 +218,43 @@ async fn a_new_key_for_each_attempt_is_found_as_alike() {
         })
         .await?;
         ensure!(found["day"]["alike"] == 2 && found["day"]["prevented"] == 0, "{found:#}");
+        Ok(())
+    })
+    .await;
+}
+
+/// Each route retries. `slow` is hedged, and `down` leads to a port at which nothing listens.
+fn envoy_retries(setup: &mut Setup) -> anyhow::Result<()> {
+    let (routes, cluster) =
+        (include_str!("observe/routes.yaml"), include_str!("observe/down.yaml"));
+    setup.ingress.insert_before("- match: { prefix: \"/\" }", routes)?;
+    setup.inner.insert_before("- name: payments", cluster)?;
+    setup.rule("orders")["key"] = json!({ "required": false });
+    setup.rule("orders")["unkeyed_retries"] = json!("keep");
+    observe(setup)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn payments_that_envoy_itself_sent_twice_are_counted() {
+    Stage::prove_with(Options::on(StoreKind::Sqlite), envoy_retries, async |stage| {
+        let day = Day::new(stage)?;
+        day.paid(1, &pay("/payments", "once")).await?;
+        check_status(&day.send(0, &pay("/payments/down", "down")).await?, 503)?;
+        day.paid(1, &pay("/payments/flaky?status=500&times=1", "retried")).await?;
+        // The client's retry is hedged too, and still counts once.
+        day.paid(2, &pay("/payments/slow?ms=600", "hedged")).await?;
+        day.paid(1, &pay_without_key("/orders/slow?ms=600", "unkeyed")).await?;
+        let found = until("all findings are listed", async || {
+            let found = day.findings(6).await?;
+            let is_duplicate = |it: &Value| it["resent"] == false;
+            let has_all =
+                found["requests"].as_array().is_some_and(|it| it.iter().any(is_duplicate));
+            Ok((has_all && found["day"]["allowed"] == 1).then_some(found))
+        })
+        .await?;
+        ensure!(found["day"]["resent"] == 4 && found["day"]["prevented"] == 3, "{found:#}");
+        let listed = found["requests"].as_array().context("no list")?;
+        ensure!(listed.iter().filter(|it| it["resent"] == true).count() == 3, "{found:#}");
         Ok(())
     })
     .await;
