@@ -48,6 +48,7 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
         path: change.path.clone(),
         line: yaml.line(&change.path),
         reason: reason.to_owned(),
+        others: Vec::new(),
     };
 
     let mut draft = Draft::new(&yaml.value);
