@@ -5,4 +5,3 @@ pub mod cors;
 pub mod find_key;
 pub mod headers;
 pub mod redirect;
-pub mod replay;

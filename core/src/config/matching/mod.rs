@@ -4,6 +4,7 @@
 //! if any common server reads it as one of the rule's. Too much protection causes a clear error.
 //! Too little pays twice.
 
+mod spelling;
 mod target;
 
 use regex_lite::Regex;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use super::spelling::{is_parent, readings, resolved};
 use crate::fingerprint::decoded;
 
 /// Headers that override a request's method in some frameworks.
@@ -27,6 +28,8 @@ pub struct Target<'a> {
     path: &'a [u8],
     /// The path for servers that remove path parameters and then resolve segments.
     resolved: Vec<u8>,
+    /// What other servers make of the path. An ordinary path has no other readings.
+    readings: Vec<Vec<u8>>,
 }
 
 // === impl Target ===
@@ -37,7 +40,7 @@ impl<'a> Target<'a> {
     pub fn new(methods: Vec<&'a [u8]>, authority: &[u8], path: &'a [u8]) -> Self {
         let host = plain_host(authority);
         let path = path.split(|byte| matches!(byte, b'?' | b'#')).next().unwrap_or_default();
-        Self { methods, host, path, resolved: resolved(path) }
+        Self { methods, host, path, resolved: resolved(path), readings: readings(path) }
     }
 
     /// Whether the request may change something: one of its methods is neither safe (RFC 9110
@@ -68,29 +71,17 @@ impl<'a> Target<'a> {
 
     /// All ways to read the path. Many frameworks ignore a final slash.
     pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
-        [self.path, &self.resolved].into_iter().chain(self.resolved.strip_suffix(b"/"))
+        let others = self.readings.iter().map(Vec::as_slice);
+        let read = [self.resolved.as_slice()].into_iter().chain(others);
+        let without_slash = read.clone().filter_map(|path| path.strip_suffix(b"/"));
+        [self.path].into_iter().chain(read).chain(without_slash)
     }
-}
 
-/// A path without path parameters, empty segments and dots: `/;a/x/..;/payments` is `/payments`.
-fn resolved(path: &[u8]) -> Vec<u8> {
-    let mut segments: Vec<&[u8]> = Vec::new();
-    let mut is_folder = true;
-    for segment in path.split(|byte| *byte == b'/') {
-        let segment = segment.split(|byte| *byte == b';').next().unwrap_or_default();
-        is_folder = matches!(segment, b"" | b"." | b"..");
-        match segment {
-            b".." => drop(segments.pop()),
-            b"" | b"." => {}
-            _ => segments.push(segment),
-        }
+    /// Whether a server may find `..` in the path, which can lead from one rule's paths to another's.
+    #[must_use]
+    pub fn has_parent_segment(&self) -> bool {
+        self.paths().any(|path| path.split(|byte| *byte == b'/').any(is_parent))
     }
-    let mut resolved = vec![b'/'];
-    resolved.extend(segments.join(&b'/'));
-    if is_folder && !segments.is_empty() {
-        resolved.push(b'/');
-    }
-    resolved
 }
 
 /// The host of an authority: in lower case, without a port and a final dot.

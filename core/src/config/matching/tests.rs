@@ -64,7 +64,7 @@ fn hosts_are_compared_without_case_port_and_final_dot() {
 #[test]
 fn a_rule_without_a_path_matches_no_request() {
     let mut it = on(&[], PathMatch::Prefix("/".to_owned()));
-    it.paths.clear();
+    it.paths = Vec::new();
     assert!(!guards(&it, "POST", "a", "/"));
 }
 
@@ -97,6 +97,60 @@ fn a_path_is_matched_in_every_spelling_that_a_server_takes_for_it() {
     for path in ["/a/payments/x;/..;/x", "/a/payment;s", "/b/a/payments", "/a/payments;/b", "/"] {
         assert!(!guards(&exact, "POST", "a", path), "{path}");
     }
+}
+
+#[test]
+fn a_path_is_matched_also_if_envoy_does_not_normalise_it() {
+    let exact = on(&[], PathMatch::Exact("/a/payments".to_owned()));
+    for path in [
+        "/a/%70ayments",
+        "/a%2Fpayments",
+        "/a%2f%2fpayments%2f",
+        "/a\\payments",
+        "/a%5Cpayments",
+        "/b/%2e%2E/a/payments",
+        "/b%2F..%2Fa/payments",
+        "/a/payments%3Bx",
+        // Each of these is the payment for only one kind of server.
+        "/b%2Fc/../a/%70ayments",
+        "/b%2Fc\\..\\a/payments",
+        "/b\\c%2F..%2Fa/payments",
+        "/a//../payments",
+        "//a/;/../payments",
+    ] {
+        assert!(guards(&exact, "POST", "a", path), "{path}");
+    }
+    for path in ["/a/payments%2Fb", "/b%2Fa/payments", "/a/%2570ayments", "/a/payments%", "/a%2"] {
+        assert!(!guards(&exact, "POST", "a", path), "{path}");
+    }
+}
+
+#[test]
+fn an_encoded_slash_can_be_part_of_an_id() {
+    let it = on(&[], PathMatch::Regex(PathRegex::new("/invoices/[^/]+/pay", true).unwrap()));
+    assert!(guards(&it, "POST", "a", "/invoices/2026%2F001/%70ay"));
+    let it = on(&[], PathMatch::Prefix("/caf%c3%a9".to_owned()));
+    assert!(guards(&it, "POST", "a", "/%63af%C3%A9"));
+}
+
+#[test]
+fn a_path_cannot_borrow_a_lenient_rule_with_dots() {
+    let config = crate::config::Config::from_json(
+        br#"{ "rules": [
+            { "name": "trial", "paths": ["/trial"], "client": { "fixed": "a" }, "mode": "observe" },
+            { "name": "notes", "paths": ["/notes"], "client": { "fixed": "a" }, "key": { "required": false } },
+            { "name": "pay", "paths": ["/pay"], "client": { "fixed": "a" }, "key": { "required": true } }
+        ] }"#,
+    )
+    .unwrap();
+    let rule = |path: &str| {
+        let target = Target::new(vec![b"POST"], b"a", path.as_bytes());
+        config.rule_for(&target).unwrap().1.name.clone()
+    };
+    for path in ["/trial/../pay", "/notes/..;/pay", "/notes%2F%2e%2e%2Fpay", "/pay/../notes"] {
+        assert_eq!(rule(path), "pay", "{path}");
+    }
+    assert_eq!([rule("/trial/1"), rule("/notes/1/../2")], ["trial", "notes"]);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! The configuration as it is written, with its defaults. Only its shape is checked here.
-//! Required fields are options too, so that validation can report all that are missing.
 //!
-//! The published schema and the fields in `docs/filter.md` are made from these comments.
+//! The published schema and the table in `docs/filter.md` are made from these comments.
 
 mod retry;
 mod rule;
@@ -16,8 +15,8 @@ use crate::bounds::*;
 
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{
-    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe, Rule,
-    Store,
+    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe,
+    Responses, Rule, Store,
 };
 
 /// The configuration of Latchkey's filter.
@@ -59,8 +58,8 @@ pub(super) struct Config {
     #[serde(default)]
     pub(super) mark_first_responses: bool,
     /// 1 to 256 rules. The first one that matches applies.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<Rule>", length(min = 1, max = RULES_MAX)))]
-    pub(super) rules: Option<Vec<Rule>>,
+    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = RULES_MAX)))]
+    pub(super) rules: Vec<Rule>,
 }
 
 /// A secret in an environment variable.
@@ -70,11 +69,11 @@ pub(super) struct Config {
 pub(super) struct Secret {
     /// The secret's public name, stored with every fingerprint.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
-    pub(super) id: Option<String>,
+    pub(super) id: String,
     /// The environment variable with the secret, at least 16 bytes. Create one with `openssl rand -hex
     /// 32`, and pass the variable in `vm_config.environment_variables`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
-    pub(super) env: Option<String>,
+    pub(super) env: String,
 }
 
 /// The connection to the server.
@@ -139,7 +138,7 @@ impl Config {
     }
 
     fn secrets() -> Vec<Secret> {
-        vec![Secret { id: Some("1".to_owned()), env: Some("LATCHKEY_SECRET".to_owned()) }]
+        vec![Secret { id: "1".to_owned(), env: "LATCHKEY_SECRET".to_owned() }]
     }
 }
 
@@ -157,7 +156,7 @@ impl Default for State {
 
 impl State {
     pub(super) const CLUSTER: &str = "latchkey";
-    const TOKEN_ENV: &str = "LATCHKEY_TOKEN";
+    pub(super) const TOKEN_ENV: &str = "LATCHKEY_TOKEN";
 
     /// A healthy store answers in a few ms; a client waits for this at most three times.
     fn timeout_ms() -> u32 {

@@ -1,0 +1,121 @@
+//! The paths that servers make of one spelling, so that Envoy need not change any path for a rule.
+//!
+//! Servers differ in what they decode, and in how they resolve segments. `/a%2Fb/../pay` is `/pay` for a
+//! server that keeps `%2F`, and `/a/pay` for a server that decodes it first.
+
+/// What a server takes for a slash, besides a slash.
+#[derive(Clone, Copy)]
+struct Slashes {
+    encoded: bool,
+    backslash: bool,
+}
+
+const SLASHES: [Slashes; 4] = [
+    Slashes { encoded: false, backslash: false },
+    Slashes { encoded: false, backslash: true },
+    Slashes { encoded: true, backslash: false },
+    Slashes { encoded: true, backslash: true },
+];
+
+/// What a server removes from a path before it resolves `.` and `..`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Removes {
+    /// As in RFC 3986.
+    Nothing,
+    EmptySegments,
+    /// As Java's servlets do.
+    EmptySegmentsAndParameters,
+}
+
+/// The other readings of `path`, each once. There are fewer than 20.
+pub(super) fn readings(path: &[u8]) -> Vec<Vec<u8>> {
+    let has_special_byte = path.iter().any(|byte| matches!(byte, b'%' | b'\\'));
+    if !has_special_byte && !path.windows(2).any(|pair| matches!(pair, b"/." | b"//")) {
+        return Vec::new();
+    }
+    let mut decodings = vec![path.to_vec()];
+    for slashes in SLASHES {
+        add_new(&mut decodings, decode(path, slashes));
+    }
+    let mut readings = decodings.clone();
+    for decoding in &decodings {
+        for removes in
+            [Removes::Nothing, Removes::EmptySegments, Removes::EmptySegmentsAndParameters]
+        {
+            add_new(&mut readings, resolve(decoding, removes));
+        }
+    }
+    readings.retain(|reading| reading != path);
+    readings
+}
+
+/// A path without path parameters, empty segments and dots: `/;a/x/..;/payments` is `/payments`.
+pub(super) fn resolved(path: &[u8]) -> Vec<u8> {
+    resolve(path, Removes::EmptySegmentsAndParameters)
+}
+
+/// Whether a segment is `..`, perhaps with parameters.
+pub(super) fn is_parent(segment: &[u8]) -> bool {
+    without_parameters(segment) == b".."
+}
+
+fn add_new(paths: &mut Vec<Vec<u8>>, path: Vec<u8>) {
+    if !paths.contains(&path) {
+        paths.push(path);
+    }
+}
+
+/// Decodes letters, digits and punctuation. Other bytes and `%25` stay, as a rule has to write them.
+fn decode(path: &[u8], slashes: Slashes) -> Vec<u8> {
+    let is_decoded = |byte: &u8| match byte {
+        b'/' | b'\\' => slashes.encoded,
+        b'%' => false,
+        _ => byte.is_ascii_graphic(),
+    };
+    let mut decoded = Vec::with_capacity(path.len());
+    let mut rest = path;
+    while let Some((first, after_first)) = rest.split_first() {
+        let escape = leading_escape(rest).filter(|(byte, _)| is_decoded(byte));
+        let (byte, after) = escape.unwrap_or((*first, after_first));
+        decoded.push(if byte == b'\\' && slashes.backslash { b'/' } else { byte });
+        rest = after;
+    }
+    decoded
+}
+
+/// If `text` begins with an escape such as `%2F`: its byte, and the text after it.
+fn leading_escape(text: &[u8]) -> Option<(u8, &[u8])> {
+    let [b'%', high, low, after @ ..] = text else { return None };
+    let byte = char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?;
+    Some((u8::try_from(byte).ok()?, after))
+}
+
+fn resolve(path: &[u8], removes: Removes) -> Vec<u8> {
+    let mut segments: Vec<&[u8]> = Vec::new();
+    let mut is_folder = true;
+    for mut segment in path.strip_prefix(b"/").unwrap_or(path).split(|byte| *byte == b'/') {
+        if removes == Removes::EmptySegmentsAndParameters {
+            segment = without_parameters(segment);
+        }
+        is_folder = true;
+        match segment {
+            b".." => drop(segments.pop()),
+            b"." => {}
+            b"" if removes != Removes::Nothing => {}
+            _ => {
+                segments.push(segment);
+                is_folder = false;
+            }
+        }
+    }
+    let mut resolved = vec![b'/'];
+    resolved.extend(segments.join(&b'/'));
+    if is_folder && !segments.is_empty() {
+        resolved.push(b'/');
+    }
+    resolved
+}
+
+fn without_parameters(segment: &[u8]) -> &[u8] {
+    segment.split(|byte| *byte == b';').next().unwrap_or_default()
+}
