@@ -36,7 +36,15 @@ pub(crate) fn print_error(error: &dyn std::error::Error) {
 
 /// Prints what `check` or `envoy-config` has produced, and returns its exit code.
 pub(crate) fn print_output(output: &Output) -> ExitCode {
-    print(&output.stdout);
+    let mut stdout = std::io::stdout().lock();
+    let printed = stdout.write_all(output.stdout.as_bytes()).and_then(|()| stdout.flush());
     print_aside(&output.stderr);
-    ExitCode::from(output.code)
+    match printed {
+        // On a full disk, half a configuration must not look like success. `head` may end early.
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+            print_aside(&format!("latchkey: cannot write the output: {error}\n"));
+            ExitCode::from(2)
+        }
+        Ok(()) | Err(_) => ExitCode::from(output.code),
+    }
 }

@@ -1,8 +1,11 @@
 //! `latchkey envoy-config`, and the files that its output needs.
 
-use std::fs;
+mod files;
+mod into;
+mod replace;
+
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::ArgPredicate::IsPresent;
@@ -11,17 +14,23 @@ use latchkey_check::{
     envoy_config, envoy_config_without_authentication, has_only_senders, manifests, variables,
 };
 
-use crate::embedded::{FILTER, FILTER_FILE};
-use crate::{api_keys, environment};
+use crate::api_keys;
+use crate::embedded::FILTER_FILE;
+
+/// The exit code if a file cannot be read or written.
+const EXIT_UNUSABLE: u8 = 2;
 
 pub(crate) const HELP: &str = "\
-Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration.
+Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration, except with --into,
+where it means that nothing was printed or changed. Exit code 2 also means that a file could not be written.
 
 Clients' API keys come from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY. Without it, a gateway on loopback
 takes the public keys of the manual, and any other gets a random key in latchkey.env.
 
 Examples:
-  latchkey envoy-config > envoy.yaml
+  latchkey envoy-config --into envoy.yaml --path /v1/payments --client-jwt-claim sub --diff
+  latchkey envoy-config --into envoy.yaml --config rules.json --write
+  latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
   latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
   latchkey envoy-config --for envoy-gateway --target default/eg/http --state-tls /run/tls
@@ -50,7 +59,8 @@ pub struct EnvoyConfigArguments {
     /// Host and port of `latchkey serve`. With --for, its Service is the default
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7070")]
     #[arg(default_value_if("platform", IsPresent, STATE_SERVICE))]
-    pub state: Endpoint,
+    #[arg(default_value_if("into", IsPresent, None::<&str>))]
+    pub state: Option<Endpoint>,
 
     /// Use TLS for --state, with the certificates in this directory on Envoy's machine
     #[arg(long, value_name = "DIRECTORY")]
@@ -67,7 +77,8 @@ pub struct EnvoyConfigArguments {
     /// Path of the filter on Envoy's machine. With --for, its image
     #[arg(long, value_name = "FILE", default_value = "latchkey_plugin.wasm")]
     #[arg(default_value_if("platform", IsPresent, IMAGE))]
-    pub filter: String,
+    #[arg(default_value_if("into", IsPresent, None::<&str>))]
+    pub filter: Option<String>,
 
     /// Ask nobody for an API key. Every caller then reaches every route of your service
     #[arg(long, conflicts_with = "platform")]
@@ -80,10 +91,20 @@ pub struct EnvoyConfigArguments {
     /// The filter's configuration, JSON
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+
+    #[command(flatten)]
+    existing: into::IntoArguments,
 }
 
 pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
+    if let Some(file) = &arguments.existing.into {
+        return into::run(file, &arguments).unwrap_or_else(|why| unusable(&why));
+    }
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
+    // Only --into takes their defaults away.
+    let (Some(state), Some(filter)) = (state, filter) else {
+        return unusable("pass --state and --filter");
+    };
     let config = arguments.config.as_deref();
     if let Some(platform) = arguments.platform {
         let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
@@ -92,7 +113,7 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
         return manifests(&values, config);
     }
     let needs_filter = filter == FILTER_FILE;
-    let folder = arguments.files.or_else(folder_of_output);
+    let folder = arguments.files.or_else(files::folder_of_output);
     // A pipe can be read only once, which is left to the printing.
     let document = config.filter(|it| it.is_file()).and_then(|it| Document::read(it).ok());
     let api_keys = if arguments.no_authentication {
@@ -104,9 +125,7 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     };
     let api_keys = match api_keys {
         Ok(keys) => keys,
-        Err(why) => {
-            return Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: 2 };
-        }
+        Err(why) => return unusable(&why),
     };
     let has_keys = !api_keys.is_empty();
     let print = if arguments.no_authentication {
@@ -120,52 +139,25 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
     if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
-        let filter = needs_filter.then(|| write_filter(&folder.join(FILTER_FILE)));
-        for note in filter.into_iter().chain(write_secrets(&folder.join(environment::FILE), config))
-        {
-            output.stderr += &format!("latchkey: {note}\n");
-        }
+        let document = config.map(Document::read).transpose().ok();
+        let names = document.and_then(|it| variables(it.as_ref()).ok()).unwrap_or_default();
+        let notes = files::write(&folder, needs_filter, &names).unwrap_or_else(|why| {
+            output.code = EXIT_UNUSABLE;
+            vec![why]
+        });
+        output.stderr += &as_lines(&notes);
     }
     output
 }
 
-/// The folder of the file that standard output goes to. A pipe or a terminal has none.
-fn folder_of_output() -> Option<PathBuf> {
-    let file = fs::canonicalize("/dev/stdout").ok().filter(|it| it.is_file())?;
-    // Only Linux shows the file's name.
-    Some(if file.starts_with("/dev/fd") { Path::new(".") } else { file.parent()? }.to_owned())
+fn unusable(why: &str) -> Output {
+    Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: EXIT_UNUSABLE }
 }
 
-/// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it stays.
-fn write_filter(file: &Path) -> String {
-    let name = file.display();
-    match fs::read(file) {
-        Ok(found) if found == FILTER => format!("the filter is in {name}"),
-        Ok(_) => format!(
-            "{name} is not this version's filter. To replace it, delete it and run this again"
-        ),
-        Err(_) => match fs::write(file, FILTER) {
-            Ok(()) => format!("wrote the filter to {name}"),
-            Err(error) => cannot_write(file, &error),
-        },
+fn as_lines(notes: &[String]) -> String {
+    let mut text = String::new();
+    for note in notes {
+        text += &format!("latchkey: {note}\n");
     }
-}
-
-/// Returns what it did. Variables that are set already stay out of the file.
-fn write_secrets(file: &Path, config: Option<&Path>) -> Option<String> {
-    let mut names = variables(config.map(Document::read).transpose().ok()?.as_ref()).ok()?;
-    names.retain(|name| std::env::var_os(name).is_none());
-    (!names.is_empty()).then(|| match environment::keep(file, &names) {
-        Ok(_) => format!(
-            "{} has {}. Keep it, and load it for Envoy and the server: set -a; . ./{}; set +a",
-            file.display(),
-            names.join(" and "),
-            environment::FILE
-        ),
-        Err(error) => cannot_write(file, &error),
-    })
-}
-
-fn cannot_write(file: &Path, error: &std::io::Error) -> String {
-    format!("cannot write {}: {error}. Choose another directory with --files", file.display())
+    text
 }

@@ -1,0 +1,69 @@
+//! The files that Envoy needs next to its configuration: the filter, and the secret.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::embedded::{FILTER, FILTER_FILE};
+use crate::environment;
+
+/// The file that standard output goes to. A pipe or a terminal has none.
+pub(super) fn file_of_output() -> Option<PathBuf> {
+    fs::canonicalize("/dev/stdout").ok().filter(|it| it.is_file())
+}
+
+pub(super) fn folder_of_output() -> Option<PathBuf> {
+    let file = file_of_output()?;
+    // Only Linux shows the file's name.
+    Some(if file.starts_with("/dev/fd") { Path::new(".") } else { file.parent()? }.to_owned())
+}
+
+/// Writes the filter and values for these variables, and returns what it did.
+///
+/// # Errors
+/// Which file could not be written, and why.
+pub(super) fn write(
+    folder: &Path,
+    needs_filter: bool,
+    variables: &[String],
+) -> Result<Vec<String>, String> {
+    let mut notes = Vec::new();
+    if needs_filter {
+        let file = folder.join(FILTER_FILE);
+        notes.push(write_filter(&file).map_err(|error| cannot_write(&file, &error))?);
+    }
+    // Variables that are set already stay out of the file.
+    let mut names = variables.to_vec();
+    names.retain(|name| std::env::var_os(name).is_none());
+    if !names.is_empty() {
+        let file = folder.join(environment::FILE);
+        environment::keep(&file, &names).map_err(|error| cannot_write(&file, &error))?;
+        notes.push(format!(
+            "{} has {}. Keep it, and load it for Envoy and the server: set -a; . ./{}; set +a",
+            file.display(),
+            names.join(" and "),
+            environment::FILE
+        ));
+    }
+    Ok(notes)
+}
+
+/// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it stays.
+fn write_filter(file: &Path) -> io::Result<String> {
+    let name = file.display();
+    match fs::read(file) {
+        Ok(found) if found == FILTER => Ok(format!("the filter is in {name}")),
+        Ok(_) => Ok(format!(
+            "{name} is not this version's filter. To replace it, delete it and run this again"
+        )),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            // The next run would keep half a filter.
+            fs::write(file, FILTER).inspect_err(|_| drop(fs::remove_file(file)))?;
+            Ok(format!("wrote the filter to {name}"))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn cannot_write(file: &Path, error: &io::Error) -> String {
+    format!("cannot write {}: {error}. Choose another directory with --files", file.display())
+}

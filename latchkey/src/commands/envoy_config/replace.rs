@@ -1,0 +1,75 @@
+//! Replaces a user's file in one step, and keeps a copy.
+
+use std::fs::{self, File, Metadata, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::path::{Path, PathBuf};
+
+/// How many names are tried for a copy.
+const COPIES_MAX: u32 = 10_000;
+
+const READABLE_BY_ALL: u32 = 0o004;
+
+/// Gives `file` the text `new`, and returns the path of the copy with the text `old`. A symbolic
+/// link stays, and its target changes. After an error, the file is as it was.
+pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
+    let file = if file.is_symlink() { fs::canonicalize(file)? } else { file.to_owned() };
+    let metadata = fs::metadata(&file)?;
+    let copy = create_next_to(&file, "bak", old, &metadata)?;
+    let replaced = create_next_to(&file, "new", new, &metadata).and_then(|next| {
+        rename_over(&next, &file, old).inspect_err(|_| drop(fs::remove_file(&next)))
+    });
+    replaced.inspect_err(|_| drop(fs::remove_file(&copy)))?;
+    Ok(copy)
+}
+
+fn rename_over(next: &Path, file: &Path, old: &str) -> io::Result<()> {
+    if fs::read(file)? != old.as_bytes() {
+        return Err(io::Error::other("another program has just changed it"));
+    }
+    fs::rename(next, file)
+}
+
+/// Writes `FILE.ENDING`, or the first of `FILE.ENDING.2`, `FILE.ENDING.3`, … that does not exist.
+fn create_next_to(file: &Path, ending: &str, text: &str, like: &Metadata) -> io::Result<PathBuf> {
+    for number in 1..=COPIES_MAX {
+        let mut name = file.as_os_str().to_owned();
+        name.push(if number == 1 { format!(".{ending}") } else { format!(".{ending}.{number}") });
+        // The text can contain private keys, so nobody else may open the file yet.
+        match OpenOptions::new().write(true).create_new(true).mode(0o600).open(&name) {
+            Ok(created) => {
+                fill(created, text, like).inspect_err(|_| drop(fs::remove_file(&name)))?;
+                return Ok(name.into());
+            }
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Err(io::Error::other(format!("it has {COPIES_MAX} copies already")))
+}
+
+fn fill(mut file: File, text: &str, like: &Metadata) -> io::Result<()> {
+    file.write_all(text.as_bytes())?;
+    let owned = fchown(&file, Some(like.uid()), Some(like.gid()));
+    // With another owner, Envoy might no longer be allowed to read a private file.
+    if like.mode() & READABLE_BY_ALL == 0 {
+        owned?;
+    }
+    file.set_permissions(like.permissions())?;
+    file.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_changed_meanwhile_stays_and_gets_no_copy() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("envoy.yaml");
+        fs::write(&file, "saved by an editor").unwrap();
+        assert!(replace(&file, "as it was read", "new").is_err());
+        assert_eq!(fs::read_to_string(&file).unwrap(), "saved by an editor");
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,228 @@
+//! `latchkey envoy-config --into`: what it prints, and what it does to the user's files.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::path::PathBuf;
+use std::process::Command;
+
+const ENVOY: &str = r#"# Our gateway
+static_resources:
+  listeners:
+  - name: public
+    address: { socket_address: { address: 127.0.0.1, port_value: 10000 } }
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: public
+          route_config:
+            virtual_hosts:
+            - name: api
+              domains: ["*"]
+              routes:
+              - match: { prefix: / }
+                route: { cluster: payments } # the only service
+          http_filters:
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+  - name: payments
+    load_assignment:
+      cluster_name: payments
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8080 } } }
+"#;
+
+const ADD: &str = "--into envoy.yaml --path /v1/payments --client-fixed shop";
+
+/// A folder with the user's `envoy.yaml`.
+struct Folder(tempfile::TempDir);
+
+struct Run {
+    code: Option<i32>,
+    stdout: String,
+    stderr: String,
+}
+
+impl Folder {
+    fn new() -> Self {
+        let folder = Self(tempfile::tempdir().unwrap());
+        fs::write(folder.path("envoy.yaml"), ENVOY).unwrap();
+        folder
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn names(&self) -> Vec<String> {
+        let entries = fs::read_dir(self.0.path()).unwrap();
+        let mut names: Vec<_> =
+            entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+        names.sort();
+        names
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_latchkey"));
+        command.arg("envoy-config").args(line.split(' ')).current_dir(self.0.path());
+        command.env_remove("LATCHKEY_SECRET").env_remove("LATCHKEY_TOKEN");
+        command
+    }
+
+    fn run(&self, line: &str) -> Run {
+        run(&mut self.command(line))
+    }
+
+    #[track_caller]
+    fn succeed(&self, line: &str) -> Run {
+        let run = self.run(line);
+        assert_eq!(run.code, Some(0), "{}", run.stderr);
+        run
+    }
+
+    #[track_caller]
+    fn assert_untouched(&self) {
+        assert_eq!(self.names(), ["envoy.yaml"]);
+        assert_eq!(self.read("envoy.yaml"), ENVOY);
+    }
+}
+
+fn run(command: &mut Command) -> Run {
+    let output = command.output().unwrap();
+    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    Run { code: output.status.code(), stdout, stderr }
+}
+
+#[test]
+fn printing_and_the_diff_write_nothing() {
+    let folder = Folder::new();
+    let printed = folder.succeed(ADD).stdout;
+    assert!(printed.starts_with("# Our gateway\n") && printed.contains("# the only service\n"));
+    let diff = folder.succeed(&format!("{ADD} --diff")).stdout;
+    assert!(diff.starts_with("--- envoy.yaml\n+++ envoy.yaml\n@@ "), "{diff}");
+    assert!(diff.lines().any(|line| line.starts_with('+') && line.contains("/v1/payments")));
+    folder.assert_untouched();
+}
+
+#[test]
+fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
+    let folder = Folder::new();
+    let rules = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] }"#;
+    fs::write(folder.path("rules.json"), rules).unwrap();
+    let input = File::open(folder.path("envoy.yaml")).unwrap();
+    let piped = run(folder.command("--into - --config rules.json").stdin(input));
+    assert_eq!(piped.stdout, folder.succeed(ADD).stdout, "{}", piped.stderr);
+}
+
+#[test]
+fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
+    let folder = Folder::new();
+    let printed = folder.succeed(ADD).stdout;
+    assert_eq!(folder.succeed(&format!("{ADD} --write")).stdout, "");
+    assert_eq!(folder.read("envoy.yaml"), printed);
+    let written = ["envoy.yaml", "envoy.yaml.bak", "latchkey.env", "latchkey_plugin.wasm"];
+    assert_eq!(folder.names(), written);
+
+    assert!(folder.succeed("--into envoy.yaml --write").stderr.contains("up to date"));
+    assert_eq!(folder.succeed("--into envoy.yaml --diff").stdout, "");
+    assert_eq!(folder.names(), written);
+
+    folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
+    assert_eq!(folder.read("envoy.yaml.bak"), ENVOY);
+    assert_eq!(folder.read("envoy.yaml.bak.2"), printed);
+}
+
+#[test]
+fn an_update_keeps_the_filters_path_and_makes_no_second_secret() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --write --filter /opt/filter.wasm --state 127.0.0.9:7171"));
+    fs::remove_file(folder.path("latchkey.env")).unwrap();
+    folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
+    let text = folder.read("envoy.yaml");
+    assert!(["/opt/filter.wasm", "127.0.0.9", "/v1/refunds"].iter().all(|it| text.contains(it)));
+    assert_eq!(folder.names(), ["envoy.yaml", "envoy.yaml.bak", "envoy.yaml.bak.2"]);
+}
+
+#[test]
+fn writing_keeps_a_link_and_the_permissions() {
+    let folder = Folder::new();
+    fs::rename(folder.path("envoy.yaml"), folder.path("real.yaml")).unwrap();
+    symlink("real.yaml", folder.path("envoy.yaml")).unwrap();
+    fs::set_permissions(folder.path("real.yaml"), Permissions::from_mode(0o640)).unwrap();
+    folder.succeed(&format!("{ADD} --write"));
+    assert!(folder.path("envoy.yaml").is_symlink());
+    assert!(folder.read("real.yaml").contains("/v1/payments"));
+    for name in ["real.yaml", "real.yaml.bak"] {
+        assert_eq!(fs::metadata(folder.path(name)).unwrap().permissions().mode() & 0o777, 0o640);
+    }
+}
+
+#[test]
+fn output_into_the_same_file_is_explained() {
+    let folder = Folder::new();
+    let appended = File::options().append(true).open(folder.path("envoy.yaml")).unwrap();
+    if cfg!(target_os = "linux") {
+        assert_eq!(run(folder.command(ADD).stdout(appended)).code, Some(2));
+        folder.assert_untouched();
+    }
+    let emptied = File::create(folder.path("envoy.yaml")).unwrap();
+    let failed = run(folder.command(ADD).stdout(emptied));
+    assert_eq!(failed.code, Some(2));
+    assert!(failed.stderr.contains("your shell emptied the file"), "{}", failed.stderr);
+}
+
+#[test]
+fn a_refusal_prints_and_changes_nothing() {
+    let folder = Folder::new();
+    // Nothing in the file verifies a token.
+    let refused = folder.run("--into envoy.yaml --path /v1 --client-jwt-claim sub --write");
+    assert_eq!((refused.code, refused.stdout.as_str()), (Some(1), ""), "{}", refused.stderr);
+    folder.assert_untouched();
+}
+
+#[test]
+fn flags_that_would_be_ignored_are_errors() {
+    let folder = Folder::new();
+    for line in [
+        "--write",
+        "--observe --listen 127.0.0.1:10001",
+        "--into envoy.yaml --path /v1",
+        "--into envoy.yaml --client-uri-san",
+        "--into envoy.yaml --path /v1 --client-uri-san --client-fixed shop",
+        "--into envoy.yaml --config rules.json --client-fixed shop",
+        "--into envoy.yaml --upstream 127.0.0.1:8081",
+        "--into envoy.yaml --diff --write",
+    ] {
+        let failed = folder.run(line);
+        assert!(failed.code == Some(2) && failed.stderr.contains("Usage:"), "{line}");
+    }
+    folder.assert_untouched();
+}
+
+#[test]
+fn files_that_cannot_be_written_fail_the_command() {
+    let folder = Folder::new();
+    for line in ["--files missing".to_owned(), format!("{ADD} --write --files missing")] {
+        let failed = folder.run(&line);
+        assert_eq!(failed.code, Some(2), "{line}");
+        assert!(failed.stderr.contains("cannot write missing/"), "{}", failed.stderr);
+    }
+    folder.assert_untouched();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_full_disk_fails_the_command() {
+    let full = File::options().write(true).open("/dev/full").unwrap();
+    let failed = run(Folder::new().command("--no-authentication").stdout(full));
+    assert_eq!(failed.code, Some(2));
+    assert!(failed.stderr.contains("cannot write the output"), "{}", failed.stderr);
+}
