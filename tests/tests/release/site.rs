@@ -60,7 +60,8 @@ async fn search_finds_the_right_page() -> Result<()> {
         page.click("#mdbook-search-toggle").await?;
         page.fill("#mdbook-searchbar", word).await?;
         page.press("Enter").await?;
-        page.sees("#mdbook-searchresults a").await?;
+        let has_searched = "document.querySelector('#mdbook-searchresults-header').textContent";
+        page.until("the search has ended", has_searched).await?;
         let found = "[...document.querySelectorAll('#mdbook-searchresults a')]
             .map(link => link.pathname.split('/').pop())";
         let found: Vec<String> = serde_json::from_value(page.evaluate(found).await?)?;
