@@ -2,6 +2,7 @@
 for (const table of document.querySelectorAll("main table")) {
   const columns = [...table.querySelectorAll("thead th")].map((head) => head.textContent.trim());
   for (const cell of table.querySelectorAll("tbody td")) {
-    if (columns[cell.cellIndex]) cell.dataset.column = columns[cell.cellIndex];
+    const name = columns[cell.cellIndex];
+    if (name && name !== "meaning") cell.dataset.column = /[?…]$/.test(name) ? name : `${name}:`;
   }
 }

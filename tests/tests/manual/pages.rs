@@ -33,6 +33,27 @@ macro_rules! tested_pages {
 
 tested_pages! {
     readme: "README.md",
+    access: "docs/access.md",
+    asking: "docs/asking.md",
+    changes: "docs/changes.md",
+    clients: "docs/clients.md",
+    deploying: "docs/deploying.md",
+    envoy: "docs/envoy.md",
+    events: "docs/events.md",
+    identify: "docs/identify.md",
+    install: "docs/install.md",
+    introduction: "docs/introduction.md",
+    notifications: "docs/notifications.md",
+    observe: "docs/observe.md",
+    platforms: "docs/platforms.md",
+    regions: "docs/regions.md",
+    removing: "docs/removing.md",
+    rules: "docs/rules.md",
+    services: "docs/services.md",
+    stores: "docs/stores.md",
+    timeouts: "docs/timeouts.md",
+    tutorial: "docs/tutorial.md",
+    upgrading: "docs/upgrading.md",
 }
 
 /// Runs the page's commands. Returns false if this machine cannot.
