@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
-use serde_saphyr::Spanned;
+use serde_saphyr::{Location, Spanned};
 
 /// A document.
 #[derive(Clone, Debug)]
@@ -84,18 +84,16 @@ fn placed(
 ) -> Value {
     let at = tree.referenced;
     let scalar = matches!(tree.value, Tree::Scalar(_));
-    let bytes = at.span().byte_offset().zip(at.span().byte_len()).filter(|_| scalar);
-    let bytes = bytes.and_then(|(start, length)| {
-        let start = usize::try_from(start).ok()?;
-        text.get(start..)?.get(..usize::try_from(length).ok()?)
-    });
-    let lines = bytes.map_or(0, |it| it.lines().count());
+    let lines = source(text, at).filter(|_| scalar).map_or(0, |it| it.lines().count());
     let position = Position {
         line: named_on.unwrap_or_else(|| at.line()),
         starts: at.line(),
         lines: lines as u64,
     };
     let value = match tree.value {
+        Tree::Scalar(Value::Number(number)) if number.is_f64() => {
+            decimal(text, tree.defined, number)
+        }
         Tree::Scalar(value) => value,
         Tree::List(items) => {
             let items = items.into_iter().enumerate();
@@ -119,6 +117,21 @@ fn placed(
     };
     positions.insert(path, position);
     value
+}
+
+/// Envoy reads a decimal in YAML as text, so a header with the value `1.10` must not become `1.1`
+/// when it is copied.
+fn decimal(text: &str, at: Location, number: Number) -> Value {
+    let is_json = text.trim_start().starts_with('{');
+    match source(text, at) {
+        Some(written) if !is_json && written != number.to_string() => written.into(),
+        Some(_) | None => Value::Number(number),
+    }
+}
+
+fn source(text: &str, at: Location) -> Option<&str> {
+    let start = usize::try_from(at.span().byte_offset()?).ok()?;
+    text.get(start..)?.get(..usize::try_from(at.span().byte_len()?).ok()?)
 }
 
 impl<'de> Deserialize<'de> for Tree {
@@ -201,6 +214,16 @@ mod tests {
             [Some(3), Some(4), Some(5), None]
         );
         assert_eq!([1, 2].map(|it| yaml.line_within("c", it)), [Some(6), None]);
+    }
+
+    #[test]
+    fn decimals_keep_their_digits() {
+        let text = "a: &a 1.10\nb: *a\nc: &c [1e3, 0.5]\nd: *c\n";
+        let list = json!(["1e3", 0.5]);
+        for text in [text.to_owned(), format!("\u{feff}# é\n{text}")] {
+            let value = Yaml::read(&text).unwrap().value;
+            assert_eq!(value, json!({ "a": "1.10", "b": "1.10", "c": list, "d": list }));
+        }
     }
 
     #[test]

@@ -17,6 +17,11 @@ impl<'a> Lines<'a> {
         self.0[at..].find(['\r', '\n']).map_or(self.0.len(), |length| at + length)
     }
 
+    /// The line break at this position.
+    pub(super) fn line_break(self, at: usize) -> Option<&'static str> {
+        ["\r\n", "\n"].into_iter().find(|it| self.0[at..].starts_with(it))
+    }
+
     pub(super) fn previous_end(self, at: usize) -> Option<usize> {
         let before = self.0[..self.start(at)].strip_suffix('\n')?;
         Some(before.strip_suffix('\r').unwrap_or(before).len())

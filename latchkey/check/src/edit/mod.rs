@@ -41,6 +41,9 @@ pub(crate) fn apply(document: &Document, changes: &[Change]) -> Result<String, I
     let text = document.text.trim_start_matches(BYTE_ORDER_MARK);
     let mark = &document.text[..document.text.len() - text.len()];
     let invalid = |reason| InputError::whole(&document.name, reason);
+    if text.trim_end().contains('\r') && !text.contains('\n') {
+        return Err(invalid("its lines end with CR alone. Save it with LF or CRLF".to_owned()));
+    }
     let yaml = Yaml::read(text).map_err(invalid)?;
     let syntax = Syntax::read(text).map_err(invalid)?;
     let refusal = |change: &Change, reason: &str| InputError {

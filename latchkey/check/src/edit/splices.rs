@@ -74,7 +74,9 @@ impl<'a> Splices<'a> {
         let mut copied = 0;
         for (range, text) in self.splices {
             edited += &self.lines.0[copied..range.start.max(copied)];
-            edited += &text.replace('\n', self.style.newline);
+            // Some files mix line ends, so each line passes on its own.
+            let newline = self.lines.line_break(range.end).unwrap_or(self.style.newline);
+            edited += &text.replace('\n', newline);
             copied = range.end.max(copied);
         }
         edited + &self.lines.0[copied..]

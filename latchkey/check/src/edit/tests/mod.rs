@@ -93,6 +93,14 @@ fn a_string_keeps_the_empty_lines_that_belong_to_it() {
 }
 
 #[test]
+fn unusual_line_ends_stay_or_are_named() {
+    let changes = [Change::set("b.d", 1)];
+    let mixed = try_edit("a: 1\r\nb:\n  c: 1\nz: 1\r\n", &changes).unwrap();
+    assert_eq!(mixed, "a: 1\r\nb:\n  c: 1\n  d: 1\nz: 1\r\n");
+    assert!(try_edit("a: 1\rb:\r", &changes).unwrap_err().reason.contains("CR alone"));
+}
+
+#[test]
 fn json_stays_json() {
     let changes = [Change::append("a", json!({ "b": "x\ny" })), Change::remove("z")];
     assert_edit(r#"{"a":[1],"z":2}"#, &changes, r#"{"a":[1,{"b":"x\ny"}]}"#);
