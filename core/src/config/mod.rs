@@ -60,10 +60,10 @@ pub struct Config {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnUnmatched {
-    /// It passes unguarded, and is counted.
+    /// The request passes unguarded, and the metric `latchkey_unmatched` counts it.
     #[default]
     Pass,
-    /// It is rejected.
+    /// The request is rejected.
     Reject,
 }
 

@@ -38,6 +38,13 @@ impl Profile {
         }
     }
 
+    /// The fields that it sets in a rule without a `source`, for the manual.
+    #[cfg(feature = "schema")]
+    #[must_use]
+    pub fn fields(self) -> Value {
+        self.defaults(None)
+    }
+
     pub(super) fn defaults(self, source: Option<Source>) -> Value {
         // Stripe limits only a key's length (API reference, "Idempotent requests"). `opaque` would
         // rename stored keys in quotes. stripe-php sends no key unless retries are on (CurlClient.php).

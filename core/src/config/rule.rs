@@ -87,10 +87,10 @@ pub struct Previous {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RuleMode {
-    /// They do.
+    /// Latchkey guards requests.
     #[default]
     Enforce,
-    /// Requests pass unchanged. Operators see what the rule would have done.
+    /// Requests pass unchanged, and operators see what Latchkey would have done.
     Observe,
 }
 
@@ -134,12 +134,12 @@ pub enum Part {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeyScope {
-    /// The client. The same key on another endpoint is an error.
+    /// Within a client. If the client sends the same key to another endpoint, it gets an error.
     #[default]
     Client,
-    /// The client and the endpoint: method and path. The same key on another endpoint is another key.
+    /// Within a client, method and path. The same key at another endpoint is another operation.
     Endpoint,
-    /// The client, the endpoint, the host and the query.
+    /// Within a client, method, host, path and query.
     Url,
 }
 
@@ -203,12 +203,12 @@ pub enum ClientName {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MissingClient {
-    /// It is rejected.
+    /// The request is rejected.
     #[default]
     Reject,
-    /// All clients without a name are one.
+    /// All callers without a name count as one client, and can get each other's responses.
     Anonymous,
-    /// It passes unguarded, and its response says so.
+    /// The request passes unguarded, and its response has `Idempotency-Status: bypassed`.
     Bypass,
 }
 
@@ -255,7 +255,8 @@ pub enum OnStateFailure {
     /// The request is rejected.
     #[default]
     Reject,
-    /// It passes unguarded, and its response says so. Only if keys are optional.
+    /// The request passes unguarded, and its response has `Idempotency-Status: bypassed`. This needs
+    /// `key.required: false`.
     Pass,
 }
 
@@ -264,7 +265,7 @@ pub enum OnStateFailure {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnStoreLoss {
-    /// Requests run. Retries of those that the store has lost run again.
+    /// Requests run. A retry of a key that the store has lost runs again.
     #[default]
     Continue,
     /// No request runs. Stored responses are still replayed.
@@ -287,10 +288,10 @@ pub struct RetryRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UnkeyedRetries {
-    /// Envoy sends the request once, because without a key a retry can run twice.
+    /// Envoy sends the request once, because a retry without a key can pay twice.
     #[default]
     Strip,
-    /// As without this filter.
+    /// Envoy retries as it would without Latchkey.
     Keep,
 }
 
@@ -314,10 +315,11 @@ pub struct StoreRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AnswerWhen {
-    /// When its outcome is stored.
+    /// After the response is stored.
     #[default]
     Stored,
-    /// While its outcome is being stored.
+    /// While the response is being stored, which saves a round trip. If the gateway dies at that moment,
+    /// the outcome is unknown although the client has its response.
     AtOnce,
 }
 
@@ -327,10 +329,10 @@ pub enum AnswerWhen {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum NoStore {
-    /// They are stored like others.
+    /// Latchkey stores them like other responses.
     #[default]
     Ignore,
-    /// Only their status and `Location` are stored.
+    /// Latchkey stores only their status and `Location`, so it cannot replay them.
     Tombstone,
 }
 

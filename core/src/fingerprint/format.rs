@@ -14,11 +14,11 @@ const MULTIPART_MAX_BYTES: usize = 4 * 1024 * 1024;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Format {
-    /// The time stamp, file name and operating system can differ.
+    /// The time stamp, file name and operating system in a gzip header can differ.
     Gzip,
-    /// The boundary can differ, up to 4 MiB.
+    /// The boundary can differ, in bodies of up to 4 MiB.
     Multipart,
-    /// The order and escapes of fields can differ, up to 64 KiB.
+    /// The order and the escapes of fields can differ, in forms of up to 64 KiB.
     Form,
 }
 

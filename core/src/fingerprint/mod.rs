@@ -96,12 +96,12 @@ pub enum BodyMode {
     /// By their bytes.
     #[default]
     Raw,
-    /// By their JSON value. The order of members does not count, and numbers count as they are
-    /// written. Other bodies are compared by their bytes.
+    /// By their JSON values, so spaces and the order of members can differ. Numbers count as they are
+    /// written. Bodies that are not JSON are compared by their bytes.
     Json,
     /// As `json`, but `1.0` is `1`, and parameters of the content type do not count.
     JsonValues,
-    /// Not at all, and nothing else is either: the key alone says what a request is. Only with
+    /// Latchkey compares nothing, so all requests with one key count as the same. This needs
     /// `key.scope: url`.
     Ignore,
 }
@@ -111,7 +111,7 @@ pub enum BodyMode {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HostMode {
-    /// Another host makes another request.
+    /// A request to another host is a different request.
     #[default]
     Compare,
     /// All hosts of the rule are one service.

@@ -46,9 +46,10 @@ impl fmt::Debug for Key {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeySyntax {
-    /// A Structured Field String in quotes, as in the draft.
+    /// The key must be in quotes, as the IETF draft asks (a Structured Field String).
     Strict,
-    /// Printable ASCII. A key that begins with a quote is read as with `strict`, so `"a"` is `a`.
+    /// The key is printable ASCII, with or without quotes: `"a"` and `a` are the same key. Invalid quotes
+    /// are an error.
     #[default]
     Lenient,
     /// Printable ASCII, taken as it is: quotes are part of the key.

@@ -49,13 +49,13 @@ pub struct Fence(pub u64);
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OnAmbiguous {
-    /// At least once: a retry runs. For upstreams that roll back, or remove duplicates by the
-    /// derived key.
+    /// The retry runs. Choose this only if your service rolls back, or removes duplicates by the derived
+    /// key.
     Reexecute,
-    /// Like `hold`, but the server first asks the service what became of the request, and follows
-    /// its answer. The server's setting `ask` has the address.
+    /// The server asks your service whether the attempt went through, and follows its answer. Without an
+    /// answer, this works like `hold`. The server's setting `ask` has the address.
     Ask,
-    /// At most once: nothing runs until an operator resolves or releases the key.
+    /// The retry gets 409 until an operator resolves or releases the key.
     Hold,
 }
 

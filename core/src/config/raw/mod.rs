@@ -29,35 +29,48 @@ pub(super) struct Config {
     #[serde(rename = "$schema", default, skip_serializing)]
     #[expect(dead_code, reason = "read by editors")]
     pub(super) schema: Option<String>,
-    /// Part of every key's identity. Deployments with different namespaces can share a store.
+    /// Keeps the keys of this deployment apart from those of others, so that production and staging can
+    /// share a store. After a change, Latchkey no longer finds the stored keys, unless you set
+    /// `previous_namespace`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     #[serde(default = "Config::namespace")]
     pub(super) namespace: String,
-    /// What `namespace` was before a change. Its keys are still found.
+    /// The `namespace` that you had before a change. Latchkey still finds the keys that were stored under
+    /// it.
+    ///
+    /// ```json
+    /// "namespace": "prod",
+    /// "previous_namespace": "default"
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) previous_namespace: Option<String>,
-    /// 1 to 8 secrets. New keys use the first. The others only recognise older keys.
+    /// The secrets that protect stored fingerprints and responses, 1 to 8. New keys use the first secret.
+    /// The others only read older keys, so list more than one only while you rotate a secret.
+    ///
+    /// ```json
+    /// "secrets": [{ "id": "2", "env": "LATCHKEY_SECRET_2" }, { "id": "1", "env": "LATCHKEY_SECRET" }]
+    /// ```
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = CANDIDATES_MAX)))]
     #[serde(default = "Config::secrets")]
     pub(super) secrets: Vec<Secret>,
-    /// The connection to the server.
+    /// How the filter reaches the Latchkey server.
     #[serde(default)]
     pub(super) state: State,
-    /// Limits per worker.
+    /// How much work each of Envoy's worker threads accepts.
     #[serde(default)]
     pub(super) limits: Limits,
-    /// Whether rules guard requests. Rules can differ.
+    /// Whether the rules guard requests, or only observe them. A rule's own `mode` overrides this.
     #[serde(default)]
     pub(super) mode: RuleMode,
-    /// What happens if no rule matches a request that may change something. That is any method except
-    /// GET, HEAD, OPTIONS, TRACE and CONNECT. Routes with the rule `off` always pass.
+    /// What happens if no rule matches a request that may change something. That is any method except GET,
+    /// HEAD, OPTIONS, TRACE and CONNECT. Routes with the rule `off` always pass.
     #[serde(default)]
     pub(super) on_unmatched: OnUnmatched,
-    /// Whether first responses have `Idempotent-Replayed: false`. Some client libraries take this
-    /// for a replay.
+    /// Whether first responses have `Idempotent-Replayed: false`. Turn this on only if your clients expect
+    /// it, because some client libraries take any response with this header for a replay.
     #[serde(default)]
     pub(super) mark_first_responses: bool,
-    /// 1 to 256 rules. The first one that matches applies.
+    /// The rules, 1 to 256. The first rule that matches a request applies.
     #[cfg_attr(feature = "schema", schemars(length(min = 1, max = RULES_MAX)))]
     pub(super) rules: Vec<Rule>,
 }
@@ -67,11 +80,11 @@ pub(super) struct Config {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Secret {
-    /// The secret's public name, stored with every fingerprint.
+    /// The secret's public name. Latchkey stores it with each key, to know which secret the key needs.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) id: String,
-    /// The environment variable with the secret, at least 16 bytes. Create one with `openssl rand -hex
-    /// 32`, and pass the variable in `vm_config.environment_variables`.
+    /// The environment variable with the secret, which has at least 16 bytes. Create a secret with
+    /// `openssl rand -hex 32`, and list the variable in the filter's `vm_config.environment_variables`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
     pub(super) env: String,
 }
@@ -81,25 +94,33 @@ pub(super) struct Secret {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct State {
-    /// Envoy's cluster of `latchkey` servers. `latchkey` by default.
+    /// The name of Envoy's cluster of Latchkey servers. The default is `latchkey`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) cluster: Option<String>,
-    /// The environment variable with the server's token. If you set neither this nor `cluster`, the filter
-    /// sends `LATCHKEY_TOKEN` if that is set. If you set only `cluster`, it sends no token.
+    /// The environment variable with the token that the server asks for. If you set neither this field nor
+    /// `cluster`, the filter sends the value of `LATCHKEY_TOKEN`, if that variable exists. If you set only
+    /// `cluster`, the filter sends no token.
+    ///
+    /// ```json
+    /// "state": { "cluster": "latchkey_eu", "token_env": "LATCHKEY_TOKEN" }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(super) token_env: Option<String>,
-    /// Whether the filter starts if that variable is not set. It then sends no token.
+    /// Whether the filter starts although the variable in `token_env` is missing. It then sends no token.
     #[serde(default)]
     pub(super) token_optional: bool,
-    /// The timeout of one call in ms, 10 to 3,000. A client waits for at most three calls. Calls that
-    /// pay for retries at a far store get twice the time.
+    /// How long the filter waits for one call to the server, 10 to 3,000 ms. A client waits for at most
+    /// three calls. If the store is far away, a call that also has to check a retry budget gets twice this
+    /// time.
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
-    /// Whether calls use a long stream when they can, which is faster. Off by default. Keep the cluster on
-    /// HTTP/1.1. If it works, the cluster's `upstream_rq_total` stops growing with requests. Otherwise calls use
-    /// HTTP, and Envoy's log says why. A stream picks its server again after 30 s. Experimental: if the filter's VM
-    /// fails and a stream ends before the reload, Envoy uses freed memory and may crash. We have not seen it crash.
+    /// Experimental, and off by default. Sends the calls to the server over one long stream, which is
+    /// faster. Keep the cluster on HTTP/1.1. The stream picks its server again every 30 s.
+    ///
+    /// If the stream works, the cluster's `upstream_rq_total` stops growing with requests. Otherwise the
+    /// filter falls back to single calls, and Envoy's log says why. Envoy may crash if the filter's VM
+    /// fails and a stream ends before the VM is reloaded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) stream: bool,
 }
@@ -109,23 +130,25 @@ pub(super) struct State {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct Limits {
-    /// Requests in flight, 1 to 65,536. More get 503. Envoy's connection limits do not count detached
-    /// requests.
+    /// How many guarded requests can be in flight, 1 to 65,536. Further requests get 503. You need this
+    /// limit because Envoy's connection limits do not count detached requests.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTIONS_MAX)))]
     pub(super) executions_max: u32,
-    /// Bytes of bodies in memory, up to 512 MiB.
+    /// How many bytes of bodies the filter holds in memory, up to 512 MiB. Further requests get 503.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = BYTES_MAX)))]
     pub(super) bytes_max: u64,
-    /// Duplicates that wait for an outcome, 0 to 65,536. More get 409 at once. They also count towards
-    /// `executions_max`.
+    /// How many duplicates can wait for an outcome, 0 to 65,536. Further duplicates get 409 at once.
+    /// Waiting duplicates also count towards `executions_max`.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = WAITERS_MAX)))]
     pub(super) waiters_max: u32,
-    /// How much one client can hold of the executions and bytes that others leave free, 1 to 100 %.
-    /// Above that, it gets 503. Set it to 100 if all requests come from one client.
+    /// Keeps one client from using up `executions_max` and `bytes_max`. A client can hold this share, 1 to
+    /// 100 %, of what the other clients leave free. Its further requests get 503. Set it to 100 if all
+    /// requests come from one client.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
-    /// Calls that may stay open for a late answer, 0 to 65,536, for all workers of an Envoy together.
-    /// Further calls end at their timeout. Keep it well below the circuit breakers of your service.
+    /// How many calls can stay open for a late answer, 0 to 65,536. This limit is for all workers of an
+    /// Envoy together. Further calls end at their timeout. Keep it well below the circuit breakers of your
+    /// service's cluster.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = EXECUTIONS_MAX)))]
     pub(super) listening_max: u32,
 }

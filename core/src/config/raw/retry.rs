@@ -13,20 +13,30 @@ use crate::http::retry_after;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Retry {
-    /// Attempts per key that may have had an effect, 1 to 10,000. Rejections such as 401 and 429 do not
-    /// count.
+    /// How many attempts that may have had an effect a key gets, 1 to 10,000. Rejections such as 401 and
+    /// 429 do not count.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = ATTEMPTS_MAX)))]
     pub(in crate::config) attempts_max: u32,
-    /// The longest `Retry-After` of the upstream that the gateway enforces, in s, up to 3,600. 0 turns
-    /// this off. It is read from 429 and 503, and earlier retries do not reach the upstream.
+    /// If your service answers 429 or 503 with `Retry-After`, Latchkey keeps earlier retries of that key
+    /// away from it. This is the longest wait that Latchkey enforces, up to 3,600 s. 0 turns this off.
     #[cfg_attr(feature = "schema", schemars(range(max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_max_s: u32,
-    /// The `Retry-After` if the upstream sends none: a random time from 1 to `base_s` × 2^attempt
-    /// seconds, at most `cap_s`.
+    /// The `Retry-After` that clients get if your service sends none. It is a random time from 1 to
+    /// `base_s` × 2^attempt seconds, and at most `cap_s`.
     pub(in crate::config) backoff: Backoff,
-    /// The budget of the rule. `null` turns it off. If you leave it out, `min_per_s` is 10.
+    /// Limits how many retries of all clients together reach your service. Within one window, that is
+    /// `ratio` × first attempts + `min_per_s` × `window_s`. Further retries get 503. `null` turns the
+    /// budget off.
+    ///
+    /// A rule without this field has the budget below. If you write your own, repeat `min_per_s`, which
+    /// otherwise drops from 10 to 1.
+    ///
+    /// ```json
+    /// "retry": { "budget": { "ratio": 0.1, "min_per_s": 10, "window_s": 10 } }
+    /// ```
     pub(in crate::config) budget: Option<RetryBudget>,
-    /// The budget of each client. `null` turns it off.
+    /// The same kind of limit as `budget`, for each client alone. Further retries get 429. `null` turns the
+    /// budget off.
     pub(in crate::config) client_budget: Option<RetryBudget>,
 }
 
@@ -35,10 +45,10 @@ pub(in crate::config) struct Retry {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Backoff {
-    /// In s, 1 to 3,600.
+    /// Where the longest wait starts, 1 to 3,600 s. It doubles with each attempt.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) base_s: u32,
-    /// In s, 1 to 3,600, at least `base_s`.
+    /// The longest wait, from `base_s` to 3,600 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) cap_s: u32,
 }
@@ -49,13 +59,14 @@ pub(in crate::config) struct Backoff {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct RetryBudget {
-    /// Re-executions per first execution, 0 to 1, with up to three decimals.
+    /// How many retries each first attempt earns, 0 to 1, with up to three decimals.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = RATIO_MAX)))]
     pub(in crate::config) ratio: f64,
-    /// Re-executions per second that are always allowed, 0 to 1,000,000.
+    /// How many retries per second are allowed even without first attempts, 0 to 1,000,000. The default
+    /// applies if you write the budget without this field.
     #[cfg_attr(feature = "schema", schemars(range(max = MIN_PER_S_MAX)))]
     pub(in crate::config) min_per_s: u32,
-    /// The window, in s, 1 to 3,600.
+    /// The time over which Latchkey counts, 1 to 3,600 s.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WINDOW_MAX_S)))]
     pub(in crate::config) window_s: u32,
 }

@@ -23,117 +23,172 @@ use crate::record::OnAmbiguous;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Rule {
-    /// The rule's name, for operators and for the metadata of routes. Not `off`. By default, the rule's
-    /// `source`, or else `default`.
+    /// The name that the dashboard, the metrics and Envoy's routes use for the rule. Each rule needs its
+    /// own name, and `off` is reserved. The default is the rule's `source`, or else `default`. A new name
+    /// does not change which keys are found, but routes and the server's `ask` setting need it too.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>", extend("not" = { "const": NO_RULE })))]
     pub(in crate::config) name: Option<String>,
-    /// The rule guards requests whose path starts with one of these, 1 to 256.
+    /// The rule guards each request whose path starts with one of these 1 to 256 prefixes. Write the path
+    /// as the client sends it, before a route rewrites it. `/payments` also matches `/payments/7` and
+    /// `/payments-old`. There are no wildcards: for a pattern, use `match.path_regex` instead of `paths`.
+    ///
+    /// ```json
+    /// "paths": ["/v1/payments", "/v1/refunds"]
+    /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Path>>", length(min = 1, max = PATHS_MAX)))]
     pub(in crate::config) paths: Option<Vec<String>>,
-    /// Defaults for clients of a known API. The rule's own fields override them.
+    /// Sets the defaults that clients of a well-known API expect. The rule's own fields override them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) profile: Option<Profile>,
-    /// Defaults for a sender of events. The rule's own fields override them.
+    /// Sets the defaults for a sender of webhooks, such as where the id of an event is. The rule then needs
+    /// no `client`. The rule's own fields override these defaults.
+    ///
+    /// ```json
+    /// "paths": ["/hooks/stripe"],
+    /// "source": "stripe-events"
+    /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) source: Option<Source>,
-    /// Whether the rule guards requests. By default, the configuration's `mode`.
+    /// Whether this rule guards requests, or only observes them. The default is the `mode` of the
+    /// configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) mode: Option<RuleMode>,
-    /// Which requests it guards. Set at most one path, without the query. Without a path, the rule only
-    /// guards routes that name it.
+    /// Says more exactly than `paths` which requests the rule guards. A request has to match all fields.
+    /// Use at most one of `paths`, `path_prefix`, `path_exact` and `path_regex`. A rule with none of them
+    /// only guards the routes that name it.
+    ///
+    /// ```json
+    /// "paths": ["/payments"],
+    /// "match": { "methods": ["POST", "PUT"], "hosts": ["api.example"] }
+    /// ```
     #[serde(rename = "match", default)]
     pub(in crate::config) matches: Match,
-    /// How the key is read.
+    /// Where the idempotency key is, and what it may look like.
     #[serde(default)]
     pub(in crate::config) key: Key,
-    /// Where your own number for the operation is, by which operators find its key. `reference` is that header,
-    /// or else that field of a JSON or form body. `body:order.id` is only the field. The first 128 bytes are
-    /// stored, unencrypted.
+    /// Where your own number for the operation is, such as an order number. Operators can find a key by its
+    /// label. `reference` means the header of that name, or else that field of a JSON or form body.
+    /// `body:order.id` means only the field. Latchkey stores the first 128 bytes, unencrypted.
+    ///
+    /// ```json
+    /// "label": "body:order.id"
+    /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) label: Option<String>,
-    /// Whether different operations have the same label on purpose, as instalments, subscriptions and
-    /// refunds do. Other keys with a stuck key's label are then no doubt against a person's decision.
+    /// Set this if different operations have the same label on purpose, as the instalments of one order do.
+    /// Latchkey then does not warn an operator that another key has the label of a stuck key.
     #[serde(default)]
     pub(in crate::config) label_repeats: bool,
-    /// Who the client is: exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`. A name has up to
-    /// 512 bytes of UTF-8 without control characters.
+    /// Where the caller's name is. Each client has its own keys. Use exactly one of `header`, `jwt_claim`,
+    /// `uri_san` and `fixed`. A name has up to 512 bytes of UTF-8, without control characters.
+    ///
+    /// Required, unless the rule has a `source`. That implies one client with the source's name, such as
+    /// `{ "fixed": "stripe-events" }`.
+    ///
+    /// ```json
+    /// "client": { "jwt_claim": "sub" }
+    /// ```
     pub(in crate::config) client: Option<Client>,
-    /// Whether anyone can send requests under this rule. `true` limits all keys that your service does not
-    /// confirm, and `false` limits none. By default, Latchkey judges by `client`, `profile` and `source`.
+    /// Whether callers without authentication can reach this rule, as with webhooks. With `true`,
+    /// `stranger_keys_max` limits all keys that your service has not confirmed. With `false`, it limits
+    /// none. By default, Latchkey decides from `client`, `profile` and `source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) open_to_strangers: Option<bool>,
-    /// How many refused, how many failed and how many held keys of strangers the rule keeps, 1 to 100,000.
-    /// 10,000 by default.
+    /// Keeps forged requests from filling the store. Of callers without authentication, the rule keeps this
+    /// many refused keys, this many failed keys and this many held keys. Use 1 to 100,000. The default is
+    /// 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::strangers::KEYS_MAX_LIMIT)))]
     pub(in crate::config) stranger_keys_max: Option<u32>,
-    /// What has to be the same in a retry.
+    /// What a retry must have in common with the first request. By default, that is the method, host, path,
+    /// query, content type, content encoding and body.
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
-    /// What named its keys before a change, the latest first. Up to 7 objects (3 with
-    /// `previous_namespace`) with the old `namespace`, `profile`, `source`, `key`, `client` and
-    /// `fingerprint`. Copy each changed field as a whole, and write `null` for a new one.
+    /// Lets the rule find the keys that it stored before you changed it. Each entry has the old values of
+    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `client` or `fingerprint`.
+    /// Copy each of these fields as a whole, and write `null` for a field that the rule did not have.
+    ///
+    /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace`.
+    ///
+    /// ```json
+    /// "client": { "header": "x-tenant" },
+    /// "previous": [{ "client": { "header": "x-client-id" } }]
+    /// ```
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(length(max = PREVIOUS_MAX)))]
     pub(in crate::config) previous: Vec<Previous>,
-    /// How the upstream is called. By default, directly.
+    /// How a request gets to your service. The default is `{ "direct": true }`.
+    /// `latchkey envoy-config --into` chooses a way that fits your routes.
     #[serde(default)]
     pub(in crate::config) execute: Execute,
-    /// How long the keys of a dead gateway stay blocked, in ms, 5,000 to 3,600,000, and at least six
-    /// times `state.timeout_ms`. 4,000 to 4,999 count as 5,000. Gateways renew leases, so this does not
-    /// limit how long a request takes.
+    /// If a gateway dies, its running keys stay blocked for this long. A gateway renews its leases, so this
+    /// does not limit how long a request takes. Use 5,000 to 3,600,000 ms, and at least six times
+    /// `state.timeout_ms`. Values from 4,000 to 4,999 count as 5,000.
     #[serde(default = "Rule::lease_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = LEASE_ACCEPTED_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
-    /// How long a key is kept after its last change, in s, at least `lease_ms`, up to 90 days.
+    /// How long a key is kept after its last change, in seconds. A retry after this time runs again. Use at
+    /// least as long as `lease_ms`, and at most 90 days. The default is one day.
     #[serde(default = "Rule::ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) ttl_s: u64,
-    /// How long a stuck or resolved key is kept, in s, at least `ttl_s`, up to 90 days.
+    /// How long a stuck or resolved key is kept, in seconds. Use at least `ttl_s`, and at most 90 days. The
+    /// default is 30 days.
     #[serde(default = "Rule::held_ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) held_ttl_s: u64,
-    /// What a duplicate of a running request gets: either `reject` (the default) or `wait`.
+    /// What a duplicate gets while the first request is still running. Use either `reject` or `wait`. The
+    /// default is `reject`.
+    ///
+    /// ```json
+    /// "on_conflict": { "wait": { "timeout_ms": 35000 } }
+    /// ```
     #[serde(default)]
     pub(in crate::config) on_conflict: OnConflict,
-    /// The response if a key belongs to a different request.
+    /// What a client gets if it uses a key again for a different request.
     #[serde(default)]
     pub(in crate::config) on_mismatch: OnMismatch,
-    /// Whether a request with an unknown outcome may run again. With `ask`, `held_ttl_s` must be at least
-    /// an hour longer than `execute.listen_ms`.
+    /// What a retry does if nobody knows whether the last attempt went through, as after a timeout. With
+    /// `ask`, `held_ttl_s` must be at least an hour longer than `execute.listen_ms`.
     #[serde(default = "Rule::on_ambiguous")]
     pub(in crate::config) on_ambiguous: OnAmbiguous,
-    /// Whether a second operator has to approve each release, resolve and delete of its keys. Stored keys
-    /// without a result get this with their next retry.
+    /// Whether a second operator has to approve each release, resolve and delete of the rule's keys. If you
+    /// turn this on, it applies to an older key without a result from that key's next retry on.
     #[serde(default)]
     pub(in crate::config) second_person: bool,
-    /// What happens to a request if the state is unavailable.
+    /// What happens to a request while the Latchkey server or its store is unavailable.
     #[serde(default)]
     pub(in crate::config) on_state_failure: OnStateFailure,
-    /// What happens after the store has lost data, until an operator acknowledges that. `reject` always
-    /// costs one more round trip to the store for a claim.
+    /// What happens after the store has lost data, until an operator acknowledges the loss. `reject` costs
+    /// each guarded request one more round trip to the store, also while nothing is lost.
     #[serde(default)]
     pub(in crate::config) on_store_loss: OnStoreLoss,
-    /// Statuses with a special meaning. They apply to the upstream's own responses, not to Envoy's.
+    /// Changes what a status of your service means. Each list takes statuses up to 599. The lists do not
+    /// apply to Envoy's own responses.
+    ///
+    /// ```json
+    /// "outcomes": { "retryable": [409], "final": [500] }
+    /// ```
     #[serde(default)]
     pub(in crate::config) outcomes: Outcomes,
-    /// The largest request body in bytes, up to 32 MiB. Larger ones get 413. Keep the listener's
-    /// `per_connection_buffer_limit_bytes` above it.
+    /// The largest request body, up to 32 MiB. Larger requests get 413. Keep the listener's
+    /// `per_connection_buffer_limit_bytes` above this size.
     #[serde(default = "Rule::request_body_max_bytes")]
     #[cfg_attr(feature = "schema", schemars(range(max = REQUEST_BODY_MAX_BYTES)))]
     pub(in crate::config) request_body_max_bytes: u32,
-    /// What the gateway's own responses look like.
+    /// What Latchkey's own responses look like.
     #[serde(default)]
     pub(in crate::config) responses: Responses,
-    /// What is stored of a response.
+    /// What Latchkey stores of a request and its response.
     #[serde(default)]
     pub(in crate::config) store: Store,
-    /// How often and when a request can run again.
+    /// How often and how soon a request can run again after a failure.
     #[serde(default)]
     pub(in crate::config) retry: Retry,
-    /// What happens to Envoy's own retries of requests that pass this rule unguarded.
+    /// Whether a route's `retry_policy` still applies to requests that pass this rule unguarded, such as
+    /// those without a key. Envoy never retries a guarded request.
     #[serde(default)]
     pub(in crate::config) unkeyed_retries: UnkeyedRetries,
 }
@@ -166,24 +221,28 @@ pub(in crate::config) struct Previous {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = at_most_one_path())))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Match {
-    /// In capitals. CONNECT, OPTIONS and TRACE are not supported.
+    /// The methods to guard, in capitals. CONNECT, OPTIONS and TRACE cannot be guarded.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Method>", length(min = 1, max = METHODS_MAX)))]
     pub(in crate::config) methods: Vec<String>,
-    /// Up to 64 hosts without ports: `api.example`, or `*.example` for all subdomains but not `example`
-    /// itself. All hosts if empty.
+    /// Up to 64 hosts, without ports. `*.example` matches all subdomains, but not `example` itself. An
+    /// empty list matches all hosts.
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HOSTS_MAX)))]
     pub(in crate::config) hosts: Vec<String>,
-    /// The path starts with this, as in Envoy's `prefix`. `/payments` also matches `/payments-old`.
+    /// The path starts with this text. It means the same as `paths` with one entry.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_prefix: Option<String>,
-    /// The path equals this, as in Envoy's `path`.
+    /// The path, without its query, equals this text.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_exact: Option<String>,
-    /// The whole path matches this, as in Envoy's `safe_regex`. Up to 1024 bytes, without look-around
-    /// and back-references.
+    /// The whole path, without its query, matches this regular expression. It can have 1,024 bytes, and no
+    /// look-around or back-references.
+    ///
+    /// ```json
+    /// "match": { "path_regex": "/orders/[^/]+/pay" }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Pattern>"))]
     pub(in crate::config) path_regex: Option<String>,
-    /// Whether `/Payments` is `/payments`, as in many frameworks.
+    /// Whether `/Payments` counts as `/payments`. Many frameworks treat both as one path.
     pub(in crate::config) ignore_case: bool,
 }
 
@@ -192,35 +251,55 @@ pub(in crate::config) struct Match {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Key {
-    /// The header with the key. `idempotency-key` by default.
+    /// The header that has the key. The default is `idempotency-key`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
-    /// Other headers that can have it. A request must have one of them, once.
+    /// Other headers that can have the key instead of `header`. A request must have only one of these
+    /// headers, and only once.
+    ///
+    /// ```json
+    /// "key": { "also": ["x-idempotency-key"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) also: Vec<String>,
-    /// A field of a JSON or form body with the key, instead of a header. `data.id` is the member `id`
-    /// of `data`. Numbers count as they are written. The gateway then buffers every request of the rule.
+    /// The field of a JSON or form body that has the key, instead of a header. `data.id` is the member `id`
+    /// of `data`. Numbers count as they are written, so `1.0` is not `1`. The filter then buffers every
+    /// request that matches the rule.
+    ///
+    /// ```json
+    /// "key": { "body": "data.id" }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) body: Option<String>,
-    /// Up to 8 parts that together are the key, instead of a header. A part is a header's name, `body:` and
-    /// a field such as `body:items.0.id`, or `body` for the whole body. The last part is the id by which
-    /// operators search. A request that lacks a part has no key.
+    /// Builds the key from up to 8 values, instead of one header. A part is the name of a header, a field
+    /// such as `body:items.0.id`, or `body` for the whole body. Put the id that operators search for last.
+    /// A request that lacks a part has no key.
+    ///
+    /// ```json
+    /// "key": { "parts": ["x-depot", "body:event.id"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = PARTS_MAX)))]
     pub(in crate::config) parts: Vec<String>,
-    /// Up to 8 other lists of parts, for requests that lack one of `parts`. The first complete list
-    /// counts. Lists with equal values name the same key.
+    /// Up to 8 other lists of parts, for a sender whose requests come in several forms. If a request lacks
+    /// one of `parts`, Latchkey uses the first of these lists for which the request has every part. Two
+    /// lists that yield the same values yield the same key.
+    ///
+    /// ```json
+    /// "key": { "parts": ["x-event-id"], "fallback": [["body:event.id"]] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Vec<Name>>", length(max = PARTS_MAX)))]
     pub(in crate::config) fallback: Vec<Vec<String>>,
-    /// What a key belongs to.
+    /// Where a key has to be unique.
     pub(in crate::config) scope: KeyScope,
-    /// Whether requests without a key are rejected, or pass unguarded.
+    /// With `true`, a request without a key gets 400. With `false`, it passes unguarded.
     pub(in crate::config) required: bool,
-    /// Whether a key needs quotes.
+    /// How Latchkey treats quotes around a key.
     pub(in crate::config) syntax: KeySyntax,
-    /// In bytes, without quotes, 1 to 1024.
+    /// The longest key, without its quotes, 1 to 1,024 bytes.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = KEY_LENGTH_MAX_BYTES)))]
     pub(in crate::config) length_max: usize,
-    /// Which key the upstream gets.
+    /// Which key your service gets. The derived key is made from the client's name and its key, so two
+    /// clients never have the same one.
     pub(in crate::config) upstream: UpstreamKey,
 }
 
@@ -230,29 +309,43 @@ pub(in crate::config) struct Key {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_name())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Client {
-    /// A header that only an authentication filter can set: `ext_authz`, or `jwt_authn` with
+    /// The header that has the client's name. An authentication filter before Latchkey must overwrite any
+    /// value that the client has sent. `ext_authz` can do that, and so can `jwt_authn` with
     /// `claim_to_headers`.
+    ///
+    /// ```json
+    /// "client": { "header": "x-client-id" }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Header>"))]
     pub(in crate::config) header: Option<String>,
-    /// A claim of the token that Envoy's `jwt_authn` has verified. It has to be a string.
+    /// The claim that has the client's name, in the token that Envoy's `jwt_authn` has verified. The claim
+    /// must be a string.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) jwt_claim: Option<String>,
-    /// The `payload_in_metadata` of the provider in `jwt_authn`. `jwt_payload` by default.
+    /// The value of `payload_in_metadata` in your provider of `jwt_authn`. The default is `jwt_payload`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) jwt_payload: Option<String>,
-    /// If true, the first URI in the client's certificate. Envoy must require and verify certificates.
+    /// With `true`, the client's name is the first URI in its TLS certificate. Envoy must require and
+    /// verify certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(in crate::config) uri_san: bool,
-    /// All requests are from one client with this name.
+    /// Treats all callers as one client with this name. They can then get each other's responses.
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) fixed: Option<String>,
-    /// Keeps these clients apart from those of other rules. With `partners`, `acme` becomes `partners:acme`.
-    /// Rules without a realm reject such names. No `:`.
+    /// Keeps this rule's clients apart from clients of the same name in other rules. With the realm
+    /// `partners`, the client `acme` becomes `partners:acme`. Rules without a realm reject names that start
+    /// with `partners:`. A realm cannot contain `:`.
+    ///
+    /// A new realm hides the keys that were stored before it, so leave your existing rule without one.
+    ///
+    /// ```json
+    /// "client": { "jwt_claim": "sub", "realm": "partners" }
+    /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) realm: Option<String>,
-    /// What happens to a request without a name. `reject` by default. Not with `fixed`. Anonymous
-    /// clients can get each other's responses.
+    /// What happens to a request without a client's name. The default is `reject`. This field does not work
+    /// with `fixed`.
     pub(in crate::config) missing: Option<MissingClient>,
 }
 
@@ -262,28 +355,51 @@ pub(in crate::config) struct Client {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Fingerprint {
-    /// How bodies are compared. JSON is `application/json` or a `+json` type, up to 1 MiB, 100,000
-    /// values and 64 levels, without a content encoding, duplicate names or lone surrogates.
+    /// How Latchkey compares bodies. A body counts as JSON if its type is `application/json` or ends in
+    /// `+json`, and it has at most 1 MiB, 100,000 values and 64 levels. It must have no content encoding,
+    /// duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
-    /// Up to 32 headers that have to be the same.
+    /// Up to 32 headers that a retry must repeat with the same values.
+    ///
+    /// ```json
+    /// "fingerprint": { "headers": ["x-api-version"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) headers: Vec<String>,
-    /// Up to 32 query parameters that can differ, such as signatures and timestamps. Do not escape
-    /// their names.
+    /// Up to 32 query parameters that can differ in a retry, such as signatures and timestamps. Do not
+    /// escape their names.
+    ///
+    /// ```json
+    /// "fingerprint": { "query_exclude": ["signature", "timestamp"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) query_exclude: Vec<String>,
-    /// Whether a retry needs the same host.
+    /// Whether a retry must go to the same host.
     pub(in crate::config) host: HostMode,
-    /// Up to 32 fields of the body that can differ. `meta.sentAt` is the member `sentAt` of `meta`, or of
-    /// each of its items. In a body that is an array, `id` is the member of each item. JSON needs `body: json` or
-    /// `json_values`, and forms need `normalize`. Multipart fields always count.
+    /// Up to 32 fields of the body that can differ in a retry. `meta.sentAt` is the member `sentAt` of
+    /// `meta`. If `meta` or the body itself is an array, the name applies to each item.
+    ///
+    /// For JSON, also set `body` to `json` or `json_values`. For forms, add `form` to `normalize`. You
+    /// cannot exclude the fields of a multipart body.
+    ///
+    /// ```json
+    /// "fingerprint": { "body": "json", "body_exclude": ["meta.sentAt"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Name>", length(max = HEADERS_MAX)))]
     pub(in crate::config) body_exclude: Vec<String>,
-    /// Formats whose encoding can differ: `gzip` (time stamp and file name), `multipart` (boundary, up to
-    /// 4 MiB) and `form` (order and escapes, up to 64 KiB).
+    /// Formats whose bytes can differ in a retry, although their content is the same.
+    ///
+    /// ```json
+    /// "fingerprint": { "normalize": ["multipart"] }
+    /// ```
     pub(in crate::config) normalize: Vec<Format>,
-    /// The rule's old fingerprints, for keys that were made with them. The number of fingerprints times
-    /// that of secrets can be at most 8.
+    /// The settings of `fingerprint` that you had before a change, so that retries of older keys still
+    /// match. An entry takes the same fields as `fingerprint`, except `previous`. The number of
+    /// fingerprints times the number of `secrets` can be at most 8.
+    ///
+    /// ```json
+    /// "fingerprint": { "body": "json", "previous": [{ "body": "raw" }] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(length(max = CANDIDATES_MAX - 1)))]
     pub(in crate::config) previous: Vec<Recipe>,
 }
@@ -317,24 +433,35 @@ pub(in crate::config) struct Recipe {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_way())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Execute {
-    /// Who sends the request.
+    /// Who sends the request to your service. `attached` takes no other field of `execute`.
     #[serde(default)]
     pub(in crate::config) mode: Mode,
-    /// A cluster that leads to an internal listener with the remaining filters and routes. It must add
-    /// `x-latchkey-details` and `x-latchkey-attempts` to all responses, and `x-latchkey-redirected` if
-    /// it follows redirects.
+    /// Sends the request through an internal listener, which has your remaining filters and routes. This is
+    /// the name of the cluster that leads to that listener.
+    ///
+    /// The listener must add `x-latchkey-details` and `x-latchkey-attempts` to all responses, and
+    /// `x-latchkey-redirected` if it follows redirects. `latchkey envoy-config` writes such a listener.
+    ///
+    /// ```json
+    /// "execute": { "cluster": "latchkey_execute" }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) cluster: Option<String>,
-    /// Calls the route's cluster directly. Only if no other filter follows and the route rewrites
-    /// nothing.
+    /// Sends the request straight to the route's cluster. This skips later filters and everything that the
+    /// route changes, such as `prefix_rewrite`. It is the default unless you set `cluster` or `attached`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(in crate::config) direct: Option<bool>,
-    /// The timeout for the whole response in ms, up to an hour. 30,000 by default. After it the outcome
-    /// is unknown, until a late answer comes. Keep the listener's `stream_idle_timeout` above it.
+    /// How long your service has for its whole response, up to an hour. The default is 30,000 ms. After the
+    /// timeout, the outcome is unknown, unless a late answer comes. Keep the listener's
+    /// `stream_idle_timeout` above this time.
+    ///
+    /// ```json
+    /// "execute": { "timeout_ms": 60000 }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
-    /// How long the gateway listens for a late answer after the timeout, in ms, up to an hour. 300,000
-    /// by default. With 0, it hangs up at the timeout.
+    /// How long the gateway keeps listening for a late answer after the timeout, up to an hour. The default
+    /// is 300,000 ms. With 0, the gateway hangs up at the timeout.
     #[cfg_attr(feature = "schema", schemars(range(max = LISTEN_MAX_MS)))]
     pub(in crate::config) listen_ms: Option<u32>,
 }
@@ -344,10 +471,11 @@ pub(in crate::config) struct Execute {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(in crate::config) enum Mode {
-    /// The gateway. The request goes on if the client hangs up.
+    /// Latchkey calls your service itself, so the request finishes even if the client hangs up.
     #[default]
     Detached,
-    /// Envoy's router, as without this filter. The request ends with the client's connection.
+    /// Envoy's router sends the request, as it would without Latchkey. If the client hangs up, the outcome
+    /// is unknown.
     Attached,
 }
 
@@ -357,10 +485,10 @@ pub(in crate::config) enum Mode {
 #[cfg_attr(feature = "schema", schemars(extend("oneOf" = one_answer())))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct OnConflict {
-    /// 409 at once.
+    /// The duplicate gets 409 at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) reject: Option<Reject>,
-    /// The outcome, or 409 after the timeout.
+    /// The duplicate waits for the first request's outcome, and gets that outcome even if it is a failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::config) wait: Option<Wait>,
 }
@@ -370,7 +498,7 @@ pub(in crate::config) struct OnConflict {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Reject {
-    /// The `Retry-After` in s, 1 to 3,600.
+    /// The 409 has a random `Retry-After` of one to two times this value, which is 1 to 3,600 s.
     #[serde(default = "Reject::retry_after_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_s: u32,
@@ -381,11 +509,13 @@ pub(in crate::config) struct Reject {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Wait {
-    /// The timeout in ms, 1 to 300,000.
+    /// How long the duplicate waits before it gets 409, 1 to 300,000 ms. Keep the listener's
+    /// `stream_idle_timeout` above this time.
     #[serde(default = "Wait::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WAIT_MAX_MS)))]
     pub(in crate::config) timeout_ms: u32,
-    /// The `Retry-After` after the timeout, in s, 1 to 3,600.
+    /// The 409 after the timeout has a random `Retry-After` of one to two times this value, which is 1 to
+    /// 3,600 s.
     #[serde(default = "Reject::retry_after_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = RETRY_AFTER_MAX_S)))]
     pub(in crate::config) retry_after_s: u32,
@@ -396,7 +526,7 @@ pub(in crate::config) struct Wait {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct OnMismatch {
-    /// 422, 409 or 400.
+    /// The status of the error: 422, 409 or 400.
     #[cfg_attr(feature = "schema", schemars(extend("enum" = MISMATCH_STATUSES)))]
     pub(in crate::config) status: u16,
 }
@@ -406,14 +536,14 @@ pub(in crate::config) struct OnMismatch {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Outcomes {
-    /// Stored and replayed.
+    /// Latchkey stores responses with these statuses, from 200 on, and replays them.
     #[serde(rename = "final")]
     #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_MIN, max = STATUS_MAX))))]
     pub(in crate::config) final_: Vec<u16>,
-    /// Nothing was done, so a retry runs. Not 2xx.
+    /// These statuses, from 300 on, mean that your service did nothing. A retry runs.
     #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
     pub(in crate::config) retryable: Vec<u16>,
-    /// The result is unknown. `on_ambiguous` decides about a retry. Not 2xx.
+    /// These statuses, from 300 on, mean that the outcome is unknown. `on_ambiguous` decides about a retry.
     #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
     pub(in crate::config) ambiguous: Vec<u16>,
 }
@@ -423,10 +553,14 @@ pub(in crate::config) struct Outcomes {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Responses {
-    /// The format of errors.
+    /// The format of Latchkey's errors.
     pub(in crate::config) errors: ErrorFormat,
-    /// Up to 32 request headers that every response repeats. In `attached` mode, first responses have
-    /// only what the service repeats.
+    /// Up to 32 request headers that Latchkey copies into each response. In attached mode, a first response
+    /// has only the headers that your service sends.
+    ///
+    /// ```json
+    /// "responses": { "echo": ["idempotency-key", "request-id"] }
+    /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) echo: Vec<String>,
 }
@@ -436,19 +570,20 @@ pub(in crate::config) struct Responses {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Store {
-    /// The largest response body that is stored, in bytes, up to 3 MiB. Of larger responses only status
-    /// and `Location` are. They reach the client, but a retry gets `replay-unavailable` and never runs.
+    /// The largest response body that Latchkey stores, up to 3 MiB. A larger response still reaches its
+    /// client, but only its status and `Location` are stored. A retry then gets 409
+    /// `idempotency-replay-unavailable`, and does not run.
     #[cfg_attr(feature = "schema", schemars(range(max = RESPONSE_BODY_MAX_BYTES)))]
     pub(in crate::config) response_body_max_bytes: u32,
-    /// Whether cookies are stored and replayed. Cookies are often sessions, so a stored one can be
-    /// stolen.
+    /// Whether Latchkey stores and replays cookies. Turn this on with care, because a cookie is often a
+    /// session that could be stolen from a replay.
     pub(in crate::config) set_cookie: bool,
     /// What happens to responses with `Cache-Control: no-store`.
     pub(in crate::config) no_store: NoStore,
-    /// When the client gets its response.
+    /// When the client gets the first response.
     pub(in crate::config) answer: AnswerWhen,
-    /// Whether operators see method, path and id of a request, and the other parts of an event's key. The
-    /// query is never stored. Set it to `false` if these hold secrets.
+    /// Whether operators see the method, path and id of a request, and the other parts of an event's key.
+    /// Set it to `false` if any of these holds a secret. Latchkey never stores the query.
     pub(in crate::config) request: bool,
 }
 

@@ -1,8 +1,9 @@
 //! The published schema is made from the configuration's types: this test makes it again and
 //! compares. `LATCHKEY_UPDATE=1 cargo test -p latchkey-core --test schema` writes what it made.
 
-#[path = "../../tests/src/manual/generated.rs"]
+#[path = "../../../tests/src/manual/generated.rs"]
 mod generated;
+mod reference;
 
 use std::path::Path;
 use std::{env, fs};
@@ -56,7 +57,7 @@ fn all_leaves() -> Vec<Leaf> {
 }
 
 fn example() -> Value {
-    serde_json::from_str(include_str!("../../docs/examples/filter.json")).unwrap()
+    serde_json::from_str(include_str!("../../../docs/examples/filter.json")).unwrap()
 }
 
 /// The values at `path`, in which `[]` is each item of an array.
@@ -85,45 +86,6 @@ fn the_published_schema_is_that_of_the_types() {
         "{} is not what the types say: run this test with LATCHKEY_UPDATE=1",
         published.display()
     );
-}
-
-/// Adds a row for each field of `object` and below: its path, its default and its meaning.
-fn rows(root: &Value, object: &Value, prefix: &str, out: &mut Vec<[String; 3]>) {
-    let text = |it: &Value| it.as_str().unwrap().to_owned();
-    for (name, field) in object["properties"].as_object().into_iter().flatten() {
-        let (path, target) = (format!("{prefix}{name}"), resolved(root, field));
-        let mut required = object["required"].as_array().into_iter().flatten();
-        let default = &field["default"];
-        let default = if required.any(|it| it == name) {
-            "required".to_owned()
-        } else if default.is_null() || default.is_object() {
-            String::new()
-        } else {
-            format!("`{default}`")
-        };
-        let mut meaning = text(&field["description"]);
-        for choice in target["oneOf"].as_array().into_iter().flatten() {
-            if let Some(value) = choice["const"].as_str() {
-                meaning += &format!("<br>`{value}`: {}", text(&choice["description"]));
-            }
-        }
-        out.push([format!("`{path}`"), default, meaning]);
-        rows(root, target, &format!("{path}."), out);
-        // Rules have their own table, and `previous` repeats their fields.
-        if !["rules", "previous"].contains(&path.as_str()) {
-            rows(root, resolved(root, &target["items"]), &format!("{path}[]."), out);
-        }
-    }
-}
-
-#[test]
-fn the_documentation_names_every_field_of_the_schema() {
-    let schema = Config::json_schema();
-    for (source, object) in [("Config", &schema), ("Rule", &schema["$defs"]["Rule"])] {
-        let mut table = Vec::new();
-        rows(&schema, object, "", &mut table);
-        generated::assert_table("filter.md", source, ["field", "default", "meaning"], table);
-    }
 }
 
 #[test]
@@ -166,7 +128,7 @@ fn the_example_is_valid_and_has_every_field() {
 
 #[test]
 fn the_rule_for_webhooks_is_valid() {
-    let rule = include_str!("../../docs/events.md")
+    let rule = include_str!("../../../docs/events.md")
         .split_once("```json")
         .unwrap()
         .1
