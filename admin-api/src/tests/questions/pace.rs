@@ -1,9 +1,12 @@
 //! How often a service is asked.
 
+use std::time::Duration;
+
 use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use latchkey_core::questions::pause_us;
 use latchkey_core::record::OnAmbiguous;
+use tokio::time::timeout;
 
 use super::{
     Service, another_server, answer_to, ask, begin_asking, finish_asking, hold, hold_claim,
@@ -162,9 +165,7 @@ async fn a_running_asker_sends_the_keys_that_waited_for_the_rate_limit() {
     hold_many(&world, 3).await;
     asker.find_keys().await.unwrap();
     let watch_the_service = async {
-        for count in 1..=3 {
-            service.wait_for_questions(count).await;
-            assert_eq!(service.count(), count);
+        while timeout(Duration::from_millis(50), service.wait_for_questions(3)).await.is_err() {
             pass(&world, 1).await;
         }
     };
@@ -172,4 +173,26 @@ async fn a_running_asker_sends_the_keys_that_waited_for_the_rate_limit() {
         () = asker.keep_asking() => panic!("the asker has stopped"),
         () = watch_the_service => {}
     }
+    let questions = service.questions.borrow();
+    assert!(questions.windows(2).all(|pair| pair[0]["timestamp"] != pair[1]["timestamp"]));
+}
+
+#[tokio::test]
+async fn a_question_counts_against_the_rate_until_a_second_after_its_end() {
+    let service = Service::start(says("done")).await;
+    let mut settings = service.settings(false);
+    settings.webhooks.ask_rate = 2;
+    let world = World::start_with(settings).await;
+    let mut asker = world.plane.asker().unwrap();
+    hold_many(&world, 4).await;
+    // The store is slow, so the first two questions reach the service two seconds after their start.
+    begin_asking(&mut asker).await;
+    world.clock.advance(2 * SECOND_US);
+    world.driver.ping().await.unwrap();
+    finish_asking(&mut asker).await;
+    assert_eq!(service.count(), 2);
+
+    pass(&world, 1).await;
+    ask(&mut asker).await;
+    assert_eq!(service.count(), 4);
 }
