@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::bounds::TTL_MAX_S;
-use crate::config::{Execute, Rule};
+use crate::config::{Execute, Rule, UnkeyedRetries};
 use crate::hex;
 use crate::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
 use crate::key::identity::{Identity, framed_digest};
@@ -88,6 +88,37 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
     // After an error, only a key can keep a retry from running.
     let has_key = !observation.fingerprint.is_empty();
     observation.ran = !observation.failed || has_key && !observation.may_rerun;
+    observation.resent = is_resent(response);
+    let passes_unguarded = !has_key && observation.rejected.is_empty();
+    observation.may_resend = passes_unguarded && rule.unkeyed_retries == UnkeyedRetries::Keep;
+}
+
+/// Whether Envoy's own retries or hedging have sent the request to the service more than once.
+///
+/// Envoy tells filters the number of attempts, but only the fate of the last one: a retry after a 500 and
+/// a retry after a refused connection look the same. If the last attempt was not sent either, the service
+/// was most likely down for all of them.
+fn is_resent(response: &UpstreamResponse<'_>) -> bool {
+    let was_retried = response.attempts.is_some_and(|it| !matches!(it, b"" | b"0" | b"1"));
+    let last_attempt = UpstreamResponse { attempts: Some(b"1"), ..*response };
+    was_retried && origin(Route::Internal, &last_attempt) != Origin::NeverSent
+}
+
+/// What the rule would have done about Envoy's own retries of this request, if there were any.
+#[must_use]
+pub const fn of_resending(run: &Observation) -> Option<Finding> {
+    match (run.resent, run.may_resend) {
+        (false, _) => None,
+        (true, false) => Some(Finding::Prevented),
+        (true, true) => Some(Finding::Allowed),
+    }
+}
+
+/// Whether statistics count this `finding` about `run`. A client's retry that Envoy has also sent twice
+/// is one request that ran twice, and [`of_resending`] has counted it.
+#[must_use]
+pub const fn is_counted(finding: Finding, run: &Observation) -> bool {
+    !(run.resent && matches!(finding, Finding::Prevented | Finding::Allowed))
 }
 
 /// The name of a request without a key: its client and its content.
@@ -279,6 +310,30 @@ mod tests {
         let hung_up = "downstream_remote_disconnect";
         assert_eq!(outcome(&rule, 0, hung_up, "1"), [true, false, false]);
         assert_eq!(outcome(&rule, 0, hung_up, ""), [false; 3], "before it was sent");
+    }
+
+    #[test]
+    fn envoys_retries_count_if_the_last_attempt_may_have_run() {
+        let found = |status: u16, details: &str, attempts: &str| {
+            let response = UpstreamResponse {
+                status: Some(status),
+                details: Some(details.as_bytes()),
+                attempts: Some(attempts.as_bytes()),
+                ..UpstreamResponse::default()
+            };
+            let mut observation = Observation::default();
+            note_outcome(&mut observation, &response, &rule("hold"));
+            of_resending(&observation)
+        };
+        for (status, details) in
+            [(201, "via_upstream"), (500, "via_upstream"), (504, "response_timeout")]
+        {
+            assert_eq!(found(status, details, "1"), None, "{status}");
+            assert_eq!(found(status, details, "12"), Some(Finding::Prevented), "{status}");
+        }
+        let refused = "upstream_reset_before_response_started{remote_connection_failure}";
+        assert_eq!(found(503, refused, "3"), None);
+        assert_eq!(found(429, "via_upstream", "3"), None);
     }
 
     fn past(at_us: u64, change: impl FnOnce(&mut PastRun)) -> PastRun {

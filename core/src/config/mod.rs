@@ -4,6 +4,7 @@
 //! dump shows the configuration, so it has the names of environment variables instead of secrets.
 
 mod defaults;
+mod errors;
 mod matching;
 mod profile;
 mod raw;
@@ -11,11 +12,13 @@ mod rule;
 #[cfg(feature = "schema")]
 mod schema;
 mod senders;
+mod shape;
 mod strangers;
 mod validate;
 
 use serde::{Deserialize, Serialize};
 
+pub use errors::{ConfigError, ConfigErrors};
 pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method, plain_host};
 pub use profile::Profile;
 pub use rule::{
@@ -106,40 +109,34 @@ pub struct Limits {
     pub listening_max: u32,
 }
 
-/// The path of an error that concerns no single field.
-const WHOLE: &str = ".";
-
-/// The path that `serde_path_to_error` returns if the text does not start as JSON.
-const UNKNOWN: &str = "?";
-
-/// What is wrong with a configuration, and where.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{path}: {reason}")]
-pub struct ConfigError {
-    /// The field, as `rules[0].lease_ms`; `.` for the whole.
-    pub path: String,
-    /// What is wrong, and what would be right.
-    pub reason: String,
-}
-
 // === impl Config ===
 
 impl Config {
     /// Reads and checks a configuration.
     ///
     /// # Errors
-    /// The first thing that is wrong.
-    pub fn from_json(json: &[u8]) -> Result<Self, ConfigError> {
-        let mut raw = read(json)?;
+    /// Everything that is wrong.
+    pub fn from_json(json: &[u8]) -> Result<Self, ConfigErrors> {
+        let shape::Shape { mut config, mut value, mut errors } = shape::read(json)?;
+        let rules = config.rules.as_deref().unwrap_or_default();
         let inherits =
             |it: &raw::Rule| it.profile.is_some() || it.source.is_some() || !it.previous.is_empty();
-        if raw.rules.iter().any(inherits) {
-            let mut value = serde_json::from_slice(json)?;
-            defaults::add_defaults(&raw.rules, &mut value);
+        if rules.iter().any(inherits) {
+            defaults::add_defaults(rules, &mut value);
             // As text again: code that reads values too would make the filter a sixth larger.
-            raw = read(value.to_string().as_bytes())?;
+            let completed = shape::read(value.to_string().as_bytes())?;
+            config = completed.config;
+            errors.extend(completed.errors);
         }
-        validate::config(raw)
+        match validate::config(config) {
+            Ok(config) if errors.is_empty() => return Ok(config),
+            Ok(_) => {}
+            Err(mut invalid) => {
+                invalid.retain(|later| !errors.iter().any(|it| shape::follows_from(later, it)));
+                errors.extend(invalid);
+            }
+        }
+        Err(ConfigErrors::new(errors))
     }
 
     /// The JSON Schema (draft 2020-12) for [`Config::from_json`]. It allows every valid
@@ -167,24 +164,6 @@ impl Config {
     #[must_use]
     pub fn rule_named(&self, name: &[u8]) -> Option<(usize, &Rule)> {
         self.rules.iter().enumerate().find(|(_, rule)| rule.name.as_bytes() == name)
-    }
-}
-
-fn read(json: &[u8]) -> Result<raw::Config, ConfigError> {
-    let mut reader = serde_json::Deserializer::from_slice(json);
-    let raw = serde_path_to_error::deserialize(&mut reader).map_err(|error| {
-        let known = |path: &String| !matches!(path.as_str(), "" | UNKNOWN);
-        let path = Some(error.path().to_string()).filter(known);
-        let path = path.unwrap_or_else(|| WHOLE.to_owned());
-        ConfigError { path, reason: error.inner().to_string() }
-    })?;
-    reader.end()?;
-    Ok(raw)
-}
-
-impl From<serde_json::Error> for ConfigError {
-    fn from(error: serde_json::Error) -> Self {
-        Self { path: WHOLE.to_owned(), reason: error.to_string() }
     }
 }
 

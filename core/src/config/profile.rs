@@ -1,7 +1,7 @@
 //! Defaults for clients of known APIs, and for senders of events.
 //!
-//! They have the format of a rule, and the rule's own fields override them. Decisions about safety
-//! (`client`, `execute`, `on_ambiguous`) have no default here either.
+//! They have the format of a rule, and the rule's own fields override them. They never change
+//! `execute` or `on_ambiguous`, which decide about safety.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

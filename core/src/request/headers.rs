@@ -286,12 +286,13 @@ fn keeps_key(key: &KeyRule) -> bool {
 
 /// Whether the client that caused the execution gets the response header `name`, in lower case.
 /// `connection` has the names in the response's `Connection` header.
+///
+/// `Date` and `Server` pass, as without this filter: a signature may cover them, and the listener's
+/// `server_header_transformation` decides about `Server`.
 #[must_use]
 pub fn answered(name: &str, connection: &[String]) -> bool {
     !(name.starts_with(':')
         || name == "content-length"
-        || name == "date"
-        || name == "server"
         || name == crate::http::classify::SERVICE_TIME_HEADER
         || HOP_BY_HOP.contains(&name)
         || connection.iter().any(|named| named == name)

@@ -5,3 +5,4 @@ pub mod cors;
 pub mod find_key;
 pub mod headers;
 pub mod redirect;
+pub mod replay;

@@ -116,6 +116,12 @@ pub struct Observation {
     /// As in `Terms`.
     #[prost(message, optional, tag = "16")]
     pub strangers: ::core::option::Option<Strangers>,
+    /// Whether Envoy's own retries or hedging sent it more than once.
+    #[prost(bool, tag = "17")]
+    pub resent: bool,
+    /// Whether the rule would have let Envoy do that.
+    #[prost(bool, tag = "18")]
+    pub may_resend: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {

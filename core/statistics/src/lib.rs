@@ -171,6 +171,11 @@ statistics! {
         key_reused: ObservedReused = 42,
         /// Requests that the rule would have rejected for another reason, such as a missing key.
         rejected: ObservedRejected = 43,
+        /// Requests that Envoy's own retries or hedging sent more than once. They are a part of `prevented`
+        /// and `allowed`. Envoy does not say whether an earlier attempt reached the service, so a retry
+        /// after a failed connection counts too.
+        #[serde(default)]
+        resent: ObservedResent = 48,
     }
 }
 

@@ -29,6 +29,13 @@ impl Observed {
         if twice > 0 {
             text += &format!(" Latchkey would have prevented {} of them.", self.prevented);
         }
+        if self.resent > 0 {
+            text += &format!(
+                " Envoy's own retries caused {}. This includes any retry after a failed connection, which \
+                 ran only once, because Envoy does not say why it retried.",
+                self.resent
+            );
+        }
         if self.alike > 0 {
             let look = if self.alike == 1 { "looks like a retry" } else { "look like retries" };
             text += &format!(" {} with a new key or none {look}.", requests(self.alike));
@@ -68,6 +75,8 @@ mod tests {
             day.summary().unwrap(),
             "142 of 9000 requests ran twice in the last 24 hours. Latchkey would have prevented 139 of them."
         );
+        let resent = Observed { resent: 7, ..day }.summary().unwrap();
+        assert!(resent.contains("139 of them. Envoy's own retries caused 7."), "{resent}");
         let more =
             Observed { requests: 9, alike: 1, blocked: 1, key_reused: 1, rejected: 2, ..none };
         assert!(more.summary().unwrap().ends_with(

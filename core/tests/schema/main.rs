@@ -164,10 +164,9 @@ fn out_of_range(path: &str, value: i64, array: bool) -> bool {
     }
     match Config::from_json(config.to_string().as_bytes()) {
         Ok(_) => false,
-        Err(error) => {
-            error.reason.contains("out of range")
-                || error.reason.starts_with("invalid value: integer")
-        }
+        Err(errors) => errors.iter().any(|error| {
+            error.reason.contains("out of range") || error.reason.contains("in the field's range")
+        }),
     }
 }
 

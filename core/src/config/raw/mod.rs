@@ -1,6 +1,7 @@
 //! The configuration as it is written, with its defaults. Only its shape is checked here.
+//! Required fields are options too, so that validation can report all that are missing.
 //!
-//! The published schema and the table in `docs/filter.md` are made from these comments.
+//! The published schema and the fields in `docs/filter.md` are made from these comments.
 
 mod retry;
 mod rule;
@@ -15,8 +16,8 @@ use crate::bounds::*;
 
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{
-    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe,
-    Responses, Rule, Store,
+    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe, Rule,
+    Store,
 };
 
 /// The configuration of Latchkey's filter.
@@ -71,8 +72,8 @@ pub(super) struct Config {
     #[serde(default)]
     pub(super) mark_first_responses: bool,
     /// The rules, 1 to 256. The first rule that matches a request applies.
-    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = RULES_MAX)))]
-    pub(super) rules: Vec<Rule>,
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<Rule>", length(min = 1, max = RULES_MAX)))]
+    pub(super) rules: Option<Vec<Rule>>,
 }
 
 /// A secret in an environment variable.
@@ -82,11 +83,11 @@ pub(super) struct Config {
 pub(super) struct Secret {
     /// The secret's public name. Latchkey stores it with each key, to know which secret the key needs.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
-    pub(super) id: String,
+    pub(super) id: Option<String>,
     /// The environment variable with the secret, which has at least 16 bytes. Create a secret with
     /// `openssl rand -hex 32`, and list the variable in the filter's `vm_config.environment_variables`.
     #[cfg_attr(feature = "schema", schemars(with = "Name"))]
-    pub(super) env: String,
+    pub(super) env: Option<String>,
 }
 
 /// The connection to the server.
@@ -161,7 +162,7 @@ impl Config {
     }
 
     fn secrets() -> Vec<Secret> {
-        vec![Secret { id: "1".to_owned(), env: "LATCHKEY_SECRET".to_owned() }]
+        vec![Secret { id: Some("1".to_owned()), env: Some("LATCHKEY_SECRET".to_owned()) }]
     }
 }
 
@@ -179,7 +180,7 @@ impl Default for State {
 
 impl State {
     pub(super) const CLUSTER: &str = "latchkey";
-    pub(super) const TOKEN_ENV: &str = "LATCHKEY_TOKEN";
+    const TOKEN_ENV: &str = "LATCHKEY_TOKEN";
 
     /// A healthy store answers in a few ms; a client waits for this at most three times.
     fn timeout_ms() -> u32 {

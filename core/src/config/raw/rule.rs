@@ -587,6 +587,13 @@ pub(in crate::config) struct Store {
     pub(in crate::config) request: bool,
 }
 
+impl Match {
+    /// How many of its three kinds of path it has.
+    pub(in crate::config) fn path_count(&self) -> usize {
+        [&self.path_prefix, &self.path_exact, &self.path_regex].into_iter().flatten().count()
+    }
+}
+
 // === defaults ===
 
 impl Rule {

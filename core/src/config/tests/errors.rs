@@ -25,7 +25,7 @@ fn an_error_names_the_field_and_says_what_would_be_right() {
         with("/rules/0/held_ttl_s", json!(60)),
         with("/rules/0/leese_ms", json!(5000)),
         with("/rules/0/on_ambiguous", json!("guess")),
-        with("/rules/0/execute", json!({"mode": "detached"})),
+        with("/rules/0/execute", json!({"direct": false})),
         with("/rules/0/execute", json!({"cluster": "a", "direct": true})),
         with("/rules/0/client", json!({})),
         with("/rules/0/match", json!({"methods": ["post"], "path_prefix": "/"})),
@@ -39,12 +39,12 @@ fn an_error_names_the_field_and_says_what_would_be_right() {
     ];
     insta::assert_snapshot!(cases.join("\n"), @r#"
 rules[0].lease_ms: 0 is out of range; it must be from 4000 to 3600000
-rules[0].lease_ms: invalid value: integer `-1`, expected u64 at line 1 column 136
+rules[0].lease_ms: -1 is invalid. Use a whole number in the field's range, without quotes
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the state would end the lease. Use at least 18000 ms, six times state.timeout_ms
 rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Held keys must not expire before others
-rules[0].leese_ms: unknown field `leese_ms`, expected one of `name`, `profile`, `source`, `mode`, `match`, `key`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries` at line 1 column 133
-rules[0].on_ambiguous: unknown variant `guess`, expected one of `reexecute`, `ask`, `hold` at line 1 column 218
+rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[0].on_ambiguous: "guess" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
@@ -88,7 +88,7 @@ fn invalid_matches() {
 rules[0].match: use at most one of `path_prefix`, `path_exact` and `path_regex`
 rules[0].match: use at most one of `path_prefix`, `path_exact` and `path_regex`
 rules[0].match: use at most one of `path_prefix`, `path_exact` and `path_regex`
-rules[0].match: hosts need a path. Use `"path_prefix": "/"` for all paths
+rules[0].match: hosts need a path. Use `"paths": ["/"]` for all paths
 rules[0].match.path_prefix: a path begins with `/`
 rules[0].match.path_prefix: a path begins with `/`
 rules[0].match.path_prefix: paths cannot have a query. Remove everything from `?`
@@ -154,8 +154,8 @@ rules[0].key.also[0]: is empty
 rules[0].key.also: has 33 entries; at most 32 are allowed
 rules[0].key.length_max: 0 is out of range; it must be from 1 to 1024
 rules[0].key.header: has 129 bytes; at most 128 are allowed
-rules[0].key.upstream: unknown variant `both`, expected one of `derived`, `operation`, `client` at line 1 column 147
-rules[0].key.syntax: unknown variant `odd`, expected one of `strict`, `lenient`, `opaque`, `any` at line 1 column 144
+rules[0].key.upstream: "both" is invalid. Use one of `derived`, `operation`, `client`
+rules[0].key.syntax: "odd" is invalid. Use one of `strict`, `lenient`, `opaque`, `any`
 "#);
 }
 
@@ -189,12 +189,13 @@ rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
 rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
 rules[0].client.jwt_payload: only works with `jwt_claim`
 rules[0].client.jwt_payload: only works with `jwt_claim`
+rules[0].client: use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
 rules[0].client.jwt_claim: is empty
 rules[0].client.jwt_payload: must be printable ASCII without spaces
 rules[0].client.missing: has no effect with `fixed`. Remove it
 rules[0].client.fixed: is empty
 rules[0].client.header: must be printable ASCII without spaces
-rules[0].client.missing: unknown variant `pass`, expected one of `reject`, `anonymous`, `bypass` at line 1 column 76
+rules[0].client.missing: "pass" is invalid. Use one of `reject`, `anonymous`, `bypass`
 "#);
 }
 
@@ -214,7 +215,7 @@ fn invalid_fingerprint_settings() {
         ],
     );
     insta::assert_snapshot!(errors, @r#"
-rules[0].fingerprint.body: unknown variant `yaml`, expected one of `raw`, `json`, `json_values`, `ignore` at line 1 column 151
+rules[0].fingerprint.body: "yaml" is invalid. Use one of `raw`, `json`, `json_values`, `ignore`
 rules[0].fingerprint.headers[1]: must be printable ASCII without spaces
 rules[0].fingerprint.headers: has 33 entries; at most 32 are allowed
 rules[0].fingerprint.query_exclude[1]: is empty
@@ -230,7 +231,7 @@ fn invalid_execution_settings() {
     let errors = each(
         "execute",
         [
-            json!({}),
+            json!({"direct": false}),
             json!({"mode": "attached", "cluster": "a"}),
             json!({"mode": "attached", "direct": true}),
             json!({"mode": "attached", "timeout_ms": 1000}),
@@ -248,7 +249,7 @@ rules[0].execute.timeout_ms: does not work with `attached`. Set the route's `tim
 rules[0].execute.timeout_ms: 0 is out of range; it must be from 1 to 3600000
 rules[0].execute.timeout_ms: 3600001 is out of range; it must be from 1 to 3600000
 rules[0].execute.cluster: is empty
-rules[0].execute.mode: unknown variant `half`, expected `detached` or `attached` at line 1 column 102
+rules[0].execute.mode: "half" is invalid. Use `detached` or `attached`
 "#);
 }
 
@@ -286,9 +287,9 @@ fn invalid_failure_settings() {
     ];
     insta::assert_snapshot!(errors.join("\n"), @r#"
 rules[0].on_conflict: use exactly one of `reject` and `wait`
-rules[0].on_conflict: invalid type: string "wait", expected struct OnConflict at line 1 column 238
+rules[0].on_conflict: "wait" is invalid. Use an object with fields such as `reject` or `wait`
 rules[0].on_conflict: use exactly one of `reject` and `wait`
-rules[0].on_conflict.queue: unknown field `queue`, expected `reject` or `wait` at line 1 column 240
+rules[0].on_conflict.queue: unknown field. Use `reject` or `wait`
 rules[0].on_conflict.wait.timeout_ms: 0 is out of range; it must be from 1 to 300000
 rules[0].on_conflict.wait.timeout_ms: 300001 is out of range; it must be from 1 to 300000
 rules[0].on_conflict.wait.retry_after_s: 0 is out of range; it must be from 1 to 3600
@@ -296,15 +297,15 @@ rules[0].on_conflict.reject.retry_after_s: 3601 is out of range; it must be from
 rules[0].on_mismatch.status: 200 is not one of 422, 409 and 400
 rules[0].on_mismatch.status: 404 is not one of 422, 409 and 400
 rules[0].on_state_failure: `pass` lets requests through unguarded, but this rule requires a key. Use `reject`, or set key.required to false
-rules[0].on_state_failure: unknown variant `ignore`, expected `reject` or `pass` at line 1 column 245
+rules[0].on_state_failure: "ignore" is invalid. Use `reject` or `pass`
 rules[0].outcomes.retryable[0]: 200 is out of range; it must be from 300 to 599
 rules[0].outcomes.ambiguous[1]: 299 is out of range; it must be from 300 to 599
 rules[0].outcomes.final[0]: 199 is out of range; it must be from 200 to 599
 rules[0].outcomes.final[0]: 600 is out of range; it must be from 200 to 599
 rules[0].outcomes.retryable[1]: 409 is a duplicate
 rules[0].outcomes.ambiguous[1]: 500 is a duplicate
-rules[0].store.no_store: unknown variant `keep`, expected `ignore` or `tombstone` at line 1 column 244
-rules[0].store.set_cookie: invalid type: integer `1`, expected a boolean at line 1 column 241
+rules[0].store.no_store: "keep" is invalid. Use `ignore` or `tombstone`
+rules[0].store.set_cookie: 1 is invalid. Use `true` or `false`, without quotes
 rules[0].name: `off` is reserved for routes without a rule
 rules[0].name: is empty
 rules[0].name: must be printable ASCII without spaces
@@ -369,4 +370,66 @@ rules[0].retry.client_budget.window_s: 0 is out of range; it must be from 1 to 3
 rules[0].retry.client_budget.window_s: 3601 is out of range; it must be from 1 to 3600
 rules[0].retry.budget: would never allow a retry. Set ratio or min_per_s
 "#);
+}
+
+#[test]
+fn all_errors_come_at_once_each_with_its_place_and_choices() {
+    let config = json!({
+        "secrets": [{}],
+        "state": { "clutser": "a", "timeout_ms": "500" },
+        "rules": [
+            { "paths": "/payments", "client": "sub", "on_ambiguous": "retry", "ttl_s": 0 },
+            7,
+            { "name": "b", "paths": [1, "refunds", true], "key": { "required": "yes", "length_max": 0 } },
+            { "source": "sns", "execute": { "mode": 1 }, "fingerprint": { "normalize": ["zip", "tar"] } },
+        ],
+    });
+    insta::assert_snapshot!(read(&config).unwrap_err(), @r#"
+rules[0].client: "sub" is invalid. Use an object with fields such as `header`, `jwt_claim`, `jwt_payload`, `uri_san`, `fixed`, `realm`, `missing`
+rules[0].on_ambiguous: "retry" is invalid. Use one of `reexecute`, `ask`, `hold`
+rules[0].paths: "/payments" is invalid. Use a list in `[` and `]`
+rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[2].key.required: "yes" is invalid. Use `true` or `false`, without quotes
+rules[2].paths[0]: 1 is invalid. Use a string in quotes
+rules[2].paths[2]: true is invalid. Use a string in quotes
+rules[3].execute.mode: 1 is invalid. Use `detached` or `attached`
+rules[3].fingerprint.normalize[0]: "zip" is invalid. Use one of `gzip`, `multipart`, `form`
+rules[3].fingerprint.normalize[1]: "tar" is invalid. Use one of `gzip`, `multipart`, `form`
+state.clutser: unknown field. Use one of `cluster`, `token_env`, `token_optional`, `timeout_ms`, `stream`
+state.timeout_ms: "500" is invalid. Use a whole number in the field's range, without quotes
+secrets[0].id: is missing. Give the secret a public name, such as "1"
+secrets[0].env: is missing. Name the environment variable that has the secret
+rules[0].ttl_s: 0 is out of range; it must be from 1 to 7776000
+rules[2].key.length_max: 0 is out of range; it must be from 1 to 1024
+rules[2].paths[1]: a path begins with `/`
+rules[2].client: is missing. Say who the client is, such as { "jwt_claim": "sub" }, and use exactly one of `header`, `jwt_claim`, `uri_san` and `fixed`
+rules[3].paths: is missing. List the paths to guard, such as ["/payments"]. If Envoy's routes choose this rule, give the rule a `name` instead
+"#);
+}
+
+#[test]
+fn an_empty_configuration_shows_a_first_rule() {
+    let error = only_error("{}");
+    let (_, example) = error.reason.split_once("such as ").unwrap();
+    Config::from_json(format!(r#"{{ "rules": {example} }}"#).as_bytes()).unwrap();
+}
+
+#[test]
+fn a_field_that_is_written_twice_is_an_error() {
+    for first in [r#"["/a"]"#, "1"] {
+        let rule = format!(r#""paths": {first}, "paths": ["/b"], "client": {{ "fixed": "a" }}"#);
+        let error = only_error(&format!(r#"{{ "rules": [{{ {rule} }}] }}"#));
+        assert!(error.path.starts_with("rules[0]"), "{error}");
+    }
+}
+
+#[test]
+fn the_number_of_errors_is_bounded() {
+    let unknown: serde_json::Map<_, _> =
+        (0..500).map(|at| (format!("a/~{at}"), json!(1))).collect();
+    for config in [Value::Object(unknown), json!({ "rules": vec![json!({}); 200] })] {
+        let errors = read(&config).unwrap_err();
+        assert_eq!(errors.lines().collect::<std::collections::BTreeSet<_>>().len(), 51);
+        assert!(errors.ends_with(".: has more errors than these 50"), "{errors}");
+    }
 }

@@ -5,6 +5,7 @@ mod profiles;
 mod properties;
 mod rules;
 mod shape;
+mod short;
 
 use serde_json::{Value, json};
 
@@ -30,6 +31,12 @@ fn example() -> Value {
 
 fn read(value: &Value) -> Result<Config, String> {
     Config::from_json(value.to_string().as_bytes()).map_err(|error| error.to_string())
+}
+
+fn only_error(text: &str) -> ConfigError {
+    let errors = Config::from_json(text.as_bytes()).unwrap_err();
+    assert_eq!(errors.iter().count(), 1, "{errors}");
+    errors.iter().next().unwrap().clone()
 }
 
 /// Reads the configuration with `value` at `pointer`.
@@ -121,13 +128,6 @@ fn a_rule_that_asks_must_keep_held_keys_for_longer_than_it_asks() {
 }
 
 #[test]
-fn on_ambiguous_has_no_default() {
-    let mut config = example();
-    config["rules"][0].as_object_mut().unwrap().remove("on_ambiguous");
-    assert!(read(&config).unwrap_err().starts_with("rules[0]: missing field `on_ambiguous`"));
-}
-
-#[test]
 fn names_are_not_given_twice() {
     let mut config = example();
     let rule = config["rules"][0].clone();
@@ -143,7 +143,7 @@ fn what_follows_the_configuration_is_an_error() {
 #[test]
 fn invalid_json_is_an_error_without_a_field() {
     for text in ["", "rules:", "{", "{rules", "[]"] {
-        let error = Config::from_json(text.as_bytes()).unwrap_err();
+        let error = only_error(text);
         assert_eq!(error.path, ".", "{text}: {error}");
     }
 }

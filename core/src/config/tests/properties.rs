@@ -63,7 +63,9 @@ fn pointers(value: &Value, pointer: &str, out: &mut Vec<String>) {
 /// An error has a reason, and names an existing field or a missing field of an existing object.
 fn check(config: &Value) -> Result<(), TestCaseError> {
     if let Err(error) = Config::from_json(config.to_string().as_bytes()) {
-        prop_assert!(!error.path.is_empty() && !error.reason.is_empty(), "{error:?}");
+        let is_complete =
+            |it: &crate::config::ConfigError| !it.path.is_empty() && !it.reason.is_empty();
+        prop_assert!(error.iter().count() > 0 && error.iter().all(is_complete), "{error:?}");
     }
     Ok(())
 }

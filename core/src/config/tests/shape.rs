@@ -31,10 +31,10 @@ fn unknown_fields_are_rejected_at_every_level() {
     for (path, pointer) in all {
         let mut config = documented();
         config.pointer_mut(&pointer).unwrap()["typo"] = json!(1);
-        let error = Config::from_json(config.to_string().as_bytes()).unwrap_err();
+        let error = only_error(&config.to_string());
         let dot = if path.is_empty() { "" } else { "." };
         assert_eq!(error.path, format!("{path}{dot}typo"));
-        assert!(error.reason.contains("unknown field `typo`"), "{error}");
+        assert!(error.reason.starts_with("unknown field. Use "), "{error}");
     }
 }
 
@@ -47,7 +47,7 @@ fn a_number_is_a_whole_number_and_nothing_else() {
         for wrong in [json!(1.5), json!(-1), json!("1"), json!(true), json!([1]), json!(u64::MAX)] {
             let mut config = documented();
             *config.pointer_mut(&pointer).unwrap() = wrong.clone();
-            let error = Config::from_json(config.to_string().as_bytes()).unwrap_err();
+            let error = only_error(&config.to_string());
             assert_eq!(error.path, path, "{wrong}: {error}");
         }
     }

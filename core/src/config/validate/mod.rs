@@ -1,8 +1,9 @@
 //! Checks a configuration.
 
-mod checks;
+mod field;
 mod rule;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use super::{Config, ConfigError, Limits, Previous, Rule, SecretRef, StateEndpoint, raw};
@@ -11,32 +12,49 @@ use crate::bounds::{
     STATE_TIMEOUT_MIN_MS, WAITERS_MAX,
 };
 use crate::network::LEASE_MIN_STATE_TIMEOUTS;
-use checks::{at_most, count, name, range, unique};
+use field::Field;
 
-type Checked<T> = Result<T, ConfigError>;
+/// The checks build their result from invalid values too. That result never leaves this function.
+pub(super) fn config(raw: raw::Config) -> Result<Config, Vec<ConfigError>> {
+    let errors = RefCell::default();
+    let config = unchecked_config(&Field::root(&errors), raw);
+    let errors = errors.into_inner();
+    if errors.is_empty() { Ok(config) } else { Err(errors) }
+}
 
-pub(super) fn config(raw: raw::Config) -> Checked<Config> {
-    name("namespace", &raw.namespace)?;
-    count("secrets", raw.secrets.len(), CANDIDATES_MAX)?;
-    count("rules", raw.rules.len(), RULES_MAX)?;
-    let secrets = raw.secrets.into_iter().enumerate().map(secret).collect::<Checked<Vec<_>>>()?;
-    unique("secrets", "id", secrets.iter().map(|it| it.id.as_str()))?;
-    let state = state(raw.state)?;
-    let limits = limits(&raw.limits)?;
-    let rule = |(at, it)| rule::rule(at, it, raw.mode, &raw.namespace);
-    let mut rules = raw.rules.into_iter().enumerate().map(rule).collect::<Checked<Vec<_>>>()?;
-    keep_realms_apart(&mut rules);
-    for (at, rule) in rules.iter_mut().enumerate() {
-        if let Some(old) = &raw.previous_namespace {
-            name("previous_namespace", old)?;
-            add_namespace(rule, old);
-        }
-        at_most(&format!("rules[{at}].previous"), rule.previous.len(), PREVIOUS_MAX)?;
-        outlasts(at, rule, &state)?;
-        recognises(at, rule, secrets.len())?;
+fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
+    root.at("namespace").name(&raw.namespace);
+    if let Some(old) = &raw.previous_namespace {
+        root.at("previous_namespace").name(old);
     }
-    unique("rules", "name", rules.iter().map(|it| it.name.as_str()))?;
-    Ok(Config {
+    let secrets = secrets(&root.at("secrets"), raw.secrets);
+    let state = state(&root.at("state"), raw.state);
+    let limits = limits(&root.at("limits"), &raw.limits);
+    if raw.rules.is_none() {
+        let example = r#"[{ "paths": ["/payments"], "client": { "jwt_claim": "sub" } }]"#;
+        root.at("rules").error(format!("is missing. Add a list of rules, such as {example}"));
+    }
+    let (mut rules, mut names) = (Vec::new(), BTreeSet::new());
+    for (field, written) in root.at("rules").some_items(raw.rules.unwrap_or_default(), RULES_MAX) {
+        let has_name = written.name.is_some();
+        let mut rule = rule::rule(&field, written, raw.mode, &raw.namespace);
+        if !has_name && names.contains(&rule.name) {
+            field.at("name").error(format!(
+                "is missing, and an earlier rule is already named `{}`. Give this rule its own name",
+                rule.name
+            ));
+        }
+        field.at("name").unique(&rule.name, &mut names);
+        if let Some(old) = &raw.previous_namespace {
+            add_namespace(&mut rule, old);
+        }
+        field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX);
+        outlasts(&field, &rule, &state);
+        recognises(&field, &rule, secrets.len());
+        rules.push(rule);
+    }
+    keep_realms_apart(&mut rules);
+    Config {
         namespace: raw.namespace,
         secrets,
         state,
@@ -44,7 +62,7 @@ pub(super) fn config(raw: raw::Config) -> Checked<Config> {
         on_unmatched: raw.on_unmatched,
         mark_first_responses: raw.mark_first_responses,
         rules,
-    })
+    }
 }
 
 fn keep_realms_apart(rules: &mut [Rule]) {
@@ -66,64 +84,69 @@ fn add_namespace(rule: &mut Rule, old: &str) {
     rule.previous.extend(others.map(|it| Previous { namespace: old.to_owned(), ..it }));
 }
 
-fn secret((at, raw): (usize, raw::Secret)) -> Checked<SecretRef> {
-    name(&format!("secrets[{at}].id"), &raw.id)?;
-    name(&format!("secrets[{at}].env"), &raw.env)?;
-    Ok(SecretRef { id: raw.id, env: raw.env })
-}
-
-fn state(raw: raw::State) -> Checked<StateEndpoint> {
-    // A configuration that names its cluster has always sent a token only on request.
-    let raw = match (&raw.cluster, &raw.token_env) {
-        (None, None) => {
-            raw::State { timeout_ms: raw.timeout_ms, stream: raw.stream, ..Default::default() }
+fn secrets(list: &Field<'_>, raw: Vec<raw::Secret>) -> Vec<SecretRef> {
+    let (mut secrets, mut ids) = (Vec::new(), BTreeSet::new());
+    for (field, raw::Secret { id, env }) in list.some_items(raw, CANDIDATES_MAX) {
+        if id.is_none() {
+            field.at("id").error("is missing. Give the secret a public name, such as \"1\"");
         }
-        (Some(_), _) | (_, Some(_)) => raw,
-    };
-    let cluster = raw.cluster.unwrap_or_else(|| raw::State::CLUSTER.to_owned());
-    name("state.cluster", &cluster)?;
-    if let Some(env) = &raw.token_env {
-        name("state.token_env", env)?;
+        if env.is_none() {
+            field.at("env").error("is missing. Name the environment variable that has the secret");
+        }
+        let secret = SecretRef { id: id.unwrap_or_default(), env: env.unwrap_or_default() };
+        field.at("id").name(&secret.id);
+        field.at("id").unique(&secret.id, &mut ids);
+        field.at("env").name(&secret.env);
+        secrets.push(secret);
     }
-    range("state.timeout_ms", raw.timeout_ms, STATE_TIMEOUT_MIN_MS, STATE_TIMEOUT_MAX_MS)?;
-    let raw::State { token_env, token_optional, timeout_ms, stream, .. } = raw;
-    Ok(StateEndpoint { cluster, token_env, token_optional, timeout_ms, stream })
+    secrets
 }
 
-fn limits(raw: &raw::Limits) -> Checked<Limits> {
+fn state(field: &Field<'_>, raw: raw::State) -> StateEndpoint {
+    let raw::State { cluster, mut token_env, mut token_optional, timeout_ms, stream } = raw;
+    // A configuration that names its cluster has always sent a token only on request.
+    if cluster.is_none() && token_env.is_none() {
+        raw::State { token_env, token_optional, .. } = raw::State::default();
+    }
+    let cluster = cluster.unwrap_or_else(|| raw::State::CLUSTER.to_owned());
+    field.at("cluster").name(&cluster);
+    if let Some(env) = &token_env {
+        field.at("token_env").name(env);
+    }
+    field.at("timeout_ms").range(timeout_ms, STATE_TIMEOUT_MIN_MS, STATE_TIMEOUT_MAX_MS);
+    StateEndpoint { cluster, token_env, token_optional, timeout_ms, stream }
+}
+
+fn limits(field: &Field<'_>, raw: &raw::Limits) -> Limits {
     let raw::Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max } =
         *raw;
-    range("limits.executions_max", executions_max, 1, EXECUTIONS_MAX)?;
-    range("limits.bytes_max", bytes_max, 1, BYTES_MAX)?;
-    range("limits.waiters_max", waiters_max, 0, WAITERS_MAX)?;
-    range("limits.client_percent", client_percent, 1, 100)?;
-    range("limits.listening_max", listening_max, 0, EXECUTIONS_MAX)?;
-    Ok(Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max })
+    field.at("executions_max").range(executions_max, 1, EXECUTIONS_MAX);
+    field.at("bytes_max").range(bytes_max, 1, BYTES_MAX);
+    field.at("waiters_max").range(waiters_max, 0, WAITERS_MAX);
+    field.at("client_percent").range(client_percent, 1, 100);
+    field.at("listening_max").range(listening_max, 0, EXECUTIONS_MAX);
+    Limits { executions_max, bytes_max, waiters_max, client_percent, listening_max }
 }
 
-fn outlasts(at: usize, rule: &Rule, state: &StateEndpoint) -> Checked<()> {
+fn outlasts(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     let lease_ms = rule.terms.lease_us / 1_000;
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
-    if lease_ms >= least_ms {
-        return Ok(());
+    if lease_ms < least_ms && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
+        field.at("lease_ms").error(format!(
+            "{lease_ms} ms is too short, because one timeout of the state would end the lease. Use at \
+             least {least_ms} ms, six times state.timeout_ms"
+        ));
     }
-    let reason = format!(
-        "{lease_ms} ms is too short, because one timeout of the state would end the lease. Use at \
-         least {least_ms} ms, six times state.timeout_ms"
-    );
-    Err(ConfigError { path: format!("rules[{at}].lease_ms"), reason })
 }
 
 /// A claim carries one fingerprint for each recipe and secret.
-fn recognises(at: usize, rule: &Rule, secrets: usize) -> Checked<()> {
+fn recognises(field: &Field<'_>, rule: &Rule, secrets: usize) {
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
-    if recipes * secrets <= CANDIDATES_MAX {
-        return Ok(());
+    if recipes * secrets > CANDIDATES_MAX {
+        field.at("fingerprint.previous").error(format!(
+            "{} fingerprints, {recipes} for each secret. At most {CANDIDATES_MAX} are allowed. Remove \
+             those that no unexpired key uses",
+            recipes * secrets
+        ));
     }
-    let reason = format!(
-        "{} fingerprints, {recipes} for each secret. At most {CANDIDATES_MAX} are allowed. Remove \
-         those that no unexpired key uses",
-        recipes * secrets
-    );
-    Err(ConfigError { path: format!("rules[{at}].fingerprint.previous"), reason })
 }

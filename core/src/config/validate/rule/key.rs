@@ -1,117 +1,113 @@
 //! Checks how a rule reads keys.
 
-use super::super::checks::{at_most, count, error, header, name, range};
-use super::{At, Checked};
+use super::super::field::is_header;
+use super::Field;
 use crate::bounds::{HEADERS_MAX, PARTS_MAX};
 use crate::config::{KeyRule, Part, Source, raw};
 use crate::key::{KEY_HEADER, KEY_LENGTH_MAX_BYTES};
 
-pub(super) fn key(path: At<'_>, raw: &raw::Key, source: Option<Source>) -> Checked<KeyRule> {
-    range(&path("key.length_max"), raw.length_max, 1, KEY_LENGTH_MAX_BYTES)?;
-    let (mut headers, forms) = (headers(path, raw)?, forms(path, raw)?);
+pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> KeyRule {
+    let field = rule.at("key");
+    field.at("length_max").range(raw.length_max, 1, KEY_LENGTH_MAX_BYTES);
+    let (mut headers, forms) = (headers(&field, raw), forms(&field, raw));
     let names_header = raw.header.is_some() || !raw.also.is_empty();
-    if let Some(field) = &raw.body {
-        name(&path("key.body"), field)?;
+    if let Some(body) = &raw.body {
+        field.at("body").name(body);
         if names_header {
-            return error(path("key.body"), "does not work with `header` and `also`. Remove them");
+            field.at("body").error("does not work with `header` and `also`. Remove them");
         }
     }
     if !forms.is_empty() && (names_header || raw.body.is_some()) {
         let reason = "does not work with `header`, `also` and `body`. Move them to `fallback`";
-        return error(path("key.parts"), reason);
+        field.at("parts").error(reason);
     }
     if !forms.is_empty() || raw.body.is_some() {
         headers.clear();
     }
     let first_id = source.and_then(|it| it.sender().first_id).filter(|_| !forms.is_empty());
-    Ok(KeyRule {
+    KeyRule {
         headers,
         body: raw.body.as_deref().map(steps),
         forms,
-        first_id: first_id.map(|it| part(&path("source"), it)).transpose()?,
+        first_id: first_id.map(|it| part(&rule.at("source"), it)),
         scope: raw.scope,
         required: raw.required,
         syntax: raw.syntax,
         length_max: raw.length_max,
         upstream: raw.upstream,
-    })
+    }
 }
 
-pub(super) fn label(path: &str, text: &str) -> Checked<Vec<Part>> {
-    if ["authorization", "proxy-authorization", "cookie"].contains(&&*text.to_ascii_lowercase()) {
-        return error(path, "is a secret, and all operators see labels. Use an order number");
+pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
+    let lower = text.to_ascii_lowercase();
+    if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
+        field.error("is a secret, and all operators see labels. Use an order number");
     }
     if text.starts_with("body:") {
-        return Ok(vec![part(path, text)?]);
+        return vec![part(field, text)];
     }
-    let header = header(path, text).ok().map(Part::Header);
-    Ok(header.into_iter().chain([part(path, &format!("body:{text}"))?]).collect())
+    let header = is_header(text).then_some(Part::Header(lower));
+    header.into_iter().chain([part(field, &format!("body:{text}"))]).collect()
 }
 
-fn headers(path: At<'_>, raw: &raw::Key) -> Checked<Vec<String>> {
-    at_most(&path("key.also"), raw.also.len(), HEADERS_MAX)?;
+fn headers(field: &Field<'_>, raw: &raw::Key) -> Vec<String> {
     let preferred = raw.header.as_deref().unwrap_or(KEY_HEADER);
-    let mut headers = vec![header(&path("key.header"), preferred)?];
-    for (at, also) in raw.also.iter().enumerate() {
-        let field = path(&format!("key.also[{at}]"));
-        let also = header(&field, also)?;
+    let mut headers = vec![field.at("header").header(preferred)];
+    for (item, also) in field.at("also").items(raw.also.clone(), HEADERS_MAX) {
+        let also = item.header(&also);
         if headers.contains(&also) {
-            return error(field, format!("`{also}` is a duplicate"));
+            item.error(format!("`{also}` is a duplicate"));
         }
         headers.push(also);
     }
-    Ok(headers)
+    headers
 }
 
-fn forms(path: At<'_>, raw: &raw::Key) -> Checked<Vec<Vec<Part>>> {
+fn forms(field: &Field<'_>, raw: &raw::Key) -> Vec<Vec<Part>> {
     if raw.parts.is_empty() && raw.fallback.is_empty() {
-        return Ok(Vec::new());
+        return Vec::new();
     }
-    at_most(&path("key.fallback"), raw.fallback.len(), PARTS_MAX)?;
-    let mut forms = vec![form(&path("key.parts"), &raw.parts)?];
-    for (at, parts) in raw.fallback.iter().enumerate() {
-        let field = path(&format!("key.fallback[{at}]"));
-        let form = form(&field, parts)?;
-        if forms.iter().any(|earlier| earlier.iter().all(|part| form.contains(part))) {
-            return error(
-                field,
-                "has no effect, because it has all parts of an earlier list. Put it first",
-            );
+    let mut forms = vec![form(&field.at("parts"), raw.parts.clone())];
+    for (item, parts) in field.at("fallback").items(raw.fallback.clone(), PARTS_MAX) {
+        let form = form(&item, parts);
+        let is_contained = |earlier: &Vec<Part>| {
+            !earlier.is_empty() && earlier.iter().all(|part| form.contains(part))
+        };
+        if forms.iter().any(is_contained) {
+            item.error("has no effect, because it has all parts of an earlier list. Put it first");
         }
         forms.push(form);
     }
-    Ok(forms)
+    forms
 }
 
-fn form(path: &str, parts: &[String]) -> Checked<Vec<Part>> {
-    count(path, parts.len(), PARTS_MAX)?;
-    let form = parts.iter().enumerate().map(|(at, it)| part(&format!("{path}[{at}]"), it));
-    let form = form.collect::<Checked<Vec<_>>>()?;
+fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
+    let parts = field.some_items(parts, PARTS_MAX);
+    let form: Vec<_> = parts.iter().map(|(item, text)| part(item, text)).collect();
     if form.last() == Some(&Part::Body) {
-        return error(path, "ends with `body`. End it with the header or field that has the id");
+        field.error("ends with `body`. End it with the header or field that has the id");
     }
-    Ok(form)
+    form
 }
 
-fn part(path: &str, text: &str) -> Checked<Part> {
-    // Headers and fields can have such names, but these are most likely another notation.
-    match text.strip_prefix("body:") {
-        None if text == "body" => Ok(Part::Body),
-        None if text.contains('.') => {
-            let field = text.strip_prefix("body.").unwrap_or(text);
-            error(path, format!("write `body:{field}` for a field of the body"))
-        }
-        None => header(path, text).map(Part::Header),
-        Some(field)
-            if field.starts_with("$.") || field.starts_with('/') || field.contains("].") =>
-        {
-            error(
-                path,
-                "write names and indexes with dots between them, such as `body:events.0.id`",
-            )
-        }
-        Some(field) => name(path, field).map(|()| Part::Field(steps(field))),
+fn part(field: &Field<'_>, text: &str) -> Part {
+    if text == "body" {
+        return Part::Body;
     }
+    // Headers and fields can have the names that are refused here, but most likely they are another
+    // notation.
+    let Some(in_body) = text.strip_prefix("body:") else {
+        if text.contains('.') {
+            let in_body = text.strip_prefix("body.").unwrap_or(text);
+            field.error(format!("write `body:{in_body}` for a field of the body"));
+        }
+        return Part::Header(field.header(text));
+    };
+    if in_body.starts_with("$.") || in_body.starts_with('/') || in_body.contains("].") {
+        field.error("write names and indexes with dots between them, such as `body:events.0.id`");
+    }
+    field.name(in_body);
+    Part::Field(steps(in_body))
 }
 
 fn steps(field: &str) -> Vec<String> {

@@ -1,111 +1,111 @@
-//! Checks a rule's match.
+//! Checks which requests a rule guards.
 
-use super::super::checks::{at_most, count, error, name};
-use super::{At, Checked};
+use super::Field;
 use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATHS_MAX, PATTERN_BYTES_MAX};
 use crate::config::{Host, Match, PathMatch, PathRegex, raw};
 
-pub(super) fn matches(
-    path: At<'_>,
-    raw: raw::Match,
-    prefixes: Option<Vec<String>>,
-) -> Checked<Match> {
-    methods(path, &raw.methods)?;
-    at_most(&path("match.hosts"), raw.hosts.len(), HOSTS_MAX)?;
-    let hosts = raw.hosts.iter().enumerate();
-    let hosts = hosts.map(|(at, it)| host(&path(&format!("match.hosts[{at}]")), it));
-    let hosts = hosts.collect::<Checked<Vec<_>>>()?;
+/// `prefixes` are the rule's `paths`.
+pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
+    let field = rule.at("match");
+    methods(&field.at("methods"), &raw.methods);
+    match (raw.path_count(), &prefixes) {
+        (0, None) if !raw.hosts.is_empty() => {
+            field.error("hosts need a path. Use `\"paths\": [\"/\"]` for all paths");
+        }
+        (0, _) | (1, None) => {}
+        (_, None) => field.error("use at most one of `path_prefix`, `path_exact` and `path_regex`"),
+        (_, Some(_)) => {
+            rule.at("paths").error("does not work with a path in `match`. Remove one of them");
+        }
+    }
+    let hosts = field.at("hosts").items(raw.hosts, HOSTS_MAX);
+    let hosts = hosts.iter().map(|(item, written)| host(item, written)).collect();
+
     let folded = |text: String| if raw.ignore_case { text.to_ascii_lowercase() } else { text };
-    let by_path = match (raw.path_prefix, raw.path_exact, raw.path_regex) {
-        (None, None, None) if hosts.is_empty() || prefixes.is_some() => None,
-        (None, None, None) => {
-            let reason = "hosts need a path. Use `\"path_prefix\": \"/\"` for all paths";
-            return error(path("match"), reason);
-        }
-        (Some(prefix), None, None) => {
-            slash(&path("match.path_prefix"), &prefix)?;
-            Some(PathMatch::Prefix(folded(prefix)))
-        }
-        (None, Some(exact), None) => {
-            slash(&path("match.path_exact"), &exact)?;
-            Some(PathMatch::Exact(folded(exact)))
-        }
-        (None, None, Some(pattern)) => {
-            let field = path("match.path_regex");
-            Some(PathMatch::Regex(regex(&field, &pattern, raw.ignore_case)?))
-        }
-        (None | Some(_), None | Some(_), None | Some(_)) => {
-            let reason = "use at most one of `path_prefix`, `path_exact` and `path_regex`";
-            return error(path("match"), reason);
-        }
-    };
-    let mut paths = Vec::from_iter(by_path);
+    let mut paths = Vec::new();
     if let Some(prefixes) = prefixes {
-        if !paths.is_empty() {
-            return error(
-                path("paths"),
-                "does not work with a path in `match`. Remove one of them",
-            );
-        }
-        count(&path("paths"), prefixes.len(), PATHS_MAX)?;
-        for (at, prefix) in prefixes.into_iter().enumerate() {
-            slash(&path(&format!("paths[{at}]")), &prefix)?;
+        for (item, prefix) in rule.at("paths").some_items(prefixes, PATHS_MAX) {
+            path(&item, &prefix);
+            plain_prefix(&item, &prefix);
             paths.push(PathMatch::Prefix(folded(prefix)));
         }
     }
-    Ok(Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case })
+    if let Some(prefix) = raw.path_prefix {
+        path(&field.at("path_prefix"), &prefix);
+        paths.push(PathMatch::Prefix(folded(prefix)));
+    }
+    if let Some(exact) = raw.path_exact {
+        path(&field.at("path_exact"), &exact);
+        paths.push(PathMatch::Exact(folded(exact)));
+    }
+    if let Some(pattern) = raw.path_regex {
+        paths.extend(regex(&field.at("path_regex"), &pattern, raw.ignore_case));
+    }
+    Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case }
 }
 
-fn methods(path: At<'_>, methods: &[String]) -> Checked<()> {
-    let field = path("match.methods");
-    count(&field, methods.len(), METHODS_MAX)?;
-    let upper = |method: &String| {
-        !method.is_empty() && method.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'-')
-    };
-    if !methods.iter().all(upper) {
-        return error(field, "write methods in capitals, as in [\"POST\"]");
-    }
-    // A tunnel has no end, and the others change nothing. Browsers send OPTIONS automatically,
-    // without a key (Fetch, CORS preflight).
-    match methods.iter().find(|method| matches!(method.as_str(), "CONNECT" | "OPTIONS" | "TRACE")) {
-        Some(method) => error(field, format!("{method} cannot be guarded")),
-        None => Ok(()),
+fn methods(field: &Field<'_>, methods: &[String]) {
+    let is_upper = |byte: u8| byte.is_ascii_uppercase() || byte == b'-';
+    for (_, method) in field.some_items(methods.to_vec(), METHODS_MAX) {
+        if method.is_empty() || !method.bytes().all(is_upper) {
+            field.error("write methods in capitals, as in [\"POST\"]");
+        }
+        // A tunnel has no end, and the others change nothing. Browsers send OPTIONS automatically,
+        // without a key (Fetch, CORS preflight).
+        if matches!(method.as_str(), "CONNECT" | "OPTIONS" | "TRACE") {
+            field.error(format!("{method} cannot be guarded"));
+        }
     }
 }
 
-fn host(path: &str, written: &str) -> Checked<Host> {
-    name(path, written)?;
+fn host(field: &Field<'_>, written: &str) -> Host {
+    field.name(written);
     let label = |it: &str| !it.is_empty() && !it.contains(['*', '/', '@', ':']);
     let literal = written.starts_with('[') && written.ends_with(']');
     let below = written.strip_prefix("*.").is_some_and(label);
     if !(below || literal || label(written)) {
-        let reason =
-            "write hosts as `api.example`, or `*.example` for all subdomains, without a port";
-        return error(path, reason);
-    }
-    Ok(Host::new(written))
-}
-
-fn slash(field: &str, written: &str) -> Checked<()> {
-    if written.len() > PATH_BYTES_MAX {
-        return error(field, format!("is longer than {PATH_BYTES_MAX} bytes"));
-    }
-    if !written.starts_with('/') {
-        return error(field, "a path begins with `/`");
-    }
-    if written.contains(['?', '#']) {
-        return error(field, "paths cannot have a query. Remove everything from `?`");
-    }
-    Ok(())
-}
-
-fn regex(field: &str, pattern: &str, ignore_case: bool) -> Checked<PathRegex> {
-    if pattern.is_empty() || pattern.len() > PATTERN_BYTES_MAX {
-        return error(
-            field,
-            format!("has {} bytes; 1 to {PATTERN_BYTES_MAX} are allowed", pattern.len()),
+        field.error(
+            "write hosts as `api.example`, or `*.example` for all subdomains, without a port",
         );
     }
+    Host::new(written)
+}
+
+fn path(field: &Field<'_>, written: &str) {
+    if written.len() > PATH_BYTES_MAX {
+        field.error(format!("is longer than {PATH_BYTES_MAX} bytes"));
+    } else if !written.starts_with('/') {
+        field.error("a path begins with `/`");
+    } else if written.contains(['?', '#']) {
+        field.error("paths cannot have a query. Remove everything from `?`");
+    }
+}
+
+/// As a prefix, `/orders/{id}/pay` would match no request, and each retry would pay again.
+fn plain_prefix(field: &Field<'_>, prefix: &str) {
+    let is_pattern = prefix.contains(['*', '{', '<', '[', '\\', '|'])
+        || prefix.contains("/:")
+        || prefix.contains(".+")
+        || prefix.ends_with('$');
+    if is_pattern {
+        field.error(
+            "looks like a pattern, but `paths` are plain prefixes. Write only the start of the path, such \
+             as `/orders/`, or use `match.path_regex`",
+        );
+    } else if prefix.contains(",/") || prefix.contains(char::is_whitespace) {
+        field.error("has a space or several paths. Write each path as its own string");
+    } else if !prefix.is_ascii() {
+        field.error("is not ASCII. Write the path as clients send it, such as `/caf%C3%A9`");
+    }
+}
+
+fn regex(field: &Field<'_>, pattern: &str, ignore_case: bool) -> Option<PathMatch> {
+    if pattern.is_empty() || pattern.len() > PATTERN_BYTES_MAX {
+        field.error(format!("has {} bytes; 1 to {PATTERN_BYTES_MAX} are allowed", pattern.len()));
+        return None;
+    }
     PathRegex::new(pattern, ignore_case)
-        .or_else(|why| error(field, format!("is not a regular expression: {why}")))
+        .map(PathMatch::Regex)
+        .map_err(|why| field.error(format!("is not a regular expression: {why}")))
+        .ok()
 }

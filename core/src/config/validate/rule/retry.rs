@@ -1,53 +1,45 @@
 //! Checks a rule's retry settings.
 
-use super::{At, Checked, error, range};
+use super::Field;
 use crate::bounds::RETRY_AFTER_MAX_S;
 use crate::budget::{Budget, Limits, MIN_PER_S_MAX, RATIO_MAX, WINDOW_MAX_S};
 use crate::config::{RetryRule, raw};
 use crate::http::retry_after::Backoff;
 
-pub(super) fn retry(path: At<'_>, raw: &raw::Retry) -> Checked<RetryRule> {
+pub(super) fn retry(field: &Field<'_>, raw: &raw::Retry) -> RetryRule {
     let retry_after_max_s = raw.retry_after_max_s;
-    range(&path("retry.retry_after_max_s"), retry_after_max_s, 0, RETRY_AFTER_MAX_S)?;
-    let limits = |field: &str, raw: &Option<raw::RetryBudget>| {
-        let limits = raw.as_ref().map(|raw| limits(path, field, raw));
-        limits.transpose()
-    };
-    Ok(RetryRule {
+    field.at("retry_after_max_s").range(retry_after_max_s, 0, RETRY_AFTER_MAX_S);
+    RetryRule {
         retry_after_max_s,
-        backoff: backoff(path, &raw.backoff)?,
+        backoff: backoff(&field.at("backoff"), &raw.backoff),
         budget: Budget {
-            rule: limits("retry.budget", &raw.budget)?,
-            client: limits("retry.client_budget", &raw.client_budget)?,
+            rule: raw.budget.as_ref().map(|it| limits(&field.at("budget"), it)),
+            client: raw.client_budget.as_ref().map(|it| limits(&field.at("client_budget"), it)),
         },
-    })
-}
-
-fn backoff(path: At<'_>, raw: &raw::Backoff) -> Checked<Backoff> {
-    let raw::Backoff { base_s, cap_s } = *raw;
-    range(&path("retry.backoff.base_s"), base_s, 1, RETRY_AFTER_MAX_S)?;
-    range(&path("retry.backoff.cap_s"), cap_s, 1, RETRY_AFTER_MAX_S)?;
-    if cap_s < base_s {
-        let reason = format!("{cap_s} s is less than base_s ({base_s} s)");
-        return error(path("retry.backoff.cap_s"), reason);
     }
-    Ok(Backoff { base_s, cap_s })
 }
 
-fn limits(path: At<'_>, field: &str, raw: &raw::RetryBudget) -> Checked<Limits> {
-    let at = |name: &str| path(&format!("{field}.{name}"));
+fn backoff(field: &Field<'_>, raw: &raw::Backoff) -> Backoff {
+    let raw::Backoff { base_s, cap_s } = *raw;
+    let has_base = field.at("base_s").range(base_s, 1, RETRY_AFTER_MAX_S);
+    field.at("cap_s").range(cap_s, 1, RETRY_AFTER_MAX_S);
+    if has_base && cap_s < base_s {
+        field.at("cap_s").error(format!("{cap_s} s is less than base_s ({base_s} s)"));
+    }
+    Backoff { base_s, cap_s }
+}
+
+fn limits(field: &Field<'_>, raw: &raw::RetryBudget) -> Limits {
     let raw::RetryBudget { ratio, min_per_s, window_s } = *raw;
-    range(&at("ratio"), ratio, 0.0, RATIO_MAX)?;
-    range(&at("min_per_s"), min_per_s, 0, MIN_PER_S_MAX)?;
-    range(&at("window_s"), window_s, 1, WINDOW_MAX_S)?;
+    field.at("ratio").range(ratio, 0.0, RATIO_MAX);
+    field.at("min_per_s").range(min_per_s, 0, MIN_PER_S_MAX);
+    field.at("window_s").range(window_s, 1, WINDOW_MAX_S);
     let permille = (ratio * 1000.0).round();
     // Smaller than a fourth decimal, and larger than a rounding error.
     if (ratio * 1000.0 - permille).abs() > 1e-6 {
-        return error(at("ratio"), format!("{ratio} has more than three decimals"));
-    }
-    if permille == 0.0 && min_per_s == 0 {
-        let reason = "would never allow a retry. Set ratio or min_per_s";
-        return error(path(field), reason);
+        field.at("ratio").error(format!("{ratio} has more than three decimals"));
+    } else if permille == 0.0 && min_per_s == 0 {
+        field.error("would never allow a retry. Set ratio or min_per_s");
     }
     #[expect(
         clippy::cast_possible_truncation,
@@ -55,5 +47,5 @@ fn limits(path: At<'_>, field: &str, raw: &raw::RetryBudget) -> Checked<Limits> 
         reason = "a whole number from 0 to 1000"
     )]
     let ratio_permille = permille as u32;
-    Ok(Limits { ratio_permille, min_per_s, window_s })
+    Limits { ratio_permille, min_per_s, window_s }
 }

@@ -1,0 +1,162 @@
+//! Reads a configuration's text, and finds all unknown and mistyped fields.
+//!
+//! Serde stops at its first error. So we note the error, take the field out, and read again. What is left
+//! in the end can be validated, so that one run reports the errors of both kinds.
+
+use serde_json::{Value, json};
+use serde_path_to_error::Segment;
+
+use super::errors::{ConfigError, ConfigErrors, ERRORS_MAX, WHOLE};
+use super::raw;
+
+/// The most characters of an invalid value that an error repeats.
+const SHOWN_MAX: usize = 40;
+
+/// A configuration without its unknown and mistyped fields.
+pub(super) struct Shape {
+    pub(super) config: raw::Config,
+    pub(super) value: Value,
+    pub(super) errors: Vec<ConfigError>,
+}
+
+/// Why serde has stopped, and where.
+struct Stop {
+    /// As in [`ConfigError`].
+    path: String,
+    /// The same place as a JSON pointer.
+    pointer: String,
+    message: String,
+}
+
+/// What a field takes.
+struct Expected {
+    description: String,
+    /// A value of this kind.
+    placeholder: Value,
+}
+
+/// Fails only if nothing is left to validate.
+pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
+    let mut value: Value = serde_json::from_slice(json)?;
+    let first_stop = match parse(json) {
+        Ok(config) => return Ok(Shape { config, value, errors: Vec::new() }),
+        Err(stop) => stop,
+    };
+    let mut errors = Vec::new();
+    let mut config = None;
+    while config.is_none() && errors.len() <= ERRORS_MAX {
+        match parse(value.to_string().as_bytes()) {
+            Ok(rest) => config = Some(rest),
+            Err(stop) => {
+                let reason = take_out(&mut value, &stop);
+                errors.push(ConfigError { path: stop.path, reason });
+                if stop.pointer.is_empty() {
+                    break;
+                }
+            }
+        }
+    }
+    // `value` has only the last of two fields with one name, so only the text can show this error.
+    if errors.is_empty() || first_stop.message.starts_with("duplicate field") {
+        errors.insert(0, ConfigError { path: first_stop.path, reason: first_stop.message });
+    }
+    match config {
+        Some(config) => Ok(Shape { config, value, errors }),
+        None => Err(ConfigErrors::new(errors)),
+    }
+}
+
+fn parse(json: &[u8]) -> Result<raw::Config, Stop> {
+    let mut reader = serde_json::Deserializer::from_slice(json);
+    serde_path_to_error::deserialize(&mut reader).map_err(|error| {
+        let (mut path, mut pointer) = (String::new(), String::new());
+        for segment in error.path() {
+            let (in_path, in_pointer) = match segment {
+                Segment::Seq { index } => (format!("[{index}]"), index.to_string()),
+                Segment::Map { key } if key.is_empty() => (".\"\"".to_owned(), String::new()),
+                Segment::Map { key } => {
+                    (format!(".{}", key.escape_debug()), key.replace('~', "~0").replace('/', "~1"))
+                }
+                Segment::Enum { .. } | Segment::Unknown => break,
+            };
+            path += &in_path;
+            pointer = format!("{pointer}/{in_pointer}");
+        }
+        let path = path.strip_prefix('.').unwrap_or(WHOLE).to_owned();
+        // The line is that of our own text, not of the user's.
+        let message = error.inner().to_string();
+        let message = message.rsplit_once(" at line ").map_or(&*message, |(text, _)| text);
+        Stop { path, pointer, message: message.to_owned() }
+    })
+}
+
+/// Removes the field at which serde has stopped. Returns what is wrong with the field.
+fn take_out(config: &mut Value, stop: &Stop) -> String {
+    if stop.message.starts_with("unknown field") {
+        remove(config, &stop.pointer, Value::Null);
+        return format!("unknown field. Use {}", choices(&stop.message));
+    }
+    // No field takes this value, and serde's error about it lists the fields of an object or the
+    // values of a choice.
+    let probe = json!({ "?": null });
+    let found = config.pointer_mut(&stop.pointer).map(|value| std::mem::replace(value, probe));
+    let answer = parse(config.to_string().as_bytes()).err().map(|stop| stop.message);
+    let Expected { description, placeholder } = expected(&answer.unwrap_or_default());
+    remove(config, &stop.pointer, placeholder);
+    format!("{} is invalid. Use {description}", shown(&found.unwrap_or_default()))
+}
+
+/// An item of a list becomes `placeholder` instead, so that later items keep their numbers.
+fn remove(config: &mut Value, pointer: &str, placeholder: Value) {
+    let Some((parent, name)) = pointer.rsplit_once('/') else { return };
+    if let Some(Value::Object(fields)) = config.pointer_mut(parent) {
+        fields.remove(&name.replace("~1", "/").replace("~0", "~"));
+    } else if let Some(item) = config.pointer_mut(pointer) {
+        *item = placeholder;
+    }
+}
+
+/// Translates serde's message, which has the names of Rust's types.
+fn expected(message: &str) -> Expected {
+    let choices = choices(message);
+    let (description, placeholder) = if message.starts_with("unknown field") {
+        let fields = choices.trim_start_matches("one of ");
+        (format!("an object with fields such as {fields}"), json!({}))
+    } else if message.starts_with("unknown variant") {
+        (choices.to_owned(), json!(choices.split('`').nth(1)))
+    } else {
+        let (description, placeholder) = match choices {
+            "a string" => ("a string in quotes", json!("")),
+            "a boolean" => ("`true` or `false`, without quotes", json!(false)),
+            "a sequence" => ("a list in `[` and `]`", json!([])),
+            "f64" => ("a number, without quotes", json!(0)),
+            _ => ("a whole number in the field's range, without quotes", json!(0)),
+        };
+        (description.to_owned(), placeholder)
+    };
+    Expected { description, placeholder }
+}
+
+fn choices(message: &str) -> &str {
+    message.rsplit_once(", expected ").map_or(message, |(_, choices)| choices)
+}
+
+fn shown(value: &Value) -> String {
+    let text = value.to_string();
+    match text.char_indices().nth(SHOWN_MAX) {
+        Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
+        None => text,
+    }
+}
+
+/// Whether validation may have found `later` only because the field of `earlier` was taken out. A
+/// mistyped `client.header` leaves a `client` without a name, and a mistyped `rules[0]` leaves a rule
+/// without a `client`.
+pub(super) fn follows_from(later: &ConfigError, earlier: &ConfigError) -> bool {
+    let contains = |outer: &str, inner: &str| {
+        inner
+            .strip_prefix(outer)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+    };
+    contains(&earlier.path, &later.path) || contains(&later.path, &earlier.path)
+}

@@ -1,0 +1,106 @@
+//! A field's place in the configuration, and the checks that many fields share.
+//!
+//! A check notes its error and goes on, so that users get all errors at once. It returns whether the
+//! value is valid, because a comparison with an invalid value would only add a confusing error.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use crate::bounds::NAME_BYTES_MAX;
+use crate::config::ConfigError;
+use crate::config::errors::ERRORS_MAX;
+
+pub(super) struct Field<'a> {
+    path: String,
+    errors: &'a RefCell<Vec<ConfigError>>,
+}
+
+impl<'a> Field<'a> {
+    pub(super) const fn root(errors: &'a RefCell<Vec<ConfigError>>) -> Self {
+        Self { path: String::new(), errors }
+    }
+
+    /// The field `name` of this object.
+    pub(super) fn at(&self, name: &str) -> Self {
+        let dot = if self.path.is_empty() { "" } else { "." };
+        Self { path: format!("{}{dot}{name}", self.path), errors: self.errors }
+    }
+
+    /// An item of this list.
+    pub(super) fn item(&self, index: usize) -> Self {
+        Self { path: format!("{}[{index}]", self.path), errors: self.errors }
+    }
+
+    /// Notes an error, unless this field already has one.
+    pub(super) fn error(&self, reason: impl Into<String>) {
+        if let Ok(mut errors) = self.errors.try_borrow_mut()
+            && errors.len() <= ERRORS_MAX
+            && errors.iter().all(|error| error.path != self.path)
+        {
+            errors.push(ConfigError { path: self.path.clone(), reason: reason.into() });
+        }
+    }
+
+    fn require(&self, is_valid: bool, reason: impl FnOnce() -> String) -> bool {
+        if !is_valid {
+            self.error(reason());
+        }
+        is_valid
+    }
+
+    pub(super) fn range<T: PartialOrd + Copy + Display>(&self, value: T, min: T, max: T) -> bool {
+        let reason = || format!("{value} is out of range; it must be from {min} to {max}");
+        self.require(value >= min && value <= max, reason)
+    }
+
+    /// The items of a list that must not be empty, each with its place. None if there are too many.
+    pub(super) fn some_items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
+        let reason = || format!("has {} entries. Use 1 to {max}", list.len());
+        self.require((1..=max).contains(&list.len()), reason);
+        self.items(list, max)
+    }
+
+    /// The items of a list, each with its place. None if there are too many.
+    pub(super) fn items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
+        if !self.at_most(list.len(), max) {
+            return Vec::new();
+        }
+        list.into_iter().enumerate().map(|(index, item)| (self.item(index), item)).collect()
+    }
+
+    pub(super) fn at_most(&self, count: usize, max: usize) -> bool {
+        self.require(count <= max, || format!("has {count} entries; at most {max} are allowed"))
+    }
+
+    pub(super) fn name(&self, name: &str) -> bool {
+        let reason = if name.is_empty() {
+            "is empty".to_owned()
+        } else if name.len() > NAME_BYTES_MAX {
+            format!("has {} bytes; at most {NAME_BYTES_MAX} are allowed", name.len())
+        } else if !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+            "must be printable ASCII without spaces".to_owned()
+        } else {
+            return true;
+        };
+        self.error(reason);
+        false
+    }
+
+    /// Returns the header's name in lower case.
+    pub(super) fn header(&self, header: &str) -> String {
+        if self.name(header) && !is_header(header) {
+            self.error("is not a header's name (RFC 9110 §5.1)");
+        }
+        header.to_ascii_lowercase()
+    }
+
+    /// Adds `name` to the names that earlier items of a list have.
+    pub(super) fn unique(&self, name: &str, taken: &mut BTreeSet<String>) {
+        self.require(taken.insert(name.to_owned()), || format!("`{name}` is a duplicate"));
+    }
+}
+
+pub(super) fn is_header(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
+}

@@ -1,0 +1,72 @@
+//! Keeps Envoy from adding to a replay what the replay already has.
+//!
+//! In attached mode, a response is stored after the route and later filters have added their headers.
+//! Envoy adds these again to every response of a filter, so a replay would have `x-frame-options` twice.
+
+use std::collections::BTreeMap;
+
+use super::headers::EXPOSE;
+
+/// The headers of the replay that was `sent` to which Envoy has added values, so that it `now` has more.
+///
+/// A value that a later filter has replaced stays, because it may be a new signature.
+#[must_use]
+pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> Vec<&'a str> {
+    let (sent_counts, counts_now) = (count_values(sent), count_values(now));
+    let mut doubled = Vec::new();
+    for (name, value) in sent {
+        // The gateway's own list was never stored, and must not displace the route's.
+        let is_stored = (name.as_str(), value.as_slice()) != (EXPOSE.0, EXPOSE.1.as_bytes());
+        if is_stored && counts_now.get(name.as_str()) > sent_counts.get(name.as_str()) {
+            doubled.push(name.as_str());
+        }
+    }
+    doubled.sort_unstable();
+    doubled.dedup();
+    doubled
+}
+
+/// Envoy joins the lines of some headers with commas, such as those of `cache-control`.
+fn count_values(headers: &[(String, Vec<u8>)]) -> BTreeMap<&str, usize> {
+    let mut counts = BTreeMap::new();
+    for (name, line) in headers {
+        *counts.entry(name.as_str()).or_default() += line.split(|byte| *byte == b',').count();
+    }
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(headers: &[(&str, &str)]) -> Vec<(String, Vec<u8>)> {
+        headers
+            .iter()
+            .map(|(name, value)| ((*name).to_owned(), value.as_bytes().to_vec()))
+            .collect()
+    }
+
+    #[test]
+    fn only_stored_headers_that_have_grown_are_doubled() {
+        let sent = lines(&[
+            ("x-frame-options", "DENY"),
+            ("cache-control", "no-store"),
+            ("vary", "a"),
+            ("vary", "b"),
+            ("signature", "old"),
+            ("x-removed", "1"),
+            EXPOSE,
+        ]);
+        let now = lines(&[
+            ("x-frame-options", "DENY"),
+            ("x-frame-options", "DENY"),
+            ("cache-control", "no-store,no-store"),
+            ("vary", "a,b"),
+            ("signature", "new"),
+            ("set-cookie", "a=1"),
+            (EXPOSE.0, "x-payment-id"),
+            EXPOSE,
+        ]);
+        assert_eq!(doubled(&sent, &now), ["cache-control", "x-frame-options"]);
+    }
+}
