@@ -75,7 +75,9 @@ fn envoy_config_prints_a_configuration_without_findings() {
     assert_eq!(printed.status.code(), Some(0));
     std::fs::write(folder.path().join("envoy.yaml"), printed.stdout).unwrap();
     let checked = latchkey(&["check", "--envoy", "envoy.yaml"], folder.path());
-    assert_eq!(checked.stdout, b"0 errors, 0 warnings, 0 notes\n");
+    let report = String::from_utf8(checked.stdout).unwrap();
+    assert!(report.contains("payments (enforce, direct) for POST /payments*\n"), "{report}");
+    assert!(report.ends_with("\n0 errors, 0 warnings, 0 notes\n"), "{report}");
 }
 
 #[test]

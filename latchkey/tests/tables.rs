@@ -1,11 +1,10 @@
-//! The manual's tables of findings, endpoints and alerts say what the code says.
+//! The manual's tables of endpoints and alerts say what the code says.
 
 #[path = "../../tests/src/manual/generated.rs"]
 mod generated;
 
 use latchkey_api::Named as _;
 use latchkey_api::problem::Code;
-use latchkey_check::Lint;
 use serde_json::Value;
 
 use generated::assert_table;
@@ -16,15 +15,6 @@ fn code(text: &str) -> String {
 
 fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
-}
-
-#[test]
-fn the_manual_has_every_finding() {
-    // The output of `check` links to these anchors.
-    let name = |it: &Lint| format!("`{id}`<a id=\"{id}\"></a>", id = it.id());
-    let row = |it: &Lint| [name(it), it.severity().name().into(), it.why().into()];
-    let head = ["finding", "severity", "why it matters"];
-    assert_table("check.md", "lints!", head, Lint::ALL.iter().map(row));
 }
 
 #[test]

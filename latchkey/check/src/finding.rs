@@ -5,6 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::lint::{Lint, Severity};
+use crate::route_list::RouteList;
 
 /// Where a finding is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -34,6 +35,24 @@ pub struct Finding {
     pub instead: String,
     /// The same for scripts, if one field prevents the mistake.
     pub fix: Option<Fix>,
+    /// Whether it only applies after a rule that observes is switched to enforce.
+    pub is_after_switch: bool,
+}
+
+impl Finding {
+    pub(crate) const fn new(lint: Lint, place: Place, what: String, instead: String) -> Self {
+        Self { lint, place, what, keys: None, instead, fix: None, is_after_switch: false }
+    }
+
+    /// How serious it is now. Before the switch to enforce, that is one step less than its lint.
+    #[must_use]
+    pub const fn severity(&self) -> Severity {
+        match (self.is_after_switch, self.lint.severity()) {
+            (false, severity) => severity,
+            (true, Severity::Error) => Severity::Warning,
+            (true, Severity::Warning | Severity::Note) => Severity::Note,
+        }
+    }
 }
 
 /// A field to set in the filter's configuration.
@@ -51,6 +70,7 @@ pub struct Findings {
     all: Vec<Finding>,
     /// Whether a change was compared, and puts no stored key at risk.
     pub(crate) keeps_keys: bool,
+    pub(crate) routes: RouteList,
 }
 
 impl Findings {
@@ -62,9 +82,20 @@ impl Findings {
         what: impl Into<String>,
         instead: impl Into<String>,
     ) {
-        if !self.all.iter().any(|it| it.lint == lint && it.place == place) {
-            let (what, instead) = (what.into(), instead.into());
-            self.all.push(Finding { lint, place, what, keys: None, instead, fix: None });
+        let is_same = |it: &Finding| it.lint == lint && it.place == place;
+        // What is wrong now replaces what would be wrong after a switch.
+        self.all.retain(|it| !(it.is_after_switch && is_same(it)));
+        if !self.all.iter().any(is_same) {
+            self.all.push(Finding::new(lint, place, what.into(), instead.into()));
+        }
+    }
+
+    /// Adds what would be wrong if the rules that observe were switched to enforce.
+    pub(crate) fn add_after_switch(&mut self, later: Self) {
+        for finding in later.all {
+            if !self.all.iter().any(|it| it.lint == finding.lint && it.place == finding.place) {
+                self.all.push(Finding { is_after_switch: true, ..finding });
+            }
         }
     }
 
@@ -82,7 +113,7 @@ impl Findings {
 
     /// Puts errors first.
     pub(crate) fn sort(&mut self) {
-        self.all.sort_by_key(|it| it.lint.severity());
+        self.all.sort_by_key(Finding::severity);
     }
 
     /// All findings.
@@ -94,13 +125,13 @@ impl Findings {
     /// The number of findings with this severity.
     #[must_use]
     pub fn count(&self, severity: Severity) -> usize {
-        self.all.iter().filter(|it| it.lint.severity() == severity).count()
+        self.all.iter().filter(|it| it.severity() == severity).count()
     }
 
     /// 1 if there are errors, or warnings in `strict` mode.
     pub fn exit_code(&self, strict: bool) -> u8 {
         let limit = if strict { Severity::Warning } else { Severity::Error };
-        u8::from(self.all.iter().any(|it| it.lint.severity() <= limit))
+        u8::from(self.all.iter().any(|it| it.severity() <= limit))
     }
 }
 

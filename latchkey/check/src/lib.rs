@@ -10,6 +10,7 @@ use std::path::Path;
 
 mod change;
 mod checks;
+mod coverage;
 mod edit;
 mod endpoint;
 mod finding;
@@ -20,6 +21,7 @@ mod network;
 mod node;
 mod output;
 mod read;
+mod route_list;
 mod rules;
 mod write;
 mod yaml;
@@ -30,7 +32,7 @@ pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, into};
 pub use lint::{Lint, Severity};
 pub use network::Network;
-pub use output::{Output, human, json};
+pub use output::{Output, human, json, report};
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
     envoy_config, envoy_config_without_authentication, has_only_senders, local, manifests,
@@ -69,7 +71,7 @@ pub fn check_files_against(
     });
     match checked {
         Ok(findings) => {
-            let stdout = if as_json { json(&findings) } else { human(&findings) };
+            let stdout = if as_json { json(&findings) } else { report(&findings) };
             Output { stdout, stderr: String::new(), code: findings.exit_code(strict) }
         }
         Err(error) => Output::unusable(&error, as_json),
@@ -106,6 +108,11 @@ pub fn check_against(
         let yaml = document.yaml()?;
         let gateway = read::Gateway::new(&document.name, &yaml);
         checks::check(&gateway, document, config.as_ref(), network, &mut found)?;
+        coverage::check(
+            &gateway,
+            &change::Version::all_in(&gateway, document, filter)?,
+            &mut found,
+        );
     }
     if let Some(old) = old {
         change::check(filter, envoy, old, &mut found)?;

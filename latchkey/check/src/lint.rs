@@ -1,4 +1,4 @@
-//! Everything that `latchkey check` can find. `docs/check.md` has a row for each.
+//! Everything that `latchkey check` can find. `docs/check.md` has a section for each.
 
 use serde::Serialize;
 
@@ -30,7 +30,7 @@ impl Severity {
 
 /// Declares the lints, in the order of the documentation.
 macro_rules! lints {
-    ($($lint:ident = ($id:literal, $severity:ident): $why:literal;)*) => {
+    ($($lint:ident = ($id:literal, $severity:ident): $why:literal $(=> $fix:literal)?;)*) => {
         /// A kind of finding.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Lint {
@@ -64,6 +64,12 @@ macro_rules! lints {
             pub const fn why(self) -> &'static str {
                 match self { $(Self::$lint => $why,)* }
             }
+
+            /// What to do about it in general. A finding has the advice for its own place.
+            #[must_use]
+            pub const fn fix(self) -> &'static str {
+                match self { $(Self::$lint => concat!($($fix)?),)* }
+            }
         }
     };
 }
@@ -71,191 +77,365 @@ macro_rules! lints {
 lints! {
     ClientIsCredential = ("client-is-credential", Warning):
         "Keys belong to a client. A renewed credential looks like a new client, so a retry with it \
-         executes again.";
+         executes again."
+        => "Name clients by something stable: `client.jwt_claim`, or a header that your authentication \
+         filter sets. You can ignore this finding if the credential never changes.";
     ClientsAnonymous = ("clients-anonymous", Warning):
         "All clients without a name share their keys. A client that guesses or reuses another's key \
-         gets the other's response.";
+         gets the other's response."
+        => "Set `client.missing` to `reject`, or to `bypass` if these clients need no guard.";
     ClientsAreOne = ("clients-are-one", Note):
         "All callers share keys and responses. This is right if there is only one client or \
-         partner.";
+         partner."
+        => "If you have several clients, use `client.header` or `client.jwt_claim`.";
     ClientNamesShared = ("client-names-shared", Warning):
-        "Clients with the same name share their keys, also across rules. One can block the keys of the other.";
+        "Clients with the same name share their keys, also across rules. One can block the keys of the other."
+        => "Give the newer rule a `client.realm`, unless both rules have the same clients. If that rule \
+         has stored keys, keep its old `client` in `previous`.";
     RuleShadowed = ("rule-shadowed", Warning):
         "The first rule that matches applies, and an earlier rule matches every request that this \
-         one would.";
+         one would."
+        => "Put the narrower rule first, or remove it.";
     StateFailurePasses = ("state-failure-passes", Note):
-        "While the state is unreachable, retries are executed again, unguarded.";
+        "While the state is unreachable, retries are executed again, unguarded."
+        => "Set `on_state_failure` to `reject`, unless a second execution is harmless.";
     ProxyRepeats = ("proxy-repeats", Warning):
         "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no body. \
-         If one stands before your service, a payment can run twice.";
+         If one stands before your service, a payment can run twice."
+        => "Set `key.upstream` to `operation`, unless your service needs `Idempotency-Key`.";
     AskOpenToStrangers = ("ask-open-to-strangers", Warning):
         "Anyone can send a forged event. Each one that makes your service fail causes questions, which \
-         delay those about real keys. A flood can also push out a key that waits for its answer.";
+         delay those about real keys. A flood can also push out a key that waits for its answer."
+        => "Use `reexecute` for webhooks. If an earlier filter authenticates the senders, set \
+         `open_to_strangers` to `false`.";
     AskWithOneAttempt = ("ask-with-one-attempt", Warning):
-        "An attempt that your service has not done still counts. So the key is out of attempts, and needs a person.";
+        "An attempt that your service has not done still counts. So the key is out of attempts, and needs a person."
+        => "Set `retry.attempts_max` to 2 or more.";
     HostCompared = ("host-compared", Note):
-        "A client that retries at another host gets an error instead of its response.";
+        "A client that retries at another host gets an error instead of its response."
+        => "If the hosts are one service, set `fingerprint.host` to `ignore`. Keep the old fingerprint \
+         in `fingerprint.previous`.";
     RpcIdCompared = ("rpc-id-compared", Note):
-        "A JSON-RPC client that retries with a new `id` gets an error instead of its response.";
+        "A JSON-RPC client that retries with a new `id` gets an error instead of its response."
+        => "If clients accept a replay with the first `id`, set `fingerprint.body` to `json`, and add \
+         `id` to `fingerprint.body_exclude`. Keep the old fingerprint in `fingerprint.previous`.";
     SettingWithoutEffect = ("setting-without-effect", Note):
-        "The filter ignores this setting, so the rule does not do what it says.";
+        "The filter ignores this setting, so the rule does not do what it says."
+        => "Remove the setting, or change what the finding names as the reason.";
     KeyOptionalByDefault = ("key-optional-by-default", Warning):
-        "The profile or source lets requests without a key pass unguarded, so their retries run again.";
+        "The profile or source lets requests without a key pass unguarded, so their retries run again."
+        => "Set `key.required` to `true`. If requests without a key may pass, set it to `false`.";
     EndpointCheck = ("endpoint-check", Note):
         "Senders check an endpoint before they deliver events to it. If the check fails, you cannot \
-         register the endpoint.";
+         register the endpoint."
+        => "Let the sender's check reach your service. The finding says what your sender needs.";
     FilterNotFound = ("filter-not-found", Error):
-        "No listener in this document has a Latchkey filter, so nothing is guarded.";
+        "No listener in this document has a Latchkey filter, so nothing is guarded."
+        => "Add the filter with `latchkey envoy-config --into envoy.yaml`. In Istio, look for a failed \
+         download of the filter's image in the log of `istio-proxy`.";
     ConfigurationDiffers = ("configuration-differs", Note):
-        "Envoy runs the embedded configuration. This check used the file.";
+        "Envoy runs the embedded configuration. This check used the file."
+        => "Embed the file in Envoy's configuration. To check what Envoy runs, pass only `--envoy`.";
     RouteNamesNoRule = ("route-names-no-rule", Error):
-        "The filter rejects every request on a route that names an unknown rule.";
+        "The filter rejects every request on a route that names an unknown rule."
+        => "Set the route's `metadata.filter_metadata.latchkey.rule` to the name of a rule, or to `off`.";
     FilterOffOnRoute = ("filter-off-on-route", Warning):
-        "Requests that match a rule pass unguarded on this route, and no response says so.";
+        "Requests that match a rule pass unguarded on this route, and no response says so."
+        => "Enable the filter on the route. If the route should be unguarded, set its \
+         `metadata.filter_metadata.latchkey.rule` to `off`.";
+    RuleUnreached = ("rule-unreached", Warning):
+        "The rule guards nothing here. If your payments arrive under another path or host, their \
+         retries run again."
+        => "Name the path and the host that clients send, before any rewrite. Compare the rule with the \
+         list of routes. A rule without a path only guards routes that name it in \
+         `metadata.filter_metadata.latchkey.rule`.";
+    RouteBypassesRule = ("route-bypasses-rule", Warning):
+        "A rule sees the path that the client sent, before any rewrite. Requests on this route pass \
+         unguarded, so their retries run again."
+        => "Add the route's path or host to the rule, or add the filter to the route's listener. If the \
+         route should be unguarded, set its `metadata.filter_metadata.latchkey.rule` to `off`.";
+    UpstreamFilter = ("upstream-filter", Error):
+        "Latchkey does not work as an upstream filter. Its own call to the cluster can enter the \
+         filter again, which crashes its VM."
+        => "Move the filter to the `http_filters` of the connection manager, before the router.";
+    ProxyContinue = ("proxy-100-continue", Error):
+        "The filter holds the headers until it has the body, but a client that sends `Expect: \
+         100-continue` holds the body until your service answers. Both wait."
+        => "Remove `proxy_100_continue`. Envoy then answers `100 Continue` itself.";
+    GrpcBefore = ("grpc-before", Error):
+        "This filter turns requests into gRPC, which Latchkey cannot replay. Latchkey rejects them \
+         with 400, or lets them pass unguarded because their path has changed."
+        => "Move the gRPC filter after Latchkey, and execute through an internal listener that has it.";
+    TranscoderBefore = ("transcoder-before", Warning):
+        "The transcoder replaces the path of a request with that of its gRPC method. If it transcodes \
+         a rule's requests, they pass unguarded."
+        => "Move the transcoder after Latchkey, and execute through an internal listener that has it. \
+         You can ignore this finding if it transcodes none of the rule's paths.";
+    GrpcUnguarded = ("grpc-unguarded", Warning):
+        "Clients can also call a transcoded method with gRPC. No rule has that path, so retries of \
+         such calls run again."
+        => "Add the gRPC paths of the guarded methods to the rule, such as `/pay.Pay/Charge`. Latchkey \
+         then rejects gRPC calls of these methods.";
+    GrpcExhausted = ("grpc-exhausted-retried", Note):
+        "A gRPC service fails with RESOURCE_EXHAUSTED after its work if the response is too large. \
+         The transcoder turns that into 429, so the retry runs again."
+        => "Add 429 to the rule's `outcomes.ambiguous`.";
     StopIterationNotAllowed = ("stop-iteration-not-allowed", Error):
         "The filter holds the headers until its claim is answered. Without this setting it never \
-         sees a body, and guarded requests with a body hang.";
+         sees a body, and guarded requests with a body hang."
+        => "Set `allow_on_headers_stop_iteration: true` in the plugin's `config`.";
     FailurePolicyOpen = ("failure-policy-open", Error):
-        "If the filter fails, every request passes unguarded.";
+        "If the filter fails, every request passes unguarded."
+        => "Set `failure_policy: FAIL_RELOAD` in the plugin's `config`, and remove `fail_open`.";
     FailurePolicyNotReload = ("failure-policy-not-reload", Warning):
-        "If the filter fails, its worker rejects every request until Envoy restarts.";
+        "If the filter fails, its worker rejects every request until Envoy restarts."
+        => "Set `failure_policy: FAIL_RELOAD` in the plugin's `config`.";
     EnvironmentNotPassed = ("environment-not-passed", Error):
         "The filter reads its secrets and its token from the VM's environment. It does not start \
-         without them.";
+         without them."
+        => "List the variables in `vm_config.environment_variables.host_env_keys`, and set them in \
+         Envoy's environment.";
     DirectSkipsFilters = ("direct-skips-filters", Error):
         "A direct execution goes from the filter straight to the cluster. Filters after it do not \
-         see guarded requests.";
+         see guarded requests."
+        => "Put the other filter before Latchkey, or execute through an internal listener that has it. \
+         `latchkey envoy-config --into envoy.yaml` adds that listener.";
     DirectSkipsRoute = ("direct-skips-route", Error):
         "A direct execution goes from the filter straight to the cluster. It ignores all other \
-         settings of the route.";
+         settings of the route."
+        => "Execute through an internal listener that has your routes. `latchkey envoy-config --into \
+         envoy.yaml` adds that listener.";
     DirectWithoutAddress = ("direct-without-address", Error):
         "The cluster takes its address from the client's connection. A direct execution has none, so \
-         every guarded request fails with 503.";
+         every guarded request fails with 503."
+        => "Give the cluster an address. In Istio, add the `Sidecar` that `latchkey envoy-config --for \
+         istio-sidecar` prints.";
     ClusterSkipsFilters = ("cluster-skips-filters", Warning):
         "A detached execution goes through the internal listener. It skips filters that only the \
-         outer listener has.";
+         outer listener has."
+        => "Put the other filter before Latchkey, or run `latchkey envoy-config --into envoy.yaml` to \
+         update the internal listener.";
     ListenerNotNeeded = ("listener-not-needed", Note):
-        "Envoy spends about a third more CPU time on an execution through an internal listener.";
+        "Envoy spends about a third more CPU time on an execution through an internal listener."
+        => "Replace `execute.cluster` with `execute.direct`, and remove the internal listener.";
     AuthenticationAfter = ("authentication-after", Error):
         "Replays are answered before this filter runs. Clients without access could get stored \
-         responses.";
+         responses."
+        => "Move the authentication filter before Latchkey.";
     AuthenticationMissing = ("authentication-missing", Warning):
-        "Every caller reaches your service, and can get the stored response of another by its key.";
+        "Every caller reaches your service, and can get the stored response of another by its key."
+        => "Add an authentication filter before Latchkey, or require client certificates. You can ignore \
+         this finding if only trusted callers can connect.";
     ClientForgeable = ("client-forgeable", Error):
-        "Keys belong to a client. A client that can choose its name can get another's responses.";
+        "Keys belong to a client. A client that can choose its name can get another's responses."
+        => "Let a filter before Latchkey overwrite the header, for example jwt_authn with \
+         `claim_to_headers`. Or use `client.jwt_claim`. Replace any API key that comes from this \
+         manual.";
     ApiKeyPublic = ("api-key-public", Warning):
-        "Latchkey's manual prints this key. Any program on this machine, and any client of a proxy there, can use it.";
+        "Latchkey's manual prints this key. Any program on this machine, and any client of a proxy there, can use it."
+        => "Use your own keys. `latchkey envoy-config` takes them from `LATCHKEY_API_KEYS`.";
     ClientUnproven = ("client-unproven", Note):
         "Keys belong to a client. This check cannot see whether a filter before Latchkey overwrites \
-         this header.";
+         this header."
+        => "Make sure that your filter overwrites the header on every guarded request, also if the \
+         client sends it.";
     JwtPayloadMissing = ("jwt-payload-missing", Error):
         "The filter reads the claim from the payload that jwt_authn stores as metadata. Without it, \
-         no client has a name.";
+         no client has a name."
+        => "Add `payload_in_metadata: jwt_payload` to each provider of jwt_authn. If a provider already \
+         uses another name, set `client.jwt_payload` to that name.";
     ClientCertificateOptional = ("client-certificate-optional", Error):
         "The filter reads the client's name from its certificate. Envoy must require and verify \
-         one.";
+         one."
+        => "Set `require_client_certificate: true` and a `trusted_ca` in the listener's TLS context, and \
+         do not use `ACCEPT_UNTRUSTED`.";
     BufferTooSmall = ("buffer-too-small", Warning):
         "Envoy holds a body until the claim is answered. If the body exceeds this buffer, Envoy \
-         rejects the request with a plain-text 413 before the rule's own limit applies.";
+         rejects the request with a plain-text 413 before the rule's own limit applies."
+        => "Raise the limit that the finding names above `request_body_max_bytes`. HTTP/1.1 uses the \
+         listener's `per_connection_buffer_limit_bytes`, while HTTP/2 and HTTP/3 use \
+         `initial_stream_window_size`. A route's `request_body_buffer_limit` raises all three.";
     BufferTooSmallToStore = ("buffer-too-small-to-store", Error):
         "Envoy holds the response of an attached execution until it is stored. If it exceeds this \
-         buffer, the client gets a 500 although the upstream executed the request.";
+         buffer, the client gets a 500 although the upstream executed the request."
+        => "Raise the limit that the finding names above `store.response_body_max_bytes`.";
     RepliesRewritten = ("replies-rewritten", Error):
         "Envoy treats the filter's responses and replays as local replies. This setting would \
-         replace their status or body.";
+         replace their status or body."
+        => "Remove `body_format` from `local_reply_config`, and give each mapper a \
+         `response_flag_filter`. Latchkey's responses have no response flags.";
     MarkersMissing = ("markers-missing", Error):
         "Two headers tell the filter whether a response comes from the upstream or from Envoy, and \
-         whether the request reached the upstream. Without them, every outcome is unknown.";
+         whether the request reached the upstream. Without them, every outcome is unknown."
+        => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener.";
     ResponseHeadersLimited = ("response-headers-limited", Error):
         "The internal listener adds headers to the service's response. If the response then exceeds \
          the cluster's limit, Envoy drops it, and the outcome is unknown although the service has \
-         executed the request.";
+         executed the request."
+        => "Give the cluster of the internal listener a higher `max_headers_count` and \
+         `max_response_headers_kb` than your service's cluster.";
     RouteRetries = ("route-retries", Error):
         "Envoy could execute a request several times under one claim, and the filter would see only \
-         one response.";
+         one response."
+        => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
+         It sets `x-envoy-max-retries: 0`.";
     RouteRetriesUnsent = ("route-retries-unsent", Note):
-        "Envoy retries only what did not reach the upstream. Nothing is executed twice.";
+        "Envoy retries only what did not reach the upstream. Nothing is executed twice."
+        => "You do not need to change anything.";
     RouteHedges = ("route-hedges", Error):
-        "Envoy could execute a request several times at once under one claim.";
+        "Envoy could execute a request several times at once under one claim."
+        => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
+         It sets `x-envoy-max-retries: 0`.";
     RouteMirrors = ("route-mirrors", Error):
-        "Every execution is copied to another cluster, without a claim.";
+        "Every execution is copied to another cluster, without a claim."
+        => "Give guarded requests a route, or a cluster, without `request_mirror_policies`.";
     RouteRedirects = ("route-redirects", Error):
-        "Envoy would follow the upstream's redirect with another request under the same claim.";
+        "Envoy would follow the upstream's redirect with another request under the same claim."
+        => "Give guarded requests a route without `internal_redirect_policy`.";
+    ObservedRetries = ("observed-retries", Warning):
+        "An observing rule leaves Envoy's retries on. Envoy can send a payment to your service twice, \
+         although the client sent it once."
+        => "Limit `retry_on` to `connect-failure,refused-stream,reset-before-request`, and do not hedge. \
+         Or switch the rule to enforce, which turns off Envoy's retries for guarded requests.";
     OuterTimeoutMissing = ("outer-timeout-missing", Warning):
         "Route timeouts do not cover a client that waits for its claim or its response. If the \
-         filter fails meanwhile, nothing ends the request.";
+         filter fails meanwhile, nothing ends the request."
+        => "Set `stream_idle_timeout` on the connection manager. The finding suggests a value.";
     OuterTimeoutTooShort = ("outer-timeout-too-short", Warning):
         "Envoy would end a client's request, without a response, while the filter still works on \
-         it.";
+         it."
+        => "Raise Envoy's timeout above `execute.timeout_ms` and `on_conflict.wait.timeout_ms`. With \
+         `on_ambiguous: ask`, raise it above their sum, because a retry can first wait and then run.";
     InnerTimeoutTooShort = ("inner-timeout-too-short", Error):
-        "Envoy would end an execution too early, and its outcome would be unknown.";
+        "Envoy would end an execution too early, and its outcome would be unknown."
+        => "Set this timeout of the internal listener to `0s`. The rule's `execute.timeout_ms` ends the \
+         execution.";
     RouteTimeoutTooShort = ("route-timeout-too-short", Error):
         "Envoy would end an execution too early, and its outcome would be unknown. The default \
-         timeout of a route is 15 s.";
+         timeout of a route is 15 s."
+        => "Set this timeout of the internal route to `0s`. The rule's `execute.timeout_ms` ends the \
+         execution.";
+    AttachedTimeoutDefault = ("attached-timeout-default", Warning):
+        "An attached execution ends with its route's timeout, which is 15 s by default. A slower \
+         payment has an unknown outcome."
+        => "Set the route's `timeout` above the time of your slowest payment.";
     ListeningCutShort = ("listening-cut-short", Note):
         "After a timeout, the gateway listens for a late answer. Envoy would end that call early, so the \
-         outcome would stay unknown.";
+         outcome would stay unknown."
+        => "Set this timeout to `0s`, or lower `execute.listen_ms`.";
     ListeningFillsCluster = ("listening-fills-cluster", Note):
         "If the service hangs, calls that only listen could fill this circuit breaker. New requests would \
-         then be rejected for minutes after the service has recovered.";
+         then be rejected for minutes after the service has recovered."
+        => "Raise the circuit breaker to twice `limits.listening_max`, or lower that limit.";
     IdleTimeoutMissing = ("idle-timeout-missing", Warning):
         "If the service closes an idle connection just as Envoy sends a request on it, the outcome \
-         is unknown.";
+         is unknown."
+        => "Set the cluster's `idle_timeout` below your service's keep-alive timeout. Gunicorn closes \
+         idle connections after 2 s, Node.js after 5 s, and nginx after 75 s.";
     PathNotNormalised = ("path-not-normalised", Warning):
-        "Rules match by path. If a resource has several spellings, some of them are unguarded.";
+        "Rules match by path. If a resource has several spellings, some of them are unguarded."
+        => "Set `normalize_path`, `merge_slashes` and `path_with_escaped_slashes_action` on the \
+         connection manager. They apply to all requests of the listener.";
     HostsOpen = ("hosts-open", Warning):
         "The service also answers under other names, such as its IP address. Requests with such a \
-         `Host` match no rule and pass unguarded.";
+         `Host` match no rule and pass unguarded."
+        => "Remove `match.hosts` from the rule, or limit the virtual host's `domains` to the rule's \
+         hosts.";
     ClusterMissing = ("cluster-missing", Error):
-        "The filter calls this cluster, but it does not exist.";
+        "The filter calls this cluster, but it does not exist."
+        => "Correct the name, or add the cluster with `latchkey envoy-config --into envoy.yaml`.";
     StateWithoutTls = ("state-without-tls", Warning):
         "Anyone on the network between Envoy and the server can read the token and the stored \
-         responses, and answer payments that never ran.";
+         responses, and answer payments that never ran."
+        => "Add the `transport_socket` that `latchkey envoy-config --state-tls` prints. You can ignore \
+         this finding if a mesh encrypts the connection.";
+    StateTokenMissing = ("state-token-missing", Warning):
+        "The filter sends no token. If the server requires one, every guarded request gets 503."
+        => "Set `state.token_env` to `LATCHKEY_TOKEN`, and list that variable in `host_env_keys`. With \
+         `state.token_optional`, the filter also starts without the variable.";
+    StateWithoutToken = ("state-without-token", Note):
+        "A server on the same machine needs no token. But if it has one, as the server of `latchkey \
+         up` does, every guarded request gets 503."
+        => "If the server has `LATCHKEY_TOKEN`, set `state.token_env` to that name, and list the \
+         variable in `host_env_keys`.";
     StateWithoutHealthChecks = ("state-without-health-checks", Note):
-        "Envoy goes on calling a server that is down, so some requests get 503.";
+        "Envoy goes on calling a server that is down, so some requests get 503."
+        => "Add the `health_checks` and `common_lb_config` that `latchkey envoy-config` prints.";
     StateUsesHttp2 = ("state-uses-http2", Warning):
-        "The server only speaks HTTP/1.1 with gateways. Unless a proxy translates, requests get 503.";
+        "The server only speaks HTTP/1.1 with gateways. Unless a proxy translates, requests get 503."
+        => "Remove `http2_protocol_options` from the server's cluster, also if you use `state.stream`.";
     StateTimeoutTooShort = ("state-timeout-too-short", Error):
-        "Calls to the state time out on this link. Requests get 503, or large responses are not stored.";
+        "Calls to the state time out on this link. Requests get 503, or large responses are not stored."
+        => "Raise `state.timeout_ms`. The finding suggests a value.";
     WriteTooSlow = ("write-too-slow", Warning):
-        "If this link is between server and store, the store rejects such a write with any timeout.";
+        "If this link is between server and store, the store rejects such a write with any timeout."
+        => "Lower `store.response_body_max_bytes`, or put the server near its store.";
     ClusterNotInternal = ("cluster-not-internal", Error):
         "Executions through a cluster need an internal listener, which adds two headers to every \
-         response. Without them, every outcome is unknown.";
+         response. Without them, every outcome is unknown."
+        => "To call your service's cluster, use `execute.direct`. `execute.cluster` must name a cluster \
+         whose endpoint is an `envoy_internal_address`.";
     InternalListenerMissing = ("internal-listener-missing", Error):
-        "Executions go to this internal listener, but it does not exist.";
+        "Executions go to this internal listener, but it does not exist."
+        => "Correct `server_listener_name` in the cluster, or add the listener with `latchkey \
+         envoy-config --into envoy.yaml`.";
     InternalListenersOff = ("internal-listeners-off", Error):
-        "Without this extension Envoy cannot connect to its own internal listeners.";
+        "Without this extension Envoy cannot connect to its own internal listeners."
+        => "Add `envoy.bootstrap.internal_listener` to `bootstrap_extensions`.";
     ClientsLookInternal = ("clients-look-internal", Warning):
         "Envoy adds `x-envoy-internal: true` to direct executions. If your service trusts this header, \
-         it trusts clients from the internet.";
+         it trusts clients from the internet."
+        => "Remove the header in the `http_filters` of your service's cluster, as `deploy/envoy.yaml` \
+         does.";
     HeaderLost = ("header-lost", Note):
-        "Your service gets this header with unguarded requests, but not with guarded ones.";
+        "Your service gets this header with unguarded requests, but not with guarded ones."
+        => "For `traceparent`, put the filter of `deploy/trace.yaml` before Latchkey. For \
+         `x-forwarded-client-cert`, set `forward_client_cert_details: ALWAYS_FORWARD_ONLY` on the \
+         internal listener.";
     CorsHidesReplays = ("cors-hides-replays", Warning):
         "The filter exposes its headers to scripts in browsers. This policy replaces them with its \
-         own list, so scripts cannot tell a replay from a first response.";
+         own list, so scripts cannot recognise a replay, or tell whether to retry."
+        => "Add `idempotent-replayed`, `retry-after` and `x-should-retry` to `expose_headers`. To expose \
+         all of Latchkey's headers, also add `idempotency-status`, `ratelimit` and \
+         `ratelimit-policy`.";
     CorsBlocksKeys = ("cors-blocks-keys", Warning):
-        "Browsers only send headers that the policy allows. Requests with keys never arrive.";
+        "Browsers only send headers that the policy allows. Requests with keys never arrive."
+        => "Add the key's header to `allow_headers`.";
     CorsAfter = ("cors-after", Warning):
         "Replays and errors are answered before this filter runs, so scripts in browsers cannot \
-         read them.";
+         read them."
+        => "Move the CORS filter before Latchkey.";
     KeysForgotten = ("keys-forgotten", Error):
-        "The gateway no longer finds these keys, so a retry of a finished request runs a second time.";
+        "The gateway no longer finds these keys, so a retry of a finished request runs a second time."
+        => "Keep the old values in `previous` or `previous_namespace`. The finding prints the entry. See \
+         [Change a rule](changes.md).";
     KeysRefused = ("keys-refused", Error):
         "Retries get an error instead of their response. If a client then uses a new key, its \
-         request runs twice.";
+         request runs twice."
+        => "Keep the old fingerprint or secret until its keys have expired. The finding prints the \
+         entry. See [Change a rule](changes.md).";
     UnguardedNow = ("unguarded-now", Error):
-        "Requests without a rule pass unguarded, also retries of finished requests.";
+        "Requests without a rule pass unguarded, also retries of finished requests."
+        => "Keep a rule for these requests. If you want to stop guarding them, follow [Remove \
+         Latchkey](removing.md).";
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \
-         earlier value.";
+         earlier value."
+        => "Keep the entry until `ttl_s` has passed, or `held_ttl_s` if you still have held keys from \
+         that time.";
     ChangeNotJudged = ("change-not-judged", Warning):
-        "The check cannot tell whether this change keeps the stored keys.";
+        "The check cannot tell whether this change keeps the stored keys."
+        => "Pass Envoy's whole configuration on both sides, or check the change yourself with [Change a \
+         rule](changes.md).";
     KeysKeepOldTerms = ("keys-keep-old-terms", Note):
-        "These values are stored with each key.";
+        "These values are stored with each key."
+        => "You do not need to change anything. New keys get the new values.";
     EnforcedNow = ("enforced-now", Note):
         "A retry can still run if its observed request has not finished, or if it reaches a gateway \
-         that still observes.";
+         that still observes."
+        => "Switch all gateways soon after each other. See [Observe, then enforce](observe.md).";
     NotJudged = ("not-judged", Note):
-        "It is not in this document, or this check does not support it. Check it yourself.";
+        "It is not in this document, or this check does not support it. Check it yourself."
+        => "Check the running Envoy, which has the whole configuration: `latchkey check --envoy \
+         http://127.0.0.1:9901`.";
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use crate::finding::{Finding, Findings, Fix, Place};
 use crate::input::InputError;
 use crate::lint::Severity;
+use crate::route_list::RouteList;
 
 /// The exit code if a file is unreadable or invalid.
 const EXIT_UNUSABLE: u8 = 2;
@@ -30,18 +31,33 @@ impl Output {
     }
 }
 
+/// The routes and then the findings, as text.
+#[must_use]
+pub fn report(findings: &Findings) -> String {
+    findings.routes.to_string() + &human(findings)
+}
+
 /// The findings as text.
 #[must_use]
 pub fn human(findings: &Findings) -> String {
     let mut text = String::new();
-    for Finding { lint, place, what, keys, instead, fix } in findings.all() {
-        let (severity, id, why) = (lint.severity().name(), lint.id(), lint.why());
+    for finding in findings.all() {
+        let Finding { lint, place, what, keys, instead, fix, is_after_switch } = finding;
+        let (severity, id, why) = (finding.severity().name(), lint.id(), lint.why());
+        let when = match (is_after_switch, lint.severity()) {
+            (false, _) => "",
+            (true, Severity::Error) => "  when: after you switch to enforce. It is an error then\n",
+            (true, Severity::Warning) => {
+                "  when: after you switch to enforce. It is a warning then\n"
+            }
+            (true, Severity::Note) => "  when: after you switch to enforce\n",
+        };
         let keys = keys.as_ref().map(|it| format!("  keys: {it}\n")).unwrap_or_default();
         let docs = lint.docs();
         let label = if fix.is_some() { "fix" } else { "instead" };
         let _infallible = writeln!(
             text,
-            "{severity}[{id}]: {what}\n  at: {place}\n{keys}  why: {why}\n  {label}: {instead}\n  docs: {docs}\n"
+            "{severity}[{id}]: {what}\n  at: {place}\n{when}{keys}  why: {why}\n  {label}: {instead}\n  docs: {docs}\n"
         );
     }
     if findings.keeps_keys {
@@ -60,12 +76,16 @@ struct FindingsJson<'a> {
     errors: usize,
     warnings: usize,
     notes: usize,
+    #[serde(flatten)]
+    routes: &'a RouteList,
 }
 
 #[derive(Serialize)]
 struct FindingJson<'a> {
     id: &'static str,
     severity: Severity,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    severity_when_enforced: Option<Severity>,
     #[serde(flatten)]
     place: &'a Place,
     what: &'a str,
@@ -81,10 +101,12 @@ struct FindingJson<'a> {
 /// The findings as JSON.
 #[must_use]
 pub fn json(findings: &Findings) -> String {
-    let all = findings.all().iter().map(|Finding { lint, place, what, keys, instead, fix }| {
+    let all = findings.all().iter().map(|finding| {
+        let Finding { lint, place, what, keys, instead, fix, is_after_switch } = finding;
         FindingJson {
             id: lint.id(),
-            severity: lint.severity(),
+            severity: finding.severity(),
+            severity_when_enforced: is_after_switch.then_some(lint.severity()),
             place,
             what,
             keys: keys.as_deref(),
@@ -99,6 +121,7 @@ pub fn json(findings: &Findings) -> String {
         errors: findings.count(Severity::Error),
         warnings: findings.count(Severity::Warning),
         notes: findings.count(Severity::Note),
+        routes: &findings.routes,
     })
 }
 

@@ -1,11 +1,9 @@
 //! What a change of the configuration does to stored keys: `latchkey check --against`.
 
 mod naming;
-mod paths;
 mod remedy;
 mod report;
 mod requests;
-mod routing;
 mod rule;
 mod settings;
 mod version;
@@ -17,7 +15,7 @@ use crate::read::Gateway;
 use crate::yaml::Yaml;
 use remedy::Remedies;
 use report::Report;
-use version::Version;
+pub(crate) use version::Version;
 
 /// A filter's configuration has these fields, and Envoy's has none of them.
 const FILTER_FIELDS: [&str; 3] = ["namespace", "secrets", "rules"];

@@ -15,14 +15,7 @@ pub(super) struct Report<'a> {
 impl Report<'_> {
     /// A finding at a field of the new configuration.
     pub(super) fn finding(&self, lint: Lint, field: &str, what: String, instead: &str) -> Finding {
-        Finding {
-            lint,
-            place: (self.new.place)(field),
-            what,
-            keys: None,
-            instead: instead.to_owned(),
-            fix: None,
-        }
+        Finding::new(lint, (self.new.place)(field), what, instead.to_owned())
     }
 
     pub(super) fn add(&mut self, lint: Lint, field: &str, what: impl Into<String>, instead: &str) {

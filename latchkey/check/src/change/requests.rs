@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use latchkey_core::config::{Config, Host, NO_RULE, OnUnmatched, Rule, Target};
+use latchkey_core::config::{Config, Host, Rule, Target};
 
-use super::routing::{Choice, Routing};
-use super::{Lint, Report, paths};
+use super::{Lint, Report};
+use crate::read::{Choice, Handling, Routing, examples, handling};
 
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
@@ -18,16 +18,6 @@ struct Request<'a> {
     path: &'a str,
     /// The condition of a route that it meets.
     condition: Option<&'a str>,
-}
-
-/// What the filter does with a request.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Handling {
-    Rule(usize),
-    Pass,
-    Reject,
-    /// Its route names a rule that does not exist.
-    UnknownRule,
 }
 
 /// Requests of the old rule `from` that are now handled alike.
@@ -95,7 +85,7 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
     let matches = || configs.iter().flat_map(|it| &it.rules).map(|it| &it.matches);
     let choices = || routings.iter().flatten().flat_map(|it| &it.choices);
     let of_routes = choices().filter_map(|it| Some(it.path.as_ref()?.to_string()));
-    let paths = paths::examples(&matches().filter_map(paths::pattern).chain(of_routes).collect())?;
+    let paths = examples::of(&matches().flat_map(examples::patterns).chain(of_routes).collect())?;
     let methods = post_first(matches().flat_map(|it| &it.methods));
     // A wildcard is its own example: no exact name has a `*`.
     let hosts = matches().flat_map(|it| &it.hosts).map(|host| match host {
@@ -126,25 +116,6 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
         }
     }
     Some(examples)
-}
-
-/// The filter's choice, if the route has `named` a rule or not.
-fn handling(config: &Config, named: Option<&str>, target: &Target<'_>) -> Handling {
-    let rule = match named {
-        Some(NO_RULE) => return Handling::Pass,
-        Some(name) => match config.rule_named(name.as_bytes()) {
-            None => return Handling::UnknownRule,
-            rule => rule.filter(|(_, it)| it.matches.has_method(target)),
-        },
-        None => config.rule_for(target),
-    };
-    match rule {
-        Some((at, _)) => Handling::Rule(at),
-        None if config.on_unmatched == OnUnmatched::Reject && target.is_unsafe() => {
-            Handling::Reject
-        }
-        None => Handling::Pass,
-    }
 }
 
 impl Request<'_> {

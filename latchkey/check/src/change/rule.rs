@@ -4,8 +4,9 @@ use latchkey_core::config::{MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 
 use super::report::retention;
-use super::requests::{Handling, Move};
+use super::requests::Move;
 use super::{Lint, Report, naming};
+use crate::read::Handling;
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
 

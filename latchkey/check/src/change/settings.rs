@@ -16,8 +16,10 @@ pub(super) fn filter_gone(old: &Version<'_>, gateway: &Gateway<'_>, found: &mut 
     let Some(lifetime) = lifetime(old) else { return };
     let place = gateway.place("", old.guard.as_ref().map(|it| it.manager.listener_name()));
     let what = "retries run again, because the filter is gone".to_owned();
-    let (keys, instead) = (Some(lifetime), "keep the filter until its keys expire".to_owned());
-    found.push(Finding { lint: Lint::UnguardedNow, place, what, keys, instead, fix: None });
+    let instead = "keep the filter. If you want to remove Latchkey, first decide the stuck keys, and tell \
+                   your clients that a retry will run again. docs/removing.md has the steps";
+    let finding = Finding::new(Lint::UnguardedNow, place, what, instead.to_owned());
+    found.push(Finding { keys: Some(lifetime), ..finding });
 }
 
 pub(super) fn check(report: &mut Report<'_>) {

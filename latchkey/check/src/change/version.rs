@@ -1,37 +1,37 @@
 //! A filter before or after a change.
 
-use latchkey_core::config::Config;
+use latchkey_core::config::{ClientName, Config};
 use serde_json::Value;
 
-use super::routing::Routing;
 use crate::checks::{Embedded, embedded};
 use crate::finding::Place;
 use crate::input::{Document, InputError};
-use crate::read::{Gateway, Guard};
+use crate::read::{Gateway, Guard, Routing};
 
 /// A filter's configuration, and what is known of its surroundings.
-pub(super) struct Version<'a> {
-    pub(super) config: Config,
+pub(crate) struct Version<'a> {
+    pub(crate) config: Config,
     /// The configuration without defaults.
-    pub(super) written: Value,
+    pub(crate) written: Value,
     /// The place of a field.
-    pub(super) place: Box<dyn Fn(&str) -> Place + 'a>,
-    pub(super) guard: Option<Guard<'a>>,
-    pub(super) routing: Option<Routing<'a>>,
+    pub(crate) place: Box<dyn Fn(&str) -> Place + 'a>,
+    pub(crate) guard: Option<Guard<'a>>,
+    pub(crate) routing: Option<Routing<'a>>,
 }
 
 impl<'a> Version<'a> {
     fn new(config: Config, text: &str, place: impl Fn(&str) -> Place + 'a) -> Self {
-        let written = serde_json::from_str(text).unwrap_or_default();
+        let mut written = serde_json::from_str(text).unwrap_or_default();
+        write_defaults(&config, &mut written);
         Self { config, written, place: Box::new(place), guard: None, routing: None }
     }
 
-    pub(super) fn of_file(file: &'a Document) -> Result<Self, InputError> {
+    pub(crate) fn of_file(file: &'a Document) -> Result<Self, InputError> {
         Ok(Self::new(file.config()?, &file.text, file.places()))
     }
 
     /// The filters that run in Envoy. `file` replaces their configurations.
-    pub(super) fn all_in(
+    pub(crate) fn all_in(
         gateway: &'a Gateway<'a>,
         document: &Document,
         file: Option<&'a Document>,
@@ -55,7 +55,7 @@ impl<'a> Version<'a> {
     }
 
     /// The positions of the filters in `news` that get this one's requests.
-    pub(super) fn successors(&self, news: &[Self], gateway: Option<&Gateway<'_>>) -> Vec<usize> {
+    pub(crate) fn successors(&self, news: &[Self], gateway: Option<&Gateway<'_>>) -> Vec<usize> {
         let Some((old, gateway)) = self.guard.as_ref().zip(gateway) else {
             return (0..news.len()).collect();
         };
@@ -67,5 +67,20 @@ impl<'a> Version<'a> {
             .partition(|(_, it)| it.filter().name() == old.filter().name());
         let chosen = if named.is_empty() { others } else { named };
         chosen.into_iter().map(|(at, _)| at).collect()
+    }
+}
+
+/// Adds the defaults that name keys, because a fix has to repeat them in `previous`.
+fn write_defaults(config: &Config, written: &mut Value) {
+    let Some(fields) = written.as_object_mut() else { return };
+    fields.insert("namespace".to_owned(), config.namespace.as_str().into());
+    let rules = fields.get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten();
+    for (fields, rule) in rules.zip(&config.rules) {
+        if let ClientName::Fixed(name) = &rule.client.name
+            && fields.is_object()
+            && fields["client"].is_null()
+        {
+            fields["client"] = serde_json::json!({ "fixed": name });
+        }
     }
 }

@@ -3,46 +3,85 @@
 use latchkey_core::config::{Execute, Rule};
 
 use super::{Case, Findings, Lint};
+use crate::node::Node;
 
 /// Envoy's default (`Listener.per_connection_buffer_limit_bytes`).
 const LIMIT_DEFAULT_BYTES: u64 = 1024 * 1024;
 
-const FIELD: &str = "per_connection_buffer_limit_bytes";
+/// Envoy's default for HTTP/2 and HTTP/3.
+const WINDOW_DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 
-/// Routes and virtual hosts can raise the limit with this field.
-const RAISED: &str = "request_body_buffer_limit";
+const LIMIT: &str = "per_connection_buffer_limit_bytes";
+const WINDOW: &str = "initial_stream_window_size";
+
+/// Routes and virtual hosts can raise every limit with these fields. The second is deprecated.
+const RAISED: [&str; 2] = ["request_body_buffer_limit", "per_request_buffer_limit_bytes"];
+
+/// How much Envoy holds of a body in one version of HTTP.
+struct Limit {
+    field: &'static str,
+    path: String,
+    bytes: u64,
+}
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let rules = case.config.rules.iter();
-    let requests = rules.clone().map(|it| (it, it.request_body_max_bytes));
-    add(case, Lint::BufferTooSmall, "request_body_max_bytes", requests, found);
-    let attached = rules.filter(|it| it.execute == Execute::Attached);
-    let answers = attached.map(|it| (it, it.store.response_body_max_bytes));
-    add(case, Lint::BufferTooSmallToStore, "store.response_body_max_bytes", answers, found);
+    for limit in limits(case) {
+        let requests = rules.clone().map(|it| (it, it.request_body_max_bytes));
+        add(case, &limit, Lint::BufferTooSmall, "request_body_max_bytes", requests, found);
+        let attached = rules.clone().filter(|it| it.execute == Execute::Attached);
+        let answers = attached.map(|it| (it, it.store.response_body_max_bytes));
+        add(
+            case,
+            &limit,
+            Lint::BufferTooSmallToStore,
+            "store.response_body_max_bytes",
+            answers,
+            found,
+        );
+    }
+}
+
+/// HTTP/1 uses the limit of the connection. Later versions use the window of the stream instead.
+fn limits(case: &Case<'_>) -> Vec<Limit> {
+    let (listener, manager) = (&case.guard.manager.listener, &case.guard.manager.node);
+    let limit = |node: &Node<'_>, parents: &str, field: &'static str, default: u64| {
+        let fields = format!("{parents}{field}");
+        Limit { field, path: node.path_of(&fields), bytes: node.number(&fields).unwrap_or(default) }
+    };
+    let http1 = limit(listener, "", LIMIT, LIMIT_DEFAULT_BYTES);
+    let http2 = limit(manager, "http2_protocol_options.", WINDOW, WINDOW_DEFAULT_BYTES);
+    let quic = "udp_listener_config.quic_options.quic_protocol_options.";
+    match manager.text("codec_type") {
+        Some("HTTP1") => vec![http1],
+        Some("HTTP2") => vec![http2],
+        Some("HTTP3") => vec![limit(listener, quic, WINDOW, WINDOW_DEFAULT_BYTES)],
+        Some(_) | None => vec![http1, http2],
+    }
 }
 
 /// Reports the largest body that a rule allows and Envoy does not.
 fn add<'a>(
     case: &Case<'_>,
+    limit: &Limit,
     lint: Lint,
     field: &str,
     held: impl Iterator<Item = (&'a Rule, u32)>,
     found: &mut Findings,
 ) {
-    let held = held.map(|(rule, bytes)| (limit(case, rule), u64::from(bytes)));
-    let largest = held.filter(|(limit, bytes)| limit <= bytes).max_by_key(|(_, bytes)| *bytes);
-    if let Some((limit, bytes)) = largest {
-        let what = format!("{limit} bytes are not above {field} ({bytes})");
-        let instead = format!("{FIELD}: {}", bytes.saturating_mul(2));
-        let place = case.place(&case.guard.manager.listener.path_of(FIELD));
-        found.add(lint, place, what, instead);
+    let held = held.map(|(rule, bytes)| (limit.bytes.max(raised(case, rule)), u64::from(bytes)));
+    let largest = held.filter(|(allowed, bytes)| allowed <= bytes).max_by_key(|(_, bytes)| *bytes);
+    if let Some((allowed, bytes)) = largest {
+        let what = format!("{allowed} bytes are not above {field} ({bytes})");
+        let instead = format!("{}: {}", limit.field, bytes.saturating_mul(2));
+        found.add(lint, case.place(&limit.path), what, instead);
     }
 }
 
-/// How many bytes Envoy buffers for the rule's requests.
-fn limit(case: &Case<'_>, rule: &Rule) -> u64 {
-    let listener = case.guard.manager.listener.number(FIELD).unwrap_or(LIMIT_DEFAULT_BYTES);
+/// The limit that all routes of the rule set, or 0.
+fn raised(case: &Case<'_>, rule: &Rule) -> u64 {
+    let of = |node: &Node<'_>| RAISED.iter().find_map(|field| node.number(field));
     let routes = case.routes(rule);
-    let raised = routes.iter().map(|it| it.node.number(RAISED).or(it.host.number(RAISED)));
-    listener.max(raised.map(Option::unwrap_or_default).min().unwrap_or_default())
+    let limits = routes.iter().map(|it| of(&it.node).or(of(&it.host)).unwrap_or_default());
+    limits.min().unwrap_or_default()
 }

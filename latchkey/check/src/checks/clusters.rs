@@ -8,6 +8,9 @@ use crate::rules::execute_cluster;
 
 const EXTENSION: &str = "InternalListener";
 
+/// The variable from which the server reads its token.
+const TOKEN: &str = "LATCHKEY_TOKEN";
+
 /// The solution if something is not in this document.
 const ELSEWHERE: &str = "check a document that contains it";
 
@@ -25,7 +28,14 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         None => {}
     }
     routes(case, case.guard.manager, found);
-    for (at, rule) in case.config.rules.iter().enumerate() {
+    check_token(case, found);
+}
+
+/// Checks the way of executions through an internal listener.
+pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
+    let gateway = case.gateway;
+    let is_complete = !gateway.may_have_more();
+    for rule in &case.config.rules {
         let Some((name, _)) = execute_cluster(rule) else { continue };
         let inner = gateway.inner(name);
         if matches!(inner, Inner::NoListener(..) | Inner::Managers(_)) {
@@ -37,7 +47,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 continue;
             }
             Inner::NoCluster if is_complete => {
-                missing(case, &format!("rules[{at}].execute.cluster"), name, found);
+                missing(case, &format!("execute.cluster of `{}`", rule.name), name, found);
                 continue;
             }
             Inner::NoCluster => ("", format!("the cluster `{name}`")),
@@ -67,16 +77,53 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// Checks that connections to the state on other machines are encrypted.
-fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+/// An address of the cluster on another machine.
+fn remote_address<'a>(cluster: &Node<'a>) -> Option<&'a str> {
     let localities = cluster.items("load_assignment.endpoints");
     let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
-    let mut remote = endpoints.filter_map(|it| {
-        let address = it.text("endpoint.address.socket_address.address")?;
-        (!is_local(address)).then_some(address)
-    });
+    let mut addresses =
+        endpoints.filter_map(|it| it.text("endpoint.address.socket_address.address"));
+    addresses.find(|address| !is_local(address))
+}
+
+/// A server needs a token or a certificate if other machines can reach it. On one machine, the
+/// token in the VM's environment is the only sign that the server has one.
+fn check_token(case: &Case<'_>, found: &mut Findings) {
+    let cluster = case.gateway.cluster(&case.config.state.cluster);
+    if case.config.state.token_env.is_some() || cluster.is_some_and(has_certificate) {
+        return;
+    }
+    let (lint, what) = match cluster.and_then(remote_address) {
+        Some(address) => (
+            Lint::StateTokenMissing,
+            format!("the filter sends no token to the server at {address}"),
+        ),
+        None if case.guard.variables().contains(&TOKEN) => (
+            Lint::StateTokenMissing,
+            format!("the VM gets {TOKEN}, but `state` has no `token_env`"),
+        ),
+        None => (Lint::StateWithoutToken, "the filter sends no token to the server".to_owned()),
+    };
+    let instead = format!(r#"`"token_env": "{TOKEN}"` in `state`, and {TOKEN} in host_env_keys"#);
+    let place = case.place(&case.guard.plugin.path_of("configuration"));
+    found.add(lint, place, what, instead);
+}
+
+/// Whether Envoy can show a client certificate to the cluster.
+fn has_certificate(cluster: &Node<'_>) -> bool {
+    let mut owners = cluster.items("transport_socket_matches");
+    owners.push(cluster.clone());
+    let mut contexts = owners
+        .iter()
+        .filter_map(|it| it.get("transport_socket")?.typed_config()?.get("common_tls_context"));
+    let fields = ["tls_certificates", "tls_certificate_sds_secret_configs"];
+    contexts.any(|context| fields.iter().any(|field| !context.items(field).is_empty()))
+}
+
+/// Checks that connections to the state on other machines are encrypted.
+fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     if !has_tls(cluster)
-        && let Some(address) = remote.next()
+        && let Some(address) = remote_address(cluster)
     {
         let place = case.gateway.place(&cluster.path_of("transport_socket"), None);
         let what = format!("the connection to the state at {address} is not encrypted");

@@ -1,17 +1,22 @@
 //! Whether scripts in browsers can send keys and recognise replays.
 
 use latchkey_core::config::Rule;
+use latchkey_core::request::headers::EXPOSE;
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 
-const REPLAYED: &str = "idempotent-replayed";
+/// What a script must read to recognise a replay, and to know whether and when to retry.
+const NEEDED: [&str; 3] = ["idempotent-replayed", "retry-after", "x-should-retry"];
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let Some(filter) = case.guard.before().iter().find(|it| it.kind == "Cors") else { return };
     for rule in &case.config.rules {
         for route in case.routes(rule) {
-            if let Some(policy) = route.per_filter(filter.name()) {
+            // Envoy still reads the deprecated field `cors`.
+            if let Some(policy) =
+                route.per_filter(filter.name()).or_else(|| route.inherited("cors"))
+            {
                 exposed(case, &policy, found);
                 allowed(case, &policy, rule, found);
             }
@@ -23,10 +28,13 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 fn exposed(case: &Case<'_>, policy: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "expose_headers";
     let says = policy.text(FIELD).is_some_and(|it| !it.is_empty());
-    if says && !lists(policy, FIELD, REPLAYED) {
+    let is_hidden = |header: &&str| !lists(policy, FIELD, header);
+    let hidden: Vec<&str> = NEEDED.into_iter().filter(is_hidden).collect();
+    if says && !hidden.is_empty() {
         let place = case.place(&policy.path_of(FIELD));
-        let what = format!("{REPLAYED} is not exposed");
-        found.add(Lint::CorsHidesReplays, place, what, with(policy, FIELD, REPLAYED));
+        let what = format!("the policy does not expose {}", hidden.join(", "));
+        let ours: Vec<&str> = EXPOSE.1.split(", ").filter(is_hidden).collect();
+        found.add(Lint::CorsHidesReplays, place, what, with(policy, FIELD, &ours.join(",")));
     }
 }
 

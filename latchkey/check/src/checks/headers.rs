@@ -1,6 +1,6 @@
 //! Whether the service gets the same headers with and without a rule.
 
-use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
+use latchkey_core::config::{Execute, ExecuteTo, Rule};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
@@ -9,7 +9,7 @@ use crate::read::http_options;
 const MUTATIONS: &str = "mutations.request_mutations";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
-    for rule in case.config.rules.iter().filter(|it| it.mode == RuleMode::Enforce) {
+    for rule in &case.config.rules {
         let Execute::Detached { to, .. } = &rule.execute else { continue };
         match to {
             ExecuteTo::Direct => internal(case, rule, found),

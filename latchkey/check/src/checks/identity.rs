@@ -47,7 +47,18 @@ pub(super) enum Proof {
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     public_keys(case, found);
+    // Without the payload, a rule cannot even observe.
     for (at, rule) in case.config.rules.iter().enumerate() {
+        for client in rule.clients() {
+            if let ClientName::JwtClaim { payload, .. } = &client.name {
+                jwt(case, at, payload, found);
+            }
+        }
+    }
+}
+
+pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
         // An old name still gives access to stored responses.
         for client in rule.clients() {
             match &client.name {
@@ -56,9 +67,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                     certificate_header(case, rule, found);
                 }
                 ClientName::Header(name) => header(case, rule, name, found),
-                ClientName::JwtClaim { payload, .. } => jwt(case, at, payload, found),
                 ClientName::UriSan => certificate::check(case, found),
-                ClientName::Fixed(_) => {}
+                ClientName::JwtClaim { .. } | ClientName::Fixed(_) => {}
             }
         }
     }

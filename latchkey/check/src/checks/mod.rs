@@ -12,12 +12,13 @@ mod markers;
 mod order;
 mod paths;
 mod plugin;
+mod protocols;
 mod repeats;
 mod replies;
 mod responses;
 mod timeouts;
 
-use latchkey_core::config::{Config, Execute, Rule};
+use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -60,7 +61,13 @@ pub(crate) fn check(
             found.add(Lint::FilterNotFound, place, what, instead);
         }
     }
-    if guards.is_empty() && discovered.is_empty() {
+    let upstream = gateway.upstream_filters();
+    for filter in &upstream {
+        let what = format!("`{}` is an upstream filter", filter.name());
+        let instead = "move it to the `http_filters` of the connection manager, before the router";
+        found.add(Lint::UpstreamFilter, gateway.place(filter.node.path(), None), what, instead);
+    }
+    if guards.is_empty() && discovered.is_empty() && upstream.is_empty() {
         let instead = "add the filter before the router, as `latchkey envoy-config` does";
         let place = gateway.place("", None);
         found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
@@ -88,23 +95,48 @@ pub(crate) fn check(
             network.check_filter(config, &place, found);
         }
         plugin::check(&case, embedded.as_ref(), found);
-        order::check(&case, found);
         identity::check(&case, found);
         access::check(&case, found);
-        buffers::check(&case, found);
-        replies::check(&case, found);
-        markers::check(&case, found);
-        responses::check(&case, found);
-        repeats::check(&case, found);
-        timeouts::check(&case, found);
-        listening::check(&case, found);
         paths::check(&case, found);
         clusters::check(&case, found);
         network.check_cluster(&case, found);
-        headers::check(&case, found);
-        cors::check(&case, found);
+        repeats::check_observed(&case, found);
+        with_rules_in(RuleMode::Enforce, &case, found);
+        let mut after_switch = Findings::default();
+        with_rules_in(RuleMode::Observe, &case, &mut after_switch);
+        found.add_after_switch(after_switch);
     }
     Ok(())
+}
+
+/// Checks the rules in this mode, as if they were the only ones and enforced.
+fn with_rules_in(mode: RuleMode, case: &Case<'_>, found: &mut Findings) {
+    let mut config = case.config.clone();
+    config.rules.retain(|rule| rule.mode == mode);
+    for rule in &mut config.rules {
+        rule.mode = RuleMode::Enforce;
+    }
+    if !config.rules.is_empty() {
+        when_enforced(&Case { config: &config, ..*case }, found);
+    }
+}
+
+/// Finds what does no harm while a rule only observes, because its requests pass unchanged.
+fn when_enforced(case: &Case<'_>, found: &mut Findings) {
+    plugin::check_enforced(case, found);
+    order::check(case, found);
+    identity::check_enforced(case, found);
+    protocols::check(case, found);
+    buffers::check(case, found);
+    replies::check(case, found);
+    markers::check(case, found);
+    responses::check(case, found);
+    repeats::check(case, found);
+    timeouts::check(case, found);
+    listening::check(case, found);
+    clusters::check_enforced(case, found);
+    headers::check(case, found);
+    cors::check(case, found);
 }
 
 /// The embedded configuration of a filter.

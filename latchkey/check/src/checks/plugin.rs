@@ -8,13 +8,6 @@ use crate::read::RULE;
 /// `embedded` is the filter's configuration in this document.
 pub(super) fn check(case: &Case<'_>, embedded: Option<&Embedded>, found: &mut Findings) {
     let plugin = &case.guard.plugin;
-    if !plugin.is_true("allow_on_headers_stop_iteration") {
-        let place = case.place(&plugin.path_of("allow_on_headers_stop_iteration"));
-        let what = "allow_on_headers_stop_iteration is not true";
-        let instead = "allow_on_headers_stop_iteration: true";
-        found.add(Lint::StopIterationNotAllowed, place, what, instead);
-    }
-    failure_policy(case, found);
     environment(case, found);
     routes(case, found);
     let place = |at: &str| case.place(at);
@@ -31,6 +24,17 @@ pub(super) fn check(case: &Case<'_>, embedded: Option<&Embedded>, found: &mut Fi
         }
         Some(_) => {}
     }
+}
+
+pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
+    let plugin = &case.guard.plugin;
+    if !plugin.is_true("allow_on_headers_stop_iteration") {
+        let place = case.place(&plugin.path_of("allow_on_headers_stop_iteration"));
+        let what = "allow_on_headers_stop_iteration is not true";
+        let instead = "allow_on_headers_stop_iteration: true";
+        found.add(Lint::StopIterationNotAllowed, place, what, instead);
+    }
+    failure_policy(case, found);
 }
 
 /// Routes that name an unknown rule or turn the filter off.
@@ -77,11 +81,7 @@ fn failure_policy(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn environment(case: &Case<'_>, found: &mut Findings) {
-    let plugin = &case.guard.plugin;
-    let variables = "vm_config.environment_variables";
-    let mut passed = plugin.texts(&format!("{variables}.host_env_keys"));
-    let set = plugin.entries(&format!("{variables}.key_values"));
-    passed.extend(set.iter().map(|(name, _)| *name));
+    let (plugin, passed) = (&case.guard.plugin, case.guard.variables());
     let secrets = case.config.secrets.iter().map(|it| it.env.as_str());
     let wanted = secrets.chain(case.config.state.token_env.as_deref());
     let missing: Vec<&str> = wanted.filter(|it| !passed.contains(it)).collect();
@@ -89,7 +89,7 @@ fn environment(case: &Case<'_>, found: &mut Findings) {
         return;
     }
     let missing = missing.join(", ");
-    let place = case.place(&plugin.path_of(&format!("{variables}.host_env_keys")));
+    let place = case.place(&plugin.path_of("vm_config.environment_variables.host_env_keys"));
     let what = format!("the VM does not get {missing}");
     let instead = format!("environment_variables: {{ host_env_keys: [ {missing} ] }}");
     found.add(Lint::EnvironmentNotPassed, place, what, instead);

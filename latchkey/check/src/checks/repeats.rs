@@ -1,6 +1,6 @@
 //! Whether Envoy could execute a request more than once under one claim.
 
-use latchkey_core::config::{Execute, ExecuteTo};
+use latchkey_core::config::{Execute, ExecuteTo, RuleMode};
 use latchkey_core::request::headers::SENT_ONCE;
 
 use super::{Case, Findings, Lint, Place, executing};
@@ -43,6 +43,44 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
+/// The filter does not change observed requests, so Envoy repeats them as it does without Latchkey.
+pub(super) fn check_observed(case: &Case<'_>, found: &mut Findings) {
+    for rule in case.config.rules.iter().filter(|it| it.mode == RuleMode::Observe) {
+        let mut add = |place: Place, how: &str| {
+            let what =
+                format!("Envoy can send a request of the rule `{}` twice ({how})", rule.name);
+            let instead =
+                format!("`retry_on: {}` without hedging, or enforce the rule", UNSENT.join(","));
+            found.add(Lint::ObservedRetries, place, what, instead);
+        };
+        for route in case.routes(rule).iter().filter(|it| it.forwards()) {
+            let mut retries = |policy: Option<Node<'_>>, place: PlaceOf<'_>| {
+                if let Some(policy) = policy.filter(repeats_sent_requests) {
+                    add(
+                        place(policy.path()),
+                        &format!("retry_on: {}", conditions(&policy).join(",")),
+                    );
+                }
+            };
+            retries(route.inherited("retry_policy"), &|path| case.place(path));
+            each_cluster(case, route, |options, place| retries(options.get("retry_policy"), place));
+            let hedging = route.inherited("hedge_policy");
+            if let Some(policy) = hedging.filter(|it| it.is_true("hedge_on_per_try_timeout")) {
+                add(case.place(policy.path()), "hedge_on_per_try_timeout");
+            }
+        }
+    }
+}
+
+fn conditions<'a>(policy: &Node<'a>) -> Vec<&'a str> {
+    let on = policy.text("retry_on").unwrap_or_default();
+    on.split(',').map(str::trim).filter(|it| !it.is_empty()).collect()
+}
+
+fn repeats_sent_requests(policy: &Node<'_>) -> bool {
+    conditions(policy).iter().any(|it| !UNSENT.contains(it))
+}
+
 /// Whether requests have the header that turns off retries and hedging.
 fn is_sent_once(execute: &Execute, manager: &Manager<'_>, route: &Route<'_>) -> bool {
     match execute {
@@ -73,18 +111,12 @@ fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut with: impl FnMut(&Node<'
 }
 
 fn retries(policy: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Findings) {
-    let Some(policy) = policy else { return };
-    let on = policy.text("retry_on").unwrap_or_default();
-    let conditions: Vec<&str> = on.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
-    if conditions.is_empty() {
-        return;
-    }
-    let what = format!("retry_on: {on}");
-    if conditions.iter().all(|it| UNSENT.contains(it)) {
-        let instead = "no change is needed";
-        found.add(Lint::RouteRetriesUnsent, place(policy.path()), what, instead);
-    } else {
+    let Some(policy) = policy.filter(|it| !conditions(it).is_empty()) else { return };
+    let what = format!("retry_on: {}", conditions(&policy).join(","));
+    if repeats_sent_requests(&policy) {
         found.add(Lint::RouteRetries, place(policy.path()), what, SEND_ONCE);
+    } else {
+        found.add(Lint::RouteRetriesUnsent, place(policy.path()), what, "no change is needed");
     }
 }
 

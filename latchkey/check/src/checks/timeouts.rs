@@ -22,11 +22,31 @@ const MARGIN_MS: u64 = 30_000;
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     outer(case, found);
     for rule in &case.config.rules {
+        if rule.execute == Execute::Attached {
+            attached(case, rule, found);
+        }
         let Some((_, timeout_ms)) = execute_cluster(rule) else { continue };
         for inner in executing(case, rule) {
             idle(case, inner, timeout_ms.into(), found);
             routes(case, inner, rule, timeout_ms.into(), found);
             listening(case, inner, rule, found);
+        }
+    }
+}
+
+/// A route's own `timeout` is a choice, and limits unguarded requests alike.
+fn attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for route in case.routes(rule).iter().filter(|it| it.forwards()) {
+        if route.node.at("route.timeout").is_none() {
+            let default = seconds(ROUTE_TIMEOUT_DEFAULT_MS);
+            let what = format!("Envoy ends executions of the rule `{}` after {default}", rule.name);
+            let place = case.place(&route.node.path_of("route.timeout"));
+            found.add(
+                Lint::AttachedTimeoutDefault,
+                place,
+                what,
+                "timeout: 30s, or as long as a payment can take",
+            );
         }
     }
 }

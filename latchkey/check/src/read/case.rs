@@ -1,9 +1,9 @@
 //! A Latchkey filter with its configuration.
 
-use latchkey_core::config::{Config, Rule};
+use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::routes::{RULE, Route, Traffic};
-use super::{Filter, Gateway, Guard, Manager};
+use super::{Filter, Gateway, Guard, Manager, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -30,8 +30,35 @@ impl<'a> Case<'a> {
             [] => !it.needs_route(),
             routes => routes.iter().any(|route| route.runs(it)),
         };
-        let between = |it: &&Filter<'_>| !it.is_router() && !it.is_for_grpc();
+        let is_grpc =
+            self.guard.after().iter().any(Filter::is_grpc_bridge) && self.is_for_grpc(rule);
+        let acts = move |it: &Filter<'_>| !it.is_for_grpc() || (is_grpc && it.is_grpc_bridge());
+        let between = move |it: &&Filter<'_>| !it.is_router() && acts(it);
         self.guard.after().iter().filter(between).filter(move |it| runs(it))
+    }
+
+    /// Whether the rule seems to guard calls of gRPC methods: by its paths, by those of its routes, or
+    /// because it guards everything of a service that speaks HTTP/2.
+    pub(crate) fn is_for_grpc(&self, rule: &Rule) -> bool {
+        let paths = rule.matches.paths.iter().filter_map(|path| match path {
+            PathMatch::Prefix(path) | PathMatch::Exact(path) => Some(path.as_str()),
+            PathMatch::Regex(_) => None,
+        });
+        let is_grpc_route = |route: &Route<'_>| {
+            let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
+            fields.iter().filter_map(|field| route.node.text(field)).any(names_grpc_service)
+        };
+        paths.clone().any(names_grpc_service)
+            || self.routes(rule).iter().any(is_grpc_route)
+            || (paths.clone().any(|path| path == "/") && self.leads_to_http2(rule))
+    }
+
+    /// Whether a route of the rule leads to a cluster that speaks HTTP/2, as gRPC needs.
+    pub(crate) fn leads_to_http2(&self, rule: &Rule) -> bool {
+        let routes = self.routes(rule);
+        let mut clusters =
+            routes.iter().flat_map(Route::clusters).filter_map(|it| self.gateway.cluster(it));
+        clusters.any(|cluster| protocol(cluster, 2).is_some())
     }
 
     /// A manager's routes for the rule's executions.
@@ -56,4 +83,14 @@ impl<'a> Case<'a> {
     pub(crate) fn place_in(&self, manager: &Manager<'_>, path: &str) -> Place {
         self.gateway.place(path, Some(manager.listener_name()))
     }
+}
+
+/// Whether a path starts like `/package.Service`. `/v1.0/payments` and `/index.php` do not.
+fn names_grpc_service(path: &str) -> bool {
+    const FILES: [&str; 7] = ["php", "asp", "aspx", "jsp", "cgi", "json", "html"];
+    let first = path.split('/').nth(1).unwrap_or_default();
+    let is_name = |it: &str| it.starts_with(|it: char| it.is_ascii_alphabetic());
+    first.rsplit_once('.').is_some_and(|(package, service)| {
+        is_name(package) && is_name(service) && !FILES.contains(&service)
+    })
 }

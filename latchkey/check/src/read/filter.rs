@@ -43,10 +43,18 @@ impl<'a> Filter<'a> {
             || (self.kind == "RBAC" && !self.config().is_some_and(enforces))
     }
 
-    /// Whether it only acts on gRPC, which guarded routes reject.
+    /// Whether it only acts on calls of gRPC methods.
     pub(crate) fn is_for_grpc(&self) -> bool {
         let kind = self.extension.text("typed_config.@type").unwrap_or_default();
-        [".grpc_web.", ".grpc_stats."].iter().any(|it| kind.contains(it))
+        self.is_grpc_bridge() || kind.contains(".grpc_stats.")
+    }
+
+    /// Whether it turns another protocol into gRPC, and keeps the path.
+    pub(crate) fn is_grpc_bridge(&self) -> bool {
+        let kind = self.extension.text("typed_config.@type").unwrap_or_default();
+        self.kind == "GrpcWeb"
+            || kind.contains(".connect_grpc_bridge.")
+            || self.config().is_some_and(|it| it.is_true("upgrade_protobuf_to_grpc"))
     }
 
     pub(crate) fn mutates_headers(&self) -> bool {
@@ -82,7 +90,7 @@ impl<'a> Filter<'a> {
     }
 
     /// Whether it should be a Latchkey filter, but its configuration is missing or another's.
-    pub(super) fn is_ours_without_plugin(&self) -> bool {
+    pub(crate) fn is_ours_without_plugin(&self) -> bool {
         let is_discovered = self.node.get("config_discovery").is_some();
         is_discovered && self.name().contains(OURS) && self.our_plugin().is_none()
     }

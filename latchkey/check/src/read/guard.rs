@@ -29,6 +29,14 @@ impl<'a> Guard<'a> {
         &self.manager.filters[self.at + 1..]
     }
 
+    /// The environment variables that its VM gets.
+    pub(crate) fn variables(&self) -> Vec<&'a str> {
+        let mut names = self.plugin.texts("vm_config.environment_variables.host_env_keys");
+        let set = self.plugin.entries("vm_config.environment_variables.key_values");
+        names.extend(set.iter().map(|(name, _)| *name));
+        names
+    }
+
     /// The path and the text of the embedded configuration.
     pub(crate) fn embedded(&self) -> Option<(String, String)> {
         embedded(&self.plugin)

@@ -1,12 +1,14 @@
 //! Envoy's configuration: listeners, filters, routes and clusters.
 
 mod case;
+pub(crate) mod examples;
 mod filter;
 mod guard;
 mod manager;
 mod overlap;
 mod resources;
 mod routes;
+mod routing;
 
 use crate::finding::Place;
 use crate::node::Node;
@@ -19,6 +21,7 @@ pub(crate) use manager::{Manager, is_set};
 pub(crate) use overlap::{Overlap, overlap};
 use resources::Resources;
 pub(crate) use routes::{RULE, Route, best_domain};
+pub(crate) use routing::{Choice, Handling, Routing, handling};
 
 /// A document with Envoy's configuration.
 pub(crate) struct Gateway<'a> {
@@ -98,6 +101,21 @@ impl<'a> Gateway<'a> {
     pub(crate) fn discovered(&self) -> Vec<(&Manager<'a>, &Filter<'a>)> {
         let all = self.managers.iter().flat_map(|it| it.filters.iter().map(move |of| (it, of)));
         all.filter(|(_, filter)| filter.is_ours_without_plugin()).collect()
+    }
+
+    /// Latchkey filters among the upstream filters of routers and clusters.
+    pub(crate) fn upstream_filters(&self) -> Vec<Filter<'a>> {
+        let filters = self.managers.iter().flat_map(|it| &it.filters);
+        let routers = filters.filter(|it| it.is_router()).filter_map(Filter::config);
+        let of_routers = routers.flat_map(|it| it.items("upstream_http_filters"));
+        let options = self.clusters.iter().filter_map(http_options);
+        let of_clusters = options.flat_map(|it| it.items("http_filters"));
+        let all = of_routers.chain(of_clusters).map(|it| Filter::new(it, &[]));
+        all.filter(|it| it.our_plugin().is_some()).collect()
+    }
+
+    pub(crate) fn clusters(&self) -> &[Node<'a>] {
+        &self.clusters
     }
 
     /// The cluster with this name.

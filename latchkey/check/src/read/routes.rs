@@ -1,6 +1,6 @@
 //! The routes for a rule's requests.
 
-use latchkey_core::config::{Host, PathMatch, Rule};
+use latchkey_core::config::{Host, NO_RULE, PathMatch, Rule};
 
 use super::{Filter, Gateway, Manager, Node, Overlap, overlap};
 
@@ -111,6 +111,15 @@ impl<'a> Route<'a> {
     pub(crate) fn runs(&self, filter: &Filter<'_>) -> bool {
         let own = self.per_filter(filter.name());
         own.map_or(!filter.needs_route(), |it| !it.is_true("disabled"))
+    }
+
+    /// The rule that it names for this Latchkey filter. Where the filter is off, that is `off`.
+    pub(crate) fn rule_for(&self, filter: &Filter<'_>) -> Option<&'a str> {
+        if self.runs(filter) {
+            self.node.text(RULE).filter(|it| !it.is_empty())
+        } else {
+            Some(NO_RULE)
+        }
     }
 
     /// Its clusters.

@@ -97,6 +97,7 @@ impl Bootstrap {
     /// Executes by Envoy's router.
     pub(crate) fn execute_attached(&mut self) {
         self.rule(|it| it["execute"] = json!({ "mode": "attached" }));
+        *self.route(0, "route.timeout") = json!("30s");
     }
 
     /// What is found in it alone.
@@ -184,4 +185,11 @@ pub(crate) fn http_options(it: &mut Bootstrap, cluster: usize) -> &mut Value {
 /// A policy of the cluster of the service.
 pub(crate) fn cluster_policy(it: &mut Bootstrap, field: &str, policy: &Value) {
     http_options(it, 0)[field] = policy.clone();
+}
+
+/// A filter that translates JSON to calls of the gRPC service `pay.Pay`.
+pub(crate) fn transcoder() -> Value {
+    let mut filter = filter("transcode", "grpc_json_transcoder.v3.GrpcJsonTranscoder");
+    filter["typed_config"]["services"] = json!(["pay.Pay"]);
+    filter
 }

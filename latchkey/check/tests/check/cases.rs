@@ -4,7 +4,7 @@ use latchkey_check::Lint;
 use serde_json::{Value, json};
 
 use crate::bootstrap::{
-    Bootstrap, certificates, cluster_policy, cors, filter, http_options, jwt, remove,
+    Bootstrap, certificates, cluster_policy, cors, filter, http_options, jwt, remove, transcoder,
 };
 
 /// Each finding, and a change that causes it.
@@ -45,11 +45,11 @@ const CASES: &[Case] = &[
     })),
     ("proxy-repeats", |it| it.rule(|rule| rule["key"] = json!({ "header": "paypal-request-id" }))),
     ("ask-open-to-strangers", |it| it.rule(|rule| {
-        rule["on_ambiguous"] = json!("ask");
+        ask_briefly(rule);
         rule["open_to_strangers"] = json!(true);
     })),
     ("ask-with-one-attempt", |it| it.rule(|rule| {
-        rule["on_ambiguous"] = json!("ask");
+        ask_briefly(rule);
         rule["retry"]["attempts_max"] = json!(1);
     })),
     ("host-compared", |it| it.configure(|config| {
@@ -92,6 +92,92 @@ const CASES: &[Case] = &[
         *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("refunds");
     }),
     ("filter-off-on-route", |it| *it.route(0, "typed_per_filter_config") = off("latchkey")),
+    ("rule-unreached", |it| *it.route(0, "match.prefix") = json!("/v1/")),
+    ("route-bypasses-rule", |it| {
+        let alias = json!({ "match": { "prefix": "/v1/" }, "route": { "cluster": "payments", "prefix_rewrite": "/" } });
+        it.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, alias);
+    }),
+    ("upstream-filter", |it| {
+        let ours = it.filters(0).remove(1);
+        it.filters(0)[1]["typed_config"]["upstream_http_filters"] = json!([ours]);
+    }),
+    ("upstream-filter", |it| {
+        let ours = it.filters(0)[1].clone();
+        http_options(it, 0)["http_filters"][0] = ours;
+    }),
+    ("proxy-100-continue", |it| *it.manager(0, "proxy_100_continue") = json!(true)),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, transcoder());
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay"));
+    }),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, transcoder());
+        http_options(it, 0)["explicit_http_config"] = json!({ "http2_protocol_options": {} });
+    }),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, filter("web", "grpc_web.v3.GrpcWeb"));
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay.Pay/"));
+    }),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay.v1.Pay/Charge"));
+    }),
+    ("transcoder-before", |it| it.filters(0).insert(0, transcoder())),
+    ("direct-skips-filters", |it| {
+        it.execute_directly();
+        it.filters(0).insert(2, filter("web", "grpc_web.v3.GrpcWeb"));
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay.Pay/"));
+    }),
+    ("grpc-unguarded", |it| {
+        transcode_after(it);
+        it.rule(|rule| rule["outcomes"] = json!({ "ambiguous": [429] }));
+    }),
+    ("grpc-exhausted-retried", |it| {
+        transcode_after(it);
+        it.rule(|rule| {
+            rule["match"] = json!({});
+            rule["paths"] = json!(["/payments", "/pay.Pay/Charge"]);
+        });
+    }),
+    ("observed-retries", |it| {
+        observe(it);
+        *it.route(0, "route.retry_policy.retry_on") = json!("connect-failure, 5xx");
+    }),
+    ("observed-retries", |it| {
+        observe(it);
+        *it.manager(0, "route_config.virtual_hosts.0.hedge_policy.hedge_on_per_try_timeout") = json!(true);
+    }),
+    ("observed-retries", |it| {
+        observe(it);
+        cluster_policy(it, "retry_policy", &json!({ "retry_on": "reset" }));
+    }),
+    ("attached-timeout-default", |it| {
+        it.execute_attached();
+        remove(it.route(0, "route"), "timeout");
+    }),
+    ("state-token-missing", without_token),
+    ("state-without-token", |it| {
+        without_token(it);
+        *it.plugin("vm_config.environment_variables.host_env_keys") = json!(["LATCHKEY_SECRET"]);
+    }),
+    ("buffer-too-small", |it| *it.manager(0, "http2_protocol_options.initial_stream_window_size") = json!(65_536)),
+    ("buffer-too-small", |it| {
+        *it.manager(0, "codec_type") = json!("HTTP3");
+        let quic = json!({ "quic_protocol_options": { "initial_stream_window_size": 65_536 } });
+        it.listener(0)["udp_listener_config"]["quic_options"] = quic;
+    }),
+    ("outer-timeout-too-short", |it| {
+        it.rule(|rule| rule["on_ambiguous"] = json!("ask"));
+        *it.manager(0, "request_timeout") = json!("66s");
+        *it.manager(0, "stream_idle_timeout") = json!("60s");
+    }),
+    ("cors-hides-replays", |it| {
+        cors(it, json!({ "allow_headers": "idempotency-key", "expose_headers": "idempotent-replayed" }));
+    }),
+    ("cors-blocks-keys", |it| {
+        it.filters(0).insert(0, filter("cors", "cors.v3.Cors"));
+        *it.manager(0, "route_config.virtual_hosts.0.cors.allow_headers") = json!("content-type");
+    }),
     ("stop-iteration-not-allowed", |it| *it.plugin("allow_on_headers_stop_iteration") = json!(false)),
     ("stop-iteration-not-allowed", |it| *it.plugin("allow_on_headers_stop_iteration") = Value::Null),
     ("failure-policy-open", |it| *it.plugin("failure_policy") = json!("FAIL_OPEN")),
@@ -338,6 +424,26 @@ const CASES: &[Case] = &[
     }),
     ("not-judged", |it| *it.at("static_resources.clusters.2.load_assignment") = Value::Null),
 ];
+
+/// A retry can wait for the answer and then run. Both together fit into Envoy's timeouts.
+fn ask_briefly(rule: &mut Value) {
+    rule["on_ambiguous"] = json!("ask");
+    rule["on_conflict"] = json!({ "wait": { "timeout_ms": 10_000 } });
+}
+
+fn without_token(it: &mut Bootstrap) {
+    it.configure(|config| config["state"] = json!({ "cluster": "latchkey" }));
+}
+
+fn observe(it: &mut Bootstrap) {
+    it.rule(|rule| rule["mode"] = json!("observe"));
+}
+
+/// Both listeners get a transcoder, after Latchkey.
+fn transcode_after(it: &mut Bootstrap) {
+    it.filters(0).insert(2, transcoder());
+    it.filters(1).insert(1, transcoder());
+}
 
 fn public_key(it: &mut Bootstrap) {
     it.filters(0)[0]["typed_config"]["credentials"][1]["key"] = json!("globex-demo-key");

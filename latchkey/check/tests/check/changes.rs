@@ -254,3 +254,31 @@ fn api_keys_are_credentials_and_their_ids_are_not() {
         assert_eq!(ids(&compare(&it, &it)), vec!["client-is-credential"; count]);
     }
 }
+
+#[test]
+fn each_path_of_a_rule_keeps_its_keys() {
+    let with = |paths: &str| config(&format!("match: {{}}, paths: [{paths}]"));
+    assert_eq!(changes(&with("/a, /b"), &with("/b, /c, /a")), [""; 0]);
+    assert_eq!(changes(&config(""), &with("/pay, /b")), [""; 0]);
+    assert_eq!(changes(&with("/a, /b"), &with("/a")), [UNGUARDED]);
+}
+
+#[test]
+fn a_fix_repeats_the_defaults_that_named_the_keys() {
+    let old = json!({ "rules": [{ "paths": ["/hooks"], "source": "stripe-events" }] });
+    let (mut renamed, mut moved) = (old.clone(), old.clone());
+    renamed["rules"][0]["client"] = json!({ "fixed": "partner" });
+    moved["namespace"] = json!("shop");
+    for (old, new) in [(&old, &renamed), (&old, &moved), (&renamed, &old), (&moved, &old)] {
+        assert_eq!(changes(old, new), [FORGOTTEN]);
+        assert_eq!(changes(old, &fixed(old, new.clone())), [""; 0]);
+    }
+}
+
+#[test]
+fn a_removed_filter_points_to_the_steps_of_a_removal() {
+    let mut new = Bootstrap::plain();
+    new.filters(0).remove(1);
+    let text = human(&compare(&Bootstrap::plain().0, &new.0));
+    assert!(text.contains("decide the stuck keys") && text.contains("docs/removing.md"), "{text}");
+}

@@ -153,7 +153,7 @@ fn unguarded_routes_can_have_any_settings() {
         });
     }
     let off = json!({
-        "match": { "prefix": "/payments" }, "route": lively,
+        "match": { "prefix": "/payments/test" }, "route": lively,
         "metadata": { "filter_metadata": { "latchkey": { "rule": "off" } } },
     });
     clean(|it| {
@@ -213,13 +213,12 @@ fn routes_can_name_their_rule() {
     let by_name = |it: &mut Bootstrap| {
         it.execute_attached();
         it.rule(|rule| rule["match"] = json!({ "methods": ["POST"] }));
-        let mirrors =
-            json!({ "cluster": "payments", "request_mirror_policies": [{ "cluster": "b" }] });
+        let mirrors = json!({ "cluster": "payments", "timeout": "30s", "request_mirror_policies": [{ "cluster": "b" }] });
         route_first(it, 0, json!({ "match": { "prefix": "/a" }, "route": mirrors }));
     };
-    clean(by_name);
     let mut it = Bootstrap::new();
     by_name(&mut it);
+    assert_eq!(it.ids(), ["rule-unreached"]);
     *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("payments");
     assert_eq!(it.ids(), ["route-mirrors"]);
 }
@@ -230,8 +229,7 @@ fn other_virtual_hosts_can_have_any_settings() {
         it.execute_attached();
         it.rule(|rule| rule["match"]["hosts"] = json!(["pay.example"]));
         *it.manager(0, "route_config.virtual_hosts.0.domains") = json!(["pay.example"]);
-        let mirrors =
-            json!({ "cluster": "payments", "request_mirror_policies": [{ "cluster": "b" }] });
+        let mirrors = json!({ "cluster": "shop", "timeout": "30s", "request_mirror_policies": [{ "cluster": "b" }] });
         let routes = json!([{ "match": { "prefix": "/" }, "route": mirrors }]);
         let hosts = it.manager(0, "route_config.virtual_hosts").as_array_mut().unwrap();
         hosts.push(json!({ "name": "other", "domains": [domain], "routes": routes }));
@@ -330,6 +328,45 @@ fn routes_can_raise_the_buffer_limit() {
         it.execute_attached();
         it.listener(0)["per_connection_buffer_limit_bytes"] = json!(1024);
         *it.manager(0, "route_config.virtual_hosts.0.request_body_buffer_limit") = json!("2097152");
+    });
+}
+
+#[test]
+fn a_small_window_is_valid_if_routes_raise_it_or_nobody_speaks_http_2() {
+    let small = |it: &mut Bootstrap| {
+        *it.manager(0, "http2_protocol_options.initial_stream_window_size") = json!(65_536);
+    };
+    for field in ["request_body_buffer_limit", "per_request_buffer_limit_bytes"] {
+        clean(|it| {
+            small(it);
+            *it.route(0, field) = json!(2_097_152);
+        });
+    }
+    clean(|it| {
+        small(it);
+        *it.manager(0, "codec_type") = json!("HTTP1");
+    });
+}
+
+#[test]
+fn grpc_web_does_nothing_to_other_paths() {
+    for (at, path) in [(0, "/v1.0/payments"), (2, "/payments"), (2, "/index.php")] {
+        clean(|it| {
+            it.execute_directly();
+            it.rule(|rule| rule["match"]["path_prefix"] = json!(path));
+            it.filters(0).insert(at, filter("web", "grpc_web.v3.GrpcWeb"));
+        });
+    }
+}
+
+#[test]
+fn a_certificate_replaces_the_token() {
+    clean(|it| {
+        it.configure(|config| config["state"] = json!({ "cluster": "latchkey" }));
+        *it.at("static_resources.clusters.1.transport_socket.typed_config") = json!({
+            "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext",
+            "common_tls_context": { "tls_certificates": [{}] },
+        });
     });
 }
 

@@ -91,7 +91,9 @@ fn json_output_has_the_same_findings() {
       ],
       "errors": 0,
       "warnings": 2,
-      "notes": 1
+      "notes": 1,
+      "routes": [],
+      "routes_omitted": 0
     }
     "#);
 }

@@ -62,7 +62,10 @@ fn the_check_reads_standard_input() -> anyhow::Result<()> {
     let printed = printing.stdout.take().context("no output")?;
     let checked = program(&latchkey).args(["check", "--envoy", "-"]).stdin(printed).output()?;
     let stdout = String::from_utf8_lossy(&checked.stdout);
-    ensure!(printing.wait()?.success() && stdout == "0 errors, 0 warnings, 0 notes\n", "{stdout}");
+    ensure!(
+        printing.wait()?.success() && stdout.ends_with("\n0 errors, 0 warnings, 0 notes\n"),
+        "{stdout}"
+    );
     Ok(())
 }
 

@@ -18,28 +18,23 @@ const CACHE_BYTES: usize = 64 << 20;
 /// resolved form, so those must not stand in for a plain one.
 const PLAIN: &str = r"(/\.*[^/.;][^/;]*)+";
 
-/// The rule's paths as one regular expression.
-pub(super) fn pattern(matches: &Match) -> Option<String> {
-    if matches.paths.is_empty() {
-        return None;
-    }
-    let of_path = |path: &PathMatch| match path {
-        PathMatch::Prefix(prefix) => literal(prefix) + ".*",
-        PathMatch::Exact(path) => literal(path),
-        PathMatch::Regex(regex) => regex.pattern().to_owned(),
-    };
-    let pattern = matches.paths.iter().map(of_path).collect::<Vec<_>>().join("|");
+/// A regular expression for each of the rule's paths.
+pub(crate) fn patterns(matches: &Match) -> impl Iterator<Item = String> {
     let flag = if matches.ignore_case { "i" } else { "" };
-    Some(format!("(?{flag}:{pattern})"))
+    matches.paths.iter().map(move |path| match path {
+        PathMatch::Prefix(prefix) => format!("(?{flag}:{}.*)", literal(prefix)),
+        PathMatch::Exact(path) => format!("(?{flag}:{})", literal(path)),
+        PathMatch::Regex(regex) => format!("(?{flag}:{})", regex.pattern()),
+    })
 }
 
 /// A pattern that matches only `text`.
-pub(super) fn literal(text: &str) -> String {
+pub(crate) fn literal(text: &str) -> String {
     text.bytes().map(|byte| format!(r"\x{byte:02x}")).collect()
 }
 
 /// The examples, short ones first. `None` if the patterns are too complex.
-pub(super) fn examples(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
+pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let patterns = patterns.iter().map(String::as_str).chain([PLAIN]);
     let patterns: Vec<_> = patterns.map(|it| format!("(?:{it})$")).collect();
     let config = DFA::config().match_kind(MatchKind::All).cache_capacity(CACHE_BYTES);

@@ -1,0 +1,101 @@
+//! Settings that change how a client and the service talk: `100 Continue`, and translations to gRPC.
+
+use latchkey_core::config::{Match, OnUnmatched, PathMatch, Rule, Target};
+
+use super::{Case, Findings, Lint, executing};
+use crate::read::Filter;
+
+const TRANSCODER: &str = "GrpcJsonTranscoder";
+
+/// What the transcoder makes of `RESOURCE_EXHAUSTED`.
+const EXHAUSTED: u16 = 429;
+
+const MOVE: &str =
+    "put it after the Latchkey filter, and into the internal listener of `execute.cluster`";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    let manager = &case.guard.manager.node;
+    if let Some(field) =
+        manager.get("proxy_100_continue").filter(|_| manager.is_true("proxy_100_continue"))
+    {
+        let what = "guarded requests with `Expect: 100-continue` get no answer";
+        found.add(Lint::ProxyContinue, case.place(field.path()), what, "proxy_100_continue: false");
+    }
+    for rule in &case.config.rules {
+        before(case, rule, found);
+        let inner =
+            executing(case, rule).into_iter().filter(|it| !std::ptr::eq(*it, case.guard.manager));
+        let inside = inner.flat_map(|it| &it.filters).find(|it| it.kind == TRANSCODER);
+        let outside = case.after(rule).find(|it| it.kind == TRANSCODER);
+        if let Some(transcoder) = outside.or(inside) {
+            transcoder_after(case, rule, transcoder, found);
+        }
+    }
+}
+
+/// Finds filters that hand Latchkey gRPC.
+fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    for filter in
+        case.guard.before().iter().filter(|it| it.kind == TRANSCODER || it.is_grpc_bridge())
+    {
+        let routes = case.routes(rule);
+        if !routes.is_empty() && !routes.iter().any(|it| it.runs(filter)) {
+            continue;
+        }
+        let is_transcoder = filter.kind == TRANSCODER;
+        let is_certain = case.is_for_grpc(rule)
+            || (is_transcoder && case.leads_to_http2(rule))
+            || services(filter).iter().any(|service| guards(rule, service));
+        let (name, place) = (filter.name(), case.place(filter.node.path()));
+        if is_certain {
+            let what = format!("`{name}` turns requests of the rule `{}` into gRPC", rule.name);
+            found.add(Lint::GrpcBefore, place, what, MOVE);
+        } else if is_transcoder {
+            let what = format!("`{name}` comes before the Latchkey filter");
+            found.add(Lint::TranscoderBefore, place, what, MOVE);
+        }
+    }
+}
+
+fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found: &mut Findings) {
+    let place = || case.gateway.place(transcoder.node.path(), None);
+    // The check cannot tell which service has the rule's methods, so one guarded service is enough.
+    let services = services(transcoder);
+    let is_guarded = |service: &&str| case.config.rules.iter().any(|rule| guards(rule, service));
+    if let Some(service) = services.first()
+        && !services.iter().any(is_guarded)
+        && case.config.on_unmatched == OnUnmatched::Pass
+    {
+        let what = format!("no rule guards gRPC calls of `{service}`");
+        let instead = format!(
+            "add `/{service}/METHOD` to the paths of the rule `{}`, for each guarded method",
+            rule.name
+        );
+        found.add(Lint::GrpcUnguarded, place(), what, instead);
+    }
+    let statuses = [&rule.statuses.ambiguous, &rule.statuses.retryable, &rule.statuses.finals];
+    if rule.terms.on_ambiguous.holds() && !statuses.iter().any(|it| it.contains(&EXHAUSTED)) {
+        let what = format!("the rule `{}` runs a request again after {EXHAUSTED}", rule.name);
+        let instead = format!(r#"`"outcomes": {{ "ambiguous": [{EXHAUSTED}] }}`"#);
+        found.add(Lint::GrpcExhausted, place(), what, instead);
+    }
+}
+
+/// The gRPC services of a transcoder.
+fn services<'a>(filter: &Filter<'a>) -> Vec<&'a str> {
+    filter.config().map(|it| it.texts("services")).unwrap_or_default()
+}
+
+/// Whether the rule has the path of one of the service's methods, or of all of them.
+fn guards(rule: &Rule, service: &str) -> bool {
+    let start = format!("/{service}/").to_ascii_lowercase();
+    let names_method = rule.matches.paths.iter().any(|path| match path {
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => {
+            path.to_ascii_lowercase().starts_with(&start)
+        }
+        PathMatch::Regex(regex) => regex.pattern().replace('\\', "").contains(service),
+    });
+    let any_host = Match { hosts: Vec::new(), ..rule.matches.clone() };
+    let method = format!("/{service}/Method");
+    names_method || any_host.matches(&Target::new(vec![b"POST"], b"", method.as_bytes()))
+}

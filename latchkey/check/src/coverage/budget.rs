@@ -1,0 +1,32 @@
+//! Bounds the time and the memory that a huge document takes.
+
+use std::cell::Cell;
+
+/// One step compares the beginnings of two paths. All of them take a few seconds.
+const STEPS_MAX: usize = 200_000_000;
+
+/// What it costs to choose a request's rule, and to keep the request.
+pub(super) const REQUEST_STEPS: usize = 400;
+
+/// What it costs to find the examples for one byte of a pattern.
+pub(super) const PATTERN_BYTE_STEPS: usize = 100;
+
+/// What it costs to learn that patterns are too complex.
+pub(super) const FAILED_SEARCH_STEPS: usize = STEPS_MAX / 20;
+
+#[derive(Default)]
+pub(super) struct Budget {
+    spent: Cell<usize>,
+}
+
+impl Budget {
+    /// Returns whether the budget had these steps.
+    pub(super) fn spend(&self, steps: usize) -> bool {
+        self.spent.set(self.spent.get().saturating_add(steps));
+        !self.is_spent()
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        self.spent.get() > STEPS_MAX
+    }
+}

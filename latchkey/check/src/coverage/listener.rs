@@ -1,0 +1,336 @@
+//! Sends example requests through a listener's routes and Latchkey filters.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::config::{NO_RULE, Rule, Target, plain_host};
+
+use super::budget::{Budget, FAILED_SEARCH_STEPS, PATTERN_BYTE_STEPS, REQUEST_STEPS};
+use super::host_text;
+use crate::change::Version;
+use crate::node::Node;
+use crate::read::{
+    Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, best_domain, examples, handling,
+};
+
+/// The fields with which a route matches a path, or its beginning, literally.
+pub(super) const LITERAL: [&str; 3] = ["match.prefix", "match.path", "match.path_separated_prefix"];
+
+/// A connection manager that clients reach.
+pub(super) struct Listener<'a> {
+    pub(super) manager: &'a Manager<'a>,
+    pub(super) filters: Vec<(&'a Guard<'a>, &'a Version<'a>)>,
+    pub(super) hosts: Vec<VirtualHost<'a>>,
+    /// Whether the document shows all of its routes.
+    shows_all_routes: bool,
+    /// Whether it has a Latchkey filter that the document does not show.
+    has_hidden_filter: bool,
+}
+
+pub(super) struct VirtualHost<'a> {
+    node: Node<'a>,
+    pub(super) routes: Vec<Probed<'a>>,
+    /// Whether it got an example of every kind of request.
+    is_complete: bool,
+}
+
+/// A route, and the examples that it took.
+pub(super) struct Probed<'a> {
+    pub(super) route: Route<'a>,
+    pub(super) choice: Choice<'a>,
+    /// How all its paths begin.
+    pub(super) start: &'a str,
+    pub(super) taken: Vec<(Request<'a>, Verdict<'a>)>,
+    /// Whether earlier routes take all its requests.
+    pub(super) is_shadowed: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct Request<'a> {
+    pub(super) method: &'a str,
+    pub(super) host: String,
+    pub(super) path: String,
+}
+
+/// What the filters do with a request.
+#[derive(Clone, Copy)]
+pub(super) enum Verdict<'a> {
+    Rule(&'a Rule),
+    /// It passes, because no rule matches.
+    Pass,
+    /// It passes, because its route says so.
+    Off,
+    Reject,
+    /// Its route names a rule that does not exist.
+    UnknownRule,
+}
+
+impl Request<'_> {
+    pub(super) fn target(&self) -> Target<'_> {
+        Target::new(vec![self.method.as_bytes()], self.host.as_bytes(), self.path.as_bytes())
+    }
+}
+
+impl<'a> Verdict<'a> {
+    pub(super) const fn rule(self) -> Option<&'a Rule> {
+        if let Self::Rule(rule) = self { Some(rule) } else { None }
+    }
+
+    pub(super) const fn passes(self) -> bool {
+        matches!(self, Self::Pass)
+    }
+}
+
+impl<'a> Listener<'a> {
+    /// `None` for an internal listener without Latchkey, which only gets requests from other listeners.
+    pub(super) fn new(
+        gateway: &'a Gateway<'a>,
+        manager: &'a Manager<'a>,
+        filters: &'a [Version<'a>],
+    ) -> Option<Self> {
+        let filters = filters.iter().filter_map(|it| Some((it.guard.as_ref()?, it)));
+        let filters: Vec<_> =
+            filters.filter(|(guard, _)| std::ptr::eq(guard.manager, manager)).collect();
+        if filters.is_empty() && manager.listener.get("internal_listener").is_some() {
+            return None;
+        }
+        let config = gateway.route_config(manager);
+        let mut hosts = Vec::new();
+        let mut shows_all_routes = config.as_ref().is_some_and(|it| it.get("vhds").is_none());
+        if let Some(config) = config {
+            for host in config.items("virtual_hosts") {
+                shows_all_routes &= host.get("matcher").is_none();
+                let route = |node| Route { config: config.clone(), host: host.clone(), node };
+                let routes =
+                    host.items("routes").into_iter().map(route).filter_map(Probed::new).collect();
+                hosts.push(VirtualHost { node: host, routes, is_complete: false });
+            }
+        }
+        let has_hidden_filter = manager.filters.iter().any(Filter::is_ours_without_plugin);
+        Some(Self { manager, filters, hosts, shows_all_routes, has_hidden_filter })
+    }
+
+    pub(super) const fn has_filter(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
+    /// Whether every route got an example of every kind of request.
+    pub(super) fn is_complete(&self) -> bool {
+        self.shows_all_routes && self.hosts.iter().all(|it| it.is_complete)
+    }
+
+    pub(super) fn routes(&self) -> impl Iterator<Item = &Probed<'a>> {
+        self.hosts.iter().flat_map(|it| &it.routes)
+    }
+
+    /// Fills in what each route takes.
+    pub(super) fn send_examples(&mut self, budget: &Budget) {
+        if self.has_hidden_filter {
+            return;
+        }
+        let rules: Vec<&'a Rule> =
+            self.filters.iter().flat_map(|(_, it)| &it.config.rules).collect();
+        let patterns = rules.iter().flat_map(|it| examples::patterns(&it.matches)).collect();
+        let methods = rules.iter().flat_map(|it| &it.matches.methods).map(String::as_str);
+        let methods: BTreeSet<&'a str> =
+            methods.chain(["GET", "POST", "PUT", "PATCH", "DELETE"]).collect();
+        let named_hosts = self.named_hosts(&rules);
+        let mut hosts = std::mem::take(&mut self.hosts);
+        for host in &mut hosts {
+            let (paths, is_exact) = host.example_paths(&patterns, budget);
+            let names = host.example_hosts(&named_hosts);
+            let mut methods = methods.clone();
+            methods.extend(host.routes.iter().filter_map(|it| it.choice.method));
+            let has_sent_all =
+                paths.iter().all(|path| self.send(host, &names, &methods, path, budget));
+            host.is_complete = is_exact && has_sent_all;
+            if !has_sent_all {
+                // Half of the examples would call a partly guarded route guarded.
+                host.routes.iter_mut().for_each(|route| route.taken.clear());
+            }
+            for route in host.routes.iter_mut().filter(|it| host.is_complete && it.taken.is_empty())
+            {
+                route.is_shadowed = paths.iter().any(|path| route.has_path(path));
+            }
+        }
+        self.hosts = hosts;
+    }
+
+    /// Each host that a rule names, with the domain that Envoy chooses for it.
+    fn named_hosts(&self, rules: &[&Rule]) -> BTreeMap<String, Option<&'a str>> {
+        let nodes: Vec<_> = self.hosts.iter().map(|it| it.node.clone()).collect();
+        let names = rules.iter().flat_map(|it| &it.matches.hosts).map(host_text);
+        names.map(|name| (name.clone(), best_domain(&nodes, &name))).collect()
+    }
+
+    /// Sends one path with each host and method. Returns false if the budget is spent.
+    fn send(
+        &self,
+        host: &mut VirtualHost<'a>,
+        names: &BTreeSet<String>,
+        methods: &BTreeSet<&'a str>,
+        path: &str,
+        budget: &Budget,
+    ) -> bool {
+        let with_path = host.routes_with(path);
+        let requests = names.len() * methods.len() * with_path.len();
+        if !budget.spend(host.routes.len() + requests * REQUEST_STEPS) {
+            return false;
+        }
+        for method in methods {
+            for at in host.takers(&with_path, method) {
+                let route = &mut host.routes[at];
+                for name in names {
+                    let request = Request { method, host: name.clone(), path: path.to_owned() };
+                    let verdict = self.verdict(route, &request);
+                    if !self.differs_only_in_case(route, &request, verdict) {
+                        route.taken.push((request, verdict));
+                    }
+                }
+            }
+        }
+        true
+    }
+
+    /// Rules ignore case and routes do not. So the route `/` after the route `/payments` takes the guarded
+    /// `/PAYMENTS`. That is no reason to list `/` as partly guarded.
+    fn differs_only_in_case(
+        &self,
+        route: &Probed<'a>,
+        request: &Request<'a>,
+        verdict: Verdict<'a>,
+    ) -> bool {
+        let lower = Request { path: request.path.to_ascii_lowercase(), ..request.clone() };
+        lower.path != request.path
+            && route.has_path(&lower.path)
+            && verdict.rule().map(|it| &it.name)
+                == self.verdict(route, &lower).rule().map(|it| &it.name)
+    }
+
+    /// What the filters do with a request on this route.
+    pub(super) fn verdict(&self, route: &Probed<'a>, request: &Request<'_>) -> Verdict<'a> {
+        let target = request.target();
+        let mut is_off = self.has_filter() || route.route.node.text(RULE) == Some(NO_RULE);
+        for &(guard, filter) in &self.filters {
+            let named = route.route.rule_for(guard.filter());
+            match handling(&filter.config, named, &target) {
+                Handling::Rule(at) => return Verdict::Rule(&filter.config.rules[at]),
+                Handling::Reject => return Verdict::Reject,
+                Handling::UnknownRule => return Verdict::UnknownRule,
+                Handling::Pass => is_off &= named == Some(NO_RULE),
+            }
+        }
+        if is_off { Verdict::Off } else { Verdict::Pass }
+    }
+}
+
+impl VirtualHost<'_> {
+    /// Whether the route at this position may take a request.
+    pub(super) fn takes(&self, at: usize, request: &Request<'_>) -> bool {
+        self.takers(&self.routes_with(&request.path), request.method).contains(&at)
+    }
+
+    /// The positions of the routes that match a path.
+    fn routes_with(&self, path: &str) -> Vec<usize> {
+        (0..self.routes.len()).filter(|at| self.routes[*at].has_path(path)).collect()
+    }
+
+    /// Those of `with_path` that a request may take: all with a condition, up to the first without one.
+    fn takers(&self, with_path: &[usize], method: &str) -> Vec<usize> {
+        let mut takers = Vec::new();
+        for &at in with_path {
+            let choice = &self.routes[at].choice;
+            if choice.method.is_none_or(|it| it == method) {
+                takers.push(at);
+                if choice.condition.is_none() {
+                    break;
+                }
+            }
+        }
+        takers
+    }
+
+    /// The examples, and whether they have every combination of routes and rules.
+    fn example_paths(&self, of_rules: &BTreeSet<String>, budget: &Budget) -> (Vec<String>, bool) {
+        let search = |routes: &[Probed<'_>]| {
+            let of_routes =
+                routes.iter().filter_map(|it| Some(it.choice.path.as_ref()?.to_string()));
+            let patterns: BTreeSet<String> = of_routes.chain(of_rules.iter().cloned()).collect();
+            let bytes: usize = patterns.iter().map(String::len).sum();
+            if !budget.spend(bytes * PATTERN_BYTE_STEPS) {
+                return None;
+            }
+            let paths = examples::of(&patterns);
+            if paths.is_none() {
+                budget.spend(FAILED_SEARCH_STEPS);
+            }
+            paths
+        };
+        let together = search(&self.routes);
+        let is_exact = together.is_some();
+        let mut paths = together
+            .unwrap_or_else(|| self.routes.chunks(1).filter_map(search).flatten().collect());
+        let mut seen = BTreeSet::new();
+        paths.retain(|path| is_plain(path) && seen.insert(path.clone()));
+        (paths, is_exact)
+    }
+
+    /// One host for each kind that the rules tell apart.
+    fn example_hosts(&self, named: &BTreeMap<String, Option<&str>>) -> BTreeSet<String> {
+        let domains = self.node.texts("domains");
+        let own = domains
+            .iter()
+            .map(|it| String::from_utf8_lossy(&plain_host(it.as_bytes())).into_owned());
+        if named.is_empty() {
+            return own.take(1).collect();
+        }
+        let mut names: BTreeSet<String> = own.collect();
+        for (name, chosen) in named {
+            if chosen.is_some_and(|it| domains.contains(&it)) {
+                names.insert(name.clone());
+            }
+            // The domain `api.*` and the rule's `*.example` share `api.a.example`.
+            let starts =
+                domains.iter().filter_map(|it| it.strip_suffix('*')).filter(|it| !it.is_empty());
+            names.extend(
+                starts.filter_map(|start| Some(format!("{start}a{}", name.strip_prefix('*')?))),
+            );
+        }
+        names
+    }
+}
+
+impl<'a> Probed<'a> {
+    fn new(route: Route<'a>) -> Option<Self> {
+        let choice = Choice::new(&route)?;
+        let start = LITERAL.iter().find_map(|field| route.node.text(field)).unwrap_or_default();
+        Some(Self { route, choice, start, taken: Vec::new(), is_shadowed: false })
+    }
+
+    pub(super) fn has_path(&self, path: &str) -> bool {
+        // The first test is much faster than the pattern.
+        starts_alike(path, self.start) && self.choice.has_path(path)
+    }
+
+    /// The examples that pass although the route does not say `off`.
+    pub(super) fn passed(&self) -> impl Iterator<Item = &Request<'a>> {
+        self.taken.iter().filter(|(_, verdict)| verdict.passes()).map(|(request, _)| request)
+    }
+
+    /// The examples that this rule guards.
+    pub(super) fn guarded_by(&self, name: &str) -> Vec<&Request<'a>> {
+        let is_guarded = |verdict: &Verdict<'_>| verdict.rule().is_some_and(|it| it.name == name);
+        self.taken.iter().filter(|(_, it)| is_guarded(it)).map(|(request, _)| request).collect()
+    }
+}
+
+/// Whether the shorter text is the beginning of the longer one, in any case.
+pub(super) fn starts_alike(one: &str, other: &str) -> bool {
+    one.bytes().zip(other.bytes()).all(|(one, other)| one.eq_ignore_ascii_case(&other))
+}
+
+/// Whether a path has only one spelling. Rules also guard the others, on whichever route they arrive.
+fn is_plain(path: &str) -> bool {
+    !path.contains([';', '%', '\\'])
+        && !path.contains("//")
+        && !path.split('/').any(|it| matches!(it, "." | ".."))
+}

@@ -1,0 +1,120 @@
+//! Sums up what happened to the examples of each route.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
+
+use super::listener::{Listener, Probed, Request, Verdict};
+use super::{has_path, host_text, path_text};
+use crate::read::Gateway;
+use crate::route_list::{Coverage, ListedRoute, ListedRule};
+
+pub(super) fn routes(gateway: &Gateway<'_>, listener: &Listener<'_>) -> Vec<ListedRoute> {
+    let listed = |probed: &Probed<'_>| {
+        let node = &probed.route.node;
+        let coverage = coverage(probed);
+        let rules = if coverage == Coverage::NotJudged { Vec::new() } else { rules(probed) };
+        ListedRoute {
+            listener: listener.manager.listener_name().to_owned(),
+            path: node.path().to_owned(),
+            line: gateway.place(node.path(), None).line,
+            name: node.text("name").map(str::to_owned),
+            domains: probed.choice.domains.iter().map(|it| (*it).to_owned()).collect(),
+            requests: requests(probed),
+            coverage,
+            rules: rules.into_iter().map(|rule| listed_rule(probed, rule)).collect(),
+            rejects_unmatched: probed.taken.iter().any(|(_, it)| matches!(it, Verdict::Reject)),
+        }
+    };
+    listener.routes().map(listed).collect()
+}
+
+/// The rules that guard some of the route's requests.
+fn rules<'a>(route: &Probed<'a>) -> Vec<&'a Rule> {
+    let rules = route.taken.iter().filter_map(|(_, verdict)| verdict.rule());
+    let by_name: BTreeMap<&str, &Rule> = rules.map(|rule| (rule.name.as_str(), rule)).collect();
+    by_name.into_values().collect()
+}
+
+pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
+    if route.taken.is_empty() {
+        return if route.is_shadowed { Coverage::Shadowed } else { Coverage::NotJudged };
+    }
+    let rules = rules(route);
+    let (enforcing, observing): (Vec<&Rule>, Vec<&Rule>) =
+        rules.iter().partition(|it| it.mode == RuleMode::Enforce);
+    let counted = if enforcing.is_empty() { &observing } else { &enforcing };
+    match (enforcing.is_empty(), left_out(route, counted).is_empty()) {
+        _ if rules.is_empty() => Coverage::Unguarded,
+        // The check cannot tell which paths an unknown matcher takes.
+        (_, false) if route.choice.path.is_none() => Coverage::NotJudged,
+        (false, true) => Coverage::Guarded,
+        (false, false) => Coverage::PartlyGuarded,
+        (true, true) => Coverage::Observed,
+        (true, false) => Coverage::PartlyObserved,
+    }
+}
+
+/// The requests with a method of these rules, at whose host and path the rules guard nothing.
+fn left_out<'r>(route: &'r Probed<'_>, rules: &[&Rule]) -> Vec<&'r Request<'r>> {
+    let guarded = rules.iter().flat_map(|rule| route.guarded_by(&rule.name));
+    let guarded: BTreeSet<_> = guarded.map(|it| (&it.host, &it.path)).collect();
+    let has_method =
+        |method: &str| rules.iter().flat_map(|it| &it.matches.methods).any(|it| it == method);
+    let requests = route.taken.iter().map(|(request, _)| request);
+    requests
+        .filter(|it| has_method(it.method) && !guarded.contains(&(&it.host, &it.path)))
+        .collect()
+}
+
+fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
+    let (guarded, left_out) = (route.guarded_by(&rule.name), left_out(route, &[rule]));
+    let methods =
+        rule.matches.methods.iter().filter(|method| guarded.iter().any(|it| it.method == *method));
+    let guarded_paths: BTreeSet<_> = guarded.iter().map(|it| &it.path).collect();
+    let guarded_hosts: BTreeSet<_> = guarded.iter().map(|it| &it.host).collect();
+    let (mut only_paths, mut only_hosts) = (Vec::new(), Vec::new());
+    if left_out.iter().any(|it| !guarded_paths.contains(&it.path)) {
+        let paths = rule.matches.paths.iter();
+        only_paths.extend(
+            paths.filter(|path| guarded.iter().any(|it| has_path(rule, path, it))).map(path_text),
+        );
+    }
+    if left_out.iter().any(|it| !guarded_hosts.contains(&it.host)) {
+        only_hosts.extend(rule.matches.hosts.iter().map(host_text));
+    }
+    ListedRule {
+        name: rule.name.clone(),
+        mode: match rule.mode {
+            RuleMode::Enforce => "enforce",
+            RuleMode::Observe => "observe",
+        },
+        execute: match rule.execute {
+            Execute::Detached { to: ExecuteTo::Direct, .. } => "direct",
+            Execute::Detached { to: ExecuteTo::Cluster(_), .. } => "cluster",
+            Execute::Attached => "attached",
+        },
+        methods: methods.cloned().collect(),
+        only_paths,
+        only_hosts,
+    }
+}
+
+/// The route's match, as `POST /payments*`.
+fn requests(route: &Probed<'_>) -> String {
+    let text = |field: &str| route.route.node.text(&format!("match.{field}"));
+    let forms = [
+        text("prefix").map(|it| format!("{it}*")),
+        text("path").map(str::to_owned),
+        text("path_separated_prefix").map(|it| format!("{it}, {it}/*")),
+        text("safe_regex.regex").map(|it| format!("~{it}")),
+        text("path_match_policy.typed_config.path_template").map(str::to_owned),
+    ];
+    let has_condition = route.choice.condition.is_some() && route.choice.path.is_some();
+    let words = [
+        route.choice.method.map(str::to_owned),
+        Some(forms.into_iter().flatten().next().unwrap_or_else(|| "?".to_owned())),
+        has_condition.then(|| "(conditional)".to_owned()),
+    ];
+    words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+}

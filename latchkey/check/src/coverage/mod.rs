@@ -1,0 +1,71 @@
+//! Which routes have a rule, which rules have no route, and which routes lead around a rule.
+//!
+//! The answers come from examples: one request for each kind that routes and rules can tell apart. The
+//! filter's own code chooses the rule of each.
+
+mod budget;
+mod bypass;
+mod listener;
+mod listing;
+mod unreached;
+mod upstream;
+
+use latchkey_core::config::{Host, Match, PathMatch, Rule};
+
+use crate::change::Version;
+use crate::finding::Findings;
+use crate::lint::Lint;
+use crate::read::Gateway;
+use crate::route_list::RouteList;
+use budget::Budget;
+use listener::{Listener, Request};
+
+/// `filters` are the Latchkey filters of `gateway`.
+pub(crate) fn check<'a>(
+    gateway: &'a Gateway<'a>,
+    filters: &'a [Version<'a>],
+    found: &mut Findings,
+) {
+    let mut listeners: Vec<_> =
+        gateway.managers.iter().filter_map(|it| Listener::new(gateway, it, filters)).collect();
+    let budget = Budget::default();
+    // Listeners with a filter get the budget first.
+    for has_filter in [true, false] {
+        for listener in listeners.iter_mut().filter(|it| it.has_filter() == has_filter) {
+            listener.send_examples(&budget);
+        }
+    }
+    let routes = listeners.iter().flat_map(|it| listing::routes(gateway, it));
+    found.routes = RouteList::new(routes.collect());
+    bypass::check(gateway, &listeners, &budget, found);
+    unreached::check(gateway, &listeners, filters, found);
+    if budget.is_spent() && !filters.is_empty() {
+        let what = "there are too many routes to compare all of them with the rules";
+        let instead = "check a document that has only the listeners with Latchkey";
+        found.add(Lint::NotJudged, gateway.place("", None), what, instead);
+    }
+}
+
+/// Whether the request has this one of the rule's paths.
+fn has_path(rule: &Rule, path: &PathMatch, request: &Request<'_>) -> bool {
+    let (methods, ignore_case) = (vec![request.method.to_owned()], rule.matches.ignore_case);
+    let only = Match { methods, hosts: Vec::new(), paths: vec![path.clone()], ignore_case };
+    only.matches(&request.target())
+}
+
+/// A rule's path as the list shows it.
+fn path_text(path: &PathMatch) -> String {
+    match path {
+        PathMatch::Prefix(prefix) => format!("{prefix}*"),
+        PathMatch::Exact(path) => path.clone(),
+        PathMatch::Regex(regex) => format!("~{}", regex.pattern()),
+    }
+}
+
+/// A rule's host as it is written. A wildcard is its own example, because no exact name has a `*`.
+fn host_text(host: &Host) -> String {
+    match host {
+        Host::Exact(name) => name.clone(),
+        Host::Below(end) => format!("*{end}"),
+    }
+}

@@ -1,0 +1,222 @@
+//! Rules, and paths of rules, that no request reaches.
+
+use latchkey_core::config::{PathMatch, Rule};
+
+use super::listener::{Listener, Probed, Request, Verdict};
+use super::listing::coverage;
+use super::upstream::Rewrite;
+use super::{has_path, host_text, path_text};
+use crate::change::Version;
+use crate::finding::Findings;
+use crate::lint::Lint;
+use crate::read::{Gateway, RULE};
+use crate::route_list::Coverage;
+use crate::rules::covers;
+
+/// A route that sends the unguarded path `from` to its service as `to`.
+struct Rewritten<'r> {
+    listener: &'r str,
+    route: &'r Probed<'r>,
+    from: String,
+    to: String,
+}
+
+pub(super) fn check(
+    gateway: &Gateway<'_>,
+    listeners: &[Listener<'_>],
+    filters: &[Version<'_>],
+    found: &mut Findings,
+) {
+    let mut checked = Vec::new();
+    for filter in filters {
+        for (at, rule) in filter.config.rules.iter().enumerate() {
+            // Listeners often share their rules, and each has routes for only some of them.
+            let has_rule = |listener: &&Listener<'_>| {
+                listener
+                    .filters
+                    .iter()
+                    .flat_map(|(_, it)| &it.config.rules)
+                    .any(|it| it.name == rule.name)
+            };
+            if checked.contains(&rule) {
+                continue;
+            }
+            checked.push(rule);
+            let listeners: Vec<_> = listeners.iter().filter(has_rule).collect();
+            let is_shadowed =
+                filter.config.rules[..at].iter().any(|it| covers(&it.matches, &rule.matches));
+            if is_shadowed || !listeners.iter().all(|it| it.is_complete()) {
+                continue;
+            }
+            let unreached = unreached_paths(&listeners, rule);
+            if let Some(unreached) = &unreached {
+                let (what, instead) = explain(&listeners, rule, unreached);
+                found.add(
+                    Lint::RuleUnreached,
+                    (filter.place)(&format!("rules[{at}]")),
+                    what,
+                    instead,
+                );
+            } else {
+                reached_by_chance(gateway, &listeners, rule, found);
+            }
+        }
+    }
+}
+
+fn forwarding<'r>(listeners: &[&'r Listener<'r>]) -> impl Iterator<Item = &'r Probed<'r>> {
+    listeners.iter().flat_map(|it| it.routes()).filter(|it| it.route.forwards())
+}
+
+/// `None` if requests reach each path of the rule, or if another lint says why they do not.
+fn unreached_paths<'r>(listeners: &[&Listener<'_>], rule: &'r Rule) -> Option<Vec<&'r PathMatch>> {
+    let mut unreached: Vec<&PathMatch> = rule.matches.paths.iter().collect();
+    for route in forwarding(listeners) {
+        let guarded = route.guarded_by(&rule.name);
+        let named = route.route.node.text(RULE);
+        let is_named = named == Some(rule.name.as_str());
+        // This is `route-names-no-rule`, or `filter-off-on-route`.
+        let is_reported = |(request, verdict): &(Request<'_>, Verdict<'_>)| match verdict {
+            Verdict::UnknownRule => true,
+            Verdict::Off => {
+                let is_off_by_default = listeners
+                    .iter()
+                    .flat_map(|it| &it.filters)
+                    .any(|(it, _)| it.filter().needs_route());
+                !is_off_by_default
+                    && (is_named || (named.is_none() && rule.matches.matches(&request.target())))
+            }
+            Verdict::Rule(_) | Verdict::Pass | Verdict::Reject => false,
+        };
+        if (is_named && !guarded.is_empty()) || route.taken.iter().any(is_reported) {
+            return None;
+        }
+        unreached.retain(|path| !guarded.iter().any(|request| has_path(rule, path, request)));
+    }
+    (rule.matches.paths.is_empty() || !unreached.is_empty()).then_some(unreached)
+}
+
+/// What is wrong, and what to do.
+fn explain(listeners: &[&Listener<'_>], rule: &Rule, unreached: &[&PathMatch]) -> (String, String) {
+    let name = &rule.name;
+    let naming = format!("`metadata: {{ filter_metadata: {{ latchkey: {{ rule: {name:?} }} }} }}`");
+    let Some(first) = unreached.first() else {
+        let what =
+            format!("the rule `{name}` has no path, and no route that takes its requests names it");
+        return (what, format!("`\"paths\"` in the rule, or {naming} on a route"));
+    };
+    let paths: Vec<String> = unreached.iter().map(|it| format!("`{}`", path_text(it))).collect();
+    let what = format!("no request reaches the rule `{name}` at {}", paths.join(", "));
+    if let Some(Rewritten { from, to, .. }) =
+        unreached.iter().find_map(|it| rewritten(listeners, rule, it))
+    {
+        let instead = format!(
+            "the path `{from}`. A route rewrites it to `{to}`, but a rule sees the path that the client sent"
+        );
+        return (what, instead);
+    }
+    let taken = forwarding(listeners).flat_map(|route| &route.taken).filter(|(request, _)| {
+        rule.matches.methods.iter().any(|it| it == request.method) && has_path(rule, first, request)
+    });
+    let taken: Vec<_> = taken.collect();
+    let other = taken.iter().find(|(request, _)| rule.matches.matches(&request.target()));
+    let instead = match other {
+        Some((_, Verdict::Rule(other))) => {
+            format!(
+                "remove the path, or take it from the rule `{}`, which gets these requests",
+                other.name
+            )
+        }
+        Some(_) => {
+            "enable the filter on the route of these requests, and remove `rule: off` from it"
+                .to_owned()
+        }
+        None if !taken.is_empty() => {
+            let hosts: Vec<String> = rule.matches.hosts.iter().map(host_text).collect();
+            format!(
+                "a host from the list of routes. No route has this path at {}",
+                hosts.join(", ")
+            )
+        }
+        None => format!(
+            "a path from the list of routes. No route forwards {} with this path",
+            rule.matches.methods.join(" or ")
+        ),
+    };
+    (what, instead)
+}
+
+/// A route that rewrites an unguarded path to this path of the rule.
+fn rewritten<'r>(
+    listeners: &[&'r Listener<'r>],
+    rule: &Rule,
+    path: &'r PathMatch,
+) -> Option<Rewritten<'r>> {
+    for listener in listeners {
+        for route in listener.routes() {
+            let Some(rewrite) = Rewrite::of(route).filter(|it| !matches!(it, Rewrite::None)) else {
+                continue;
+            };
+            let has_method =
+                |request: &&Request<'_>| rule.matches.methods.iter().any(|it| it == request.method);
+            let Some(example) = route.passed().find(has_method) else { continue };
+            let mut sources = match path {
+                PathMatch::Prefix(path) | PathMatch::Exact(path) => rewrite.sources(route, path),
+                PathMatch::Regex(_) => Vec::new(),
+            };
+            sources.push(example.path.clone());
+            for from in sources {
+                let request = Request { path: from, ..example.clone() };
+                let upstream = Request { path: rewrite.apply(&request.path), ..example.clone() };
+                if listener.verdict(route, &request).passes() && has_path(rule, path, &upstream) {
+                    let listener = listener.manager.listener_name();
+                    return Some(Rewritten {
+                        listener,
+                        route,
+                        from: request.path,
+                        to: upstream.path,
+                    });
+                }
+            }
+        }
+    }
+    None
+}
+
+/// A route such as `/` reaches every rule. So the rule `/payments` has requests although the route for
+/// payments is `/v1/payments`, which rewrites its path to `/payments`.
+fn reached_by_chance(
+    gateway: &Gateway<'_>,
+    listeners: &[&Listener<'_>],
+    rule: &Rule,
+    found: &mut Findings,
+) {
+    let is_own =
+        |route: &&Probed<'_>| matches!(coverage(route), Coverage::Guarded | Coverage::Observed);
+    let own: Vec<_> =
+        forwarding(listeners).filter(is_own).flat_map(|it| it.guarded_by(&rule.name)).collect();
+    for path in
+        rule.matches.paths.iter().filter(|path| !own.iter().any(|it| has_path(rule, path, it)))
+    {
+        // A wider route, such as `/shop/` to `/`, also has `/shop/payments`, but may lead to another service.
+        let is_whole = |it: &Rewritten<'_>| {
+            it.route.passed().next().is_some_and(|first| first.path == it.from)
+        };
+        if path_text(path) != "/*"
+            && let Some(Rewritten { listener, route, from, to }) =
+                rewritten(listeners, rule, path).filter(is_whole)
+        {
+            let what = format!(
+                "this route rewrites the unguarded `{from}` to `{to}`, which the rule `{}` names",
+                rule.name
+            );
+            let place = gateway.place(route.route.node.path(), Some(listener));
+            found.add(
+                Lint::RouteBypassesRule,
+                place,
+                what,
+                format!("the path `{from}` in the rule"),
+            );
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The path that a route sends to its service.
+
+use regex_lite::Regex;
+
+use super::listener::Probed;
+
+/// How a route changes paths.
+pub(super) enum Rewrite<'a> {
+    None,
+    /// It replaces this many bytes at the start, or else the whole path.
+    Start(Option<usize>, &'a str),
+    Regex(Regex, String),
+}
+
+impl<'a> Rewrite<'a> {
+    /// `None` if the route does not forward, or if this check cannot follow its rewrite.
+    pub(super) fn of(route: &Probed<'a>) -> Option<Self> {
+        let node = &route.route.node;
+        let action = node.get("route")?;
+        if let Some(start) = action.text("prefix_rewrite").filter(|it| !it.is_empty()) {
+            let prefix = node.text("match.prefix").or(node.text("match.path_separated_prefix"));
+            return Some(Self::Start(prefix.map(str::len), start));
+        }
+        if let Some(pattern) = action.text("regex_rewrite.pattern.regex") {
+            // Envoy writes a group as `\1`.
+            let mut substitution =
+                action.text("regex_rewrite.substitution").unwrap_or_default().replace('$', "$$");
+            for group in 0..=9 {
+                substitution =
+                    substitution.replace(&format!("\\{group}"), &format!("${{{group}}}"));
+            }
+            return Some(Self::Regex(Regex::new(pattern).ok()?, substitution));
+        }
+        let unknown = ["path_rewrite_policy", "path_rewrite"];
+        unknown.iter().all(|field| action.get(field).is_none()).then_some(Self::None)
+    }
+
+    pub(super) fn apply(&self, path: &str) -> String {
+        match self {
+            Self::None => path.to_owned(),
+            Self::Start(bytes, start) => {
+                let rest = bytes.and_then(|bytes| path.get(bytes..)).unwrap_or_default();
+                format!("{start}{rest}")
+            }
+            Self::Regex(regex, substitution) => {
+                regex.replace_all(path, substitution.as_str()).into_owned()
+            }
+        }
+    }
+
+    /// How all paths begin that the route sends.
+    pub(super) const fn start(&self, route: &Probed<'a>) -> &'a str {
+        match self {
+            Self::None => route.start,
+            Self::Start(_, start) => start,
+            Self::Regex(..) => "",
+        }
+    }
+
+    /// Paths of the route that become `upstream`. For a regular expression, there may be more.
+    pub(super) fn sources(&self, route: &Probed<'_>, upstream: &str) -> Vec<String> {
+        let mut paths = vec![upstream.to_owned()];
+        if !matches!(self, Self::None) {
+            let mut starts = vec![route.start];
+            if let Self::Regex(regex, _) = self {
+                starts.push(literal_start(regex.as_str()));
+                starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
+            }
+            for (head, end) in (0..=upstream.len()).filter_map(|at| upstream.split_at_checked(at)) {
+                // `/orders` to `/` makes `/payments` of `/orderspayments`, which no client sends.
+                let joins_words = |start: &str| {
+                    head.ends_with('/')
+                        && !start.ends_with('/')
+                        && end.starts_with(char::is_alphanumeric)
+                };
+                let starts = starts.iter().filter(|start| !joins_words(start));
+                paths.extend(starts.map(|start| format!("{start}{end}")));
+            }
+            paths.extend(route.taken.first().map(|(request, _)| request.path.clone()));
+        }
+        paths.retain(|path| route.has_path(path) && self.apply(path) == upstream);
+        paths
+    }
+}
+
+/// The text before the first special character of a regular expression.
+fn literal_start(pattern: &str) -> &str {
+    let mut parts = pattern.trim_start_matches('^').split(|it| r"\.+*?()|[{$".contains(it));
+    parts.next().unwrap_or_default()
+}
