@@ -28,7 +28,10 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 fn exposed(case: &Case<'_>, policy: &Node<'_>, found: &mut Findings) {
     const FIELD: &str = "expose_headers";
     let says = policy.text(FIELD).is_some_and(|it| !it.is_empty());
-    let is_hidden = |header: &&str| !lists(policy, FIELD, header);
+    // With credentials, browsers take `*` for the name of a header (Fetch, CORS protocol).
+    let has_all = names(policy, FIELD).any(|it| it == "*") && !policy.is_true("allow_credentials");
+    let is_hidden =
+        |header: &&str| !has_all && !names(policy, FIELD).any(|it| it.eq_ignore_ascii_case(header));
     let hidden: Vec<&str> = NEEDED.into_iter().filter(is_hidden).collect();
     if says && !hidden.is_empty() {
         let place = case.place(&policy.path_of(FIELD));
@@ -50,8 +53,11 @@ fn allowed(case: &Case<'_>, policy: &Node<'_>, rule: &Rule, found: &mut Findings
 }
 
 fn lists(policy: &Node<'_>, field: &str, header: &str) -> bool {
-    let names = policy.text(field).unwrap_or_default().split(',').map(str::trim);
-    names.into_iter().any(|it| it == "*" || it.eq_ignore_ascii_case(header))
+    names(policy, field).any(|it| it == "*" || it.eq_ignore_ascii_case(header))
+}
+
+fn names<'a>(policy: &Node<'a>, field: &str) -> impl Iterator<Item = &'a str> {
+    policy.text(field).unwrap_or_default().split(',').map(str::trim)
 }
 
 fn with(policy: &Node<'_>, field: &str, header: &str) -> String {

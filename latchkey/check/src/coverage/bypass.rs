@@ -10,7 +10,7 @@ use super::upstream::Rewrite;
 use crate::finding::Findings;
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::Gateway;
+use crate::read::{Gateway, RULE};
 
 /// A route that forwards.
 struct Way<'r> {
@@ -22,6 +22,8 @@ struct Way<'r> {
     rewrite: Rewrite<'r>,
     /// The names of its clusters, and their addresses.
     services: BTreeSet<String>,
+    /// Whether it keeps paths and names no rule, in a listener whose rules name no hosts.
+    is_by_path: bool,
 }
 
 /// Two requests that the service cannot tell apart by their method and path.
@@ -46,7 +48,8 @@ pub(super) fn check(
         }
         let start = open.rewrite.start(open.route);
         let mut alike = guarded.iter().filter(|it| {
-            starts_alike(start, it.rewrite.start(it.route))
+            !it.decides_like(open)
+                && starts_alike(start, it.rewrite.start(it.route))
                 && !it.services.is_disjoint(&open.services)
         });
         let Some(Bypass { rule, guarded, unguarded }) =
@@ -96,6 +99,8 @@ fn ways<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Way<'r>
         clusters.filter_map(|it| Some((it.text("name")?, address(it)))).collect();
     let mut ways = Vec::new();
     for listener in listeners {
+        let mut rules = listener.filters.iter().flat_map(|(_, it)| &it.config.rules);
+        let ignores_hosts = rules.all(|it| it.matches.hosts.is_empty());
         for host in &listener.hosts {
             for (at, route) in host.routes.iter().enumerate() {
                 let Some(rewrite) = Rewrite::of(route).filter(|_| route.choice.path.is_some())
@@ -107,7 +112,10 @@ fn ways<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Way<'r>
                     services.insert(name.to_owned());
                     services.extend(addresses.get(name).into_iter().flatten().cloned());
                 }
-                ways.push(Way { listener, host, at, route, rewrite, services });
+                let is_by_path = ignores_hosts
+                    && matches!(rewrite, Rewrite::None)
+                    && route.route.node.text(RULE).is_none();
+                ways.push(Way { listener, host, at, route, rewrite, services, is_by_path });
             }
         }
     }
@@ -166,6 +174,11 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
 }
 
 impl<'r> Way<'r> {
+    /// Whether the service's path alone decides on both routes if a request is guarded. Most pairs are like this.
+    fn decides_like(&self, other: &Self) -> bool {
+        self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
+    }
+
     /// What happens to the requests with these paths that take this route.
     fn verdicts(
         &self,

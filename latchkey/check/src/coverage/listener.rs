@@ -13,7 +13,7 @@ use crate::read::{
 };
 
 /// The fields with which a route matches a path, or its beginning, literally.
-pub(super) const LITERAL: [&str; 3] = ["match.prefix", "match.path", "match.path_separated_prefix"];
+const LITERAL: [&str; 3] = ["match.prefix", "match.path", "match.path_separated_prefix"];
 
 /// A connection manager that clients reach.
 pub(super) struct Listener<'a> {

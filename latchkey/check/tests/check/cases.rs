@@ -174,6 +174,9 @@ const CASES: &[Case] = &[
     ("cors-hides-replays", |it| {
         cors(it, json!({ "allow_headers": "idempotency-key", "expose_headers": "idempotent-replayed" }));
     }),
+    ("cors-hides-replays", |it| {
+        cors(it, json!({ "allow_headers": "idempotency-key", "expose_headers": "*", "allow_credentials": true }));
+    }),
     ("cors-blocks-keys", |it| {
         it.filters(0).insert(0, filter("cors", "cors.v3.Cors"));
         *it.manager(0, "route_config.virtual_hosts.0.cors.allow_headers") = json!("content-type");
