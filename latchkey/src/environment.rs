@@ -31,6 +31,12 @@ pub(crate) fn keep(file: &Path, names: &[String]) -> io::Result<Vec<String>> {
     Ok(names.iter().filter_map(|name| value(&text, name)).map(str::to_owned).collect())
 }
 
+/// The values of `names` in `file`, if it has them all.
+pub(crate) fn read(file: &Path, names: &[String]) -> Option<Vec<String>> {
+    let text = std::fs::read_to_string(file).ok()?;
+    names.iter().map(|name| value(&text, name).map(str::to_owned)).collect()
+}
+
 fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split_once('='));
     let (_, value) = lines.rev().find(|(it, _)| it.trim().trim_start_matches("export ") == name)?;

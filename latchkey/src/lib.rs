@@ -23,6 +23,7 @@ pub mod help;
 pub mod logs;
 pub mod manual;
 mod output;
+mod running_up;
 pub mod serve;
 pub mod store;
 mod text;

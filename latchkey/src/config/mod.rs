@@ -296,6 +296,11 @@ pub(crate) fn default_data_dir(variables: &Variables) -> Option<PathBuf> {
     absolute("XDG_DATA_HOME").or_else(home).map(|data| data.join("latchkey"))
 }
 
+/// Whether the SQLite file exists that a server without settings uses.
+pub(crate) fn has_default_store(variables: &Variables) -> bool {
+    default_data_dir(variables).is_some_and(|folder| folder.join(SQLITE_FILE).exists())
+}
+
 fn data_dir(settings: &Settings, variables: &Variables) -> Result<PathBuf, ConfigError> {
     let setting = settings.get(table::DATA_DIR);
     if setting.is_set() {

@@ -15,8 +15,9 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::config::{default_data_dir, process_variables};
+use crate::config::{default_data_dir, has_default_store, process_variables};
 use crate::output::print;
+use crate::running_up::RunningUp;
 pub(crate) use arguments::UpArguments;
 use gateway::Gateway;
 
@@ -32,10 +33,13 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     let start = async {
         let (server, dashboard) = server::start(arguments, &gateway).await?;
         let envoy = envoy::start(&program, &gateway).await?;
-        print(&invitation(arguments, &gateway, &dashboard));
-        anyhow::Ok((server, envoy))
+        // Without it, commands need flags, which the invitation then shows.
+        let registration = described(&gateway).register().ok();
+        let token = token_command(&gateway, registration.is_some());
+        print(&invitation(arguments, &gateway, &dashboard, &token));
+        anyhow::Ok((server, envoy, registration))
     };
-    let (mut server, mut envoy) = tokio::select! {
+    let (mut server, mut envoy, registration) = tokio::select! {
         started = start => started?,
         () = signalled() => return Ok(()),
     };
@@ -47,6 +51,7 @@ pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     if ended.is_ok() {
         tokio::select! { () = envoy::drain(gateway.envoy_admin) => {}, () = signalled() => {} }
     }
+    drop(registration);
     envoy.stop().await;
     server.stop().await;
     child::log("up", "stopped");
@@ -70,7 +75,30 @@ fn folder(arguments: &UpArguments) -> Result<(PathBuf, File)> {
     Ok((folder.canonicalize()?, lock))
 }
 
-fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
+fn described(gateway: &Gateway) -> RunningUp {
+    let mut secret_names: Vec<_> = gateway.variables.iter().map(|(name, _)| name.clone()).collect();
+    // The last variable is the filter's token.
+    secret_names.pop();
+    let admin = addresses::reachable(gateway.dashboard);
+    RunningUp { data_dir: gateway.folder.clone(), admin, secret_names }
+}
+
+/// The command that creates a token. It names the store only if `latchkey token` would not find it.
+fn token_command(gateway: &Gateway, is_registered: bool) -> String {
+    let create = "latchkey token create --name me --role operator";
+    let is_alone = RunningUp::all().len() == 1 && !has_default_store(&process_variables());
+    if is_registered && is_alone {
+        return format!("export LATCHKEY_ADMIN_TOKEN=\"$({create})\"");
+    }
+    let folder = gateway.folder.display().to_string().replace('\'', r"'\''");
+    format!(
+        "export LATCHKEY_SERVER=http://{} LATCHKEY_ADMIN_TOKEN=\"$(cd '{folder}' && set -a && \
+         . ./latchkey.env && {create} --data-dir .)\"",
+        addresses::reachable(gateway.dashboard)
+    )
+}
+
+fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token: &str) -> String {
     let address = addresses::reachable(gateway.listen);
     let (service, hint) = match arguments.upstream {
         Some(_) => (
@@ -84,8 +112,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> St
     };
     let api_key =
         gateway.api_key.iter().map(|key| format!(" -H 'x-api-key: {key}'")).collect::<String>();
-    let folder = gateway.folder.display().to_string();
-    let quoted = folder.replace('\'', r"'\''");
+    let folder = gateway.folder.display();
     // Keys are kept, so each start needs its own.
     let key = format!("order-{}", getrandom::u32().unwrap_or_default());
     format!(
@@ -102,7 +129,7 @@ Dashboard  {dashboard}
            After a 500 or a timeout, a key waits there for your decision, and retries get 409.
 Data       {folder}
 Own rules  Copy example-rules.json from there, and pass it with --config.
-Token      (cd '{quoted}' && set -a && . ./latchkey.env && latchkey token create --data-dir . --name me --role operator)
+Token      {token}
            `latchkey keys` needs one. From then on, you also sign in with it.
 
 Ctrl-C stops everything.

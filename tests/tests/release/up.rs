@@ -171,10 +171,37 @@ async fn the_sample_charges_once_for_two_presses_and_again_without_a_key() -> Re
 }
 
 #[tokio::test]
+async fn commands_find_the_running_up_unless_they_are_given_another_store() -> Result<()> {
+    let (home, latchkey) = (Home::new()?, Tools::find()?.latchkey);
+    let (mut up, _) = home.up(&latchkey, &["--data-dir", "elsewhere"]).await?;
+    let command = |arguments: &str| {
+        let mut command = home.command(&latchkey);
+        command.args(arguments.split(' '));
+        command
+    };
+    let token = output(&mut command("token create --name ada --role operator"))?;
+    let me = output(command("me").env("LATCHKEY_ADMIN_TOKEN", token.trim()))?;
+    assert!(me.contains("ada"), "{me}");
+    let tokens = output(&mut command("token list"))?;
+    assert!(tokens.contains("ada") && !tokens.contains("WARNING"), "{tokens}");
+
+    let nowhere = format!("me --server http://{}", ports::free()?);
+    assert!(output(command(&nowhere).env("LATCHKEY_ADMIN_TOKEN", token.trim())).is_err());
+    assert!(output(&mut command("token list --data-dir other")).is_err());
+    assert!(output(command("token list").env("LATCHKEY_DATA_DIR", "other")).is_err());
+    assert!(up.terminate(DEADLINE)?.success());
+    assert!(output(&mut command("token list")).is_err(), "a stopped `up` was found");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_payment_that_runs_at_ctrl_c_is_replayed_after_the_next_start() -> Result<()> {
     let (home, (service, upstream)) = (Home::new()?, Service::start().await?);
     let (latchkey, flags) = (Tools::find()?.latchkey, ["--upstream", &upstream]);
     let (mut up, gateway) = home.up(&latchkey, &flags).await?;
+    std::os::unix::fs::symlink(&latchkey, home.folder.join("latchkey"))?;
+    let log = up.log()?;
+    output(home.command("sh").arg("-c").args(log.lines().find_map(|it| it.strip_prefix("Token"))))?;
     let request = Request::post("/slow").key("order-1");
     let interrupt = async {
         until("it runs", async || Ok((service.payments() == 1).then_some(()))).await?;
@@ -185,9 +212,6 @@ async fn a_payment_that_runs_at_ctrl_c_is_replayed_after_the_next_start() -> Res
     };
     let (first, ()) = tokio::try_join!(request.send(gateway), interrupt)?;
     assert_eq!(first.status, 200);
-    std::os::unix::fs::symlink(&latchkey, home.folder.join("latchkey"))?;
-    let log = up.log()?;
-    output(home.command("sh").arg("-c").args(log.lines().find_map(|it| it.strip_prefix("Token"))))?;
     drop(up);
     let (mut up, gateway) =
         home.up(&latchkey, &["--upstream", &ports::free()?.to_string()]).await?;

@@ -9,7 +9,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store;
 use crate::commands::shared::open_store::{Absent, StoreArguments};
 use crate::commands::shared::table::Table;
-use crate::config::{process_variables, resolve_audit_retention};
+use crate::config::resolve_audit_retention;
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 
@@ -85,7 +85,7 @@ pub(super) async fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
 pub(super) fn retention(
     VerifyArguments { store, .. }: &VerifyArguments,
 ) -> Result<Duration, Failure> {
-    Ok(resolve_audit_retention(store.config.as_deref(), &store.flags(), &process_variables())?)
+    Ok(resolve_audit_retention(store.config.as_deref(), &store.flags(), store.variables())?)
 }
 
 pub(super) async fn verify(

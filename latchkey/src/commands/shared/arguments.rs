@@ -11,13 +11,9 @@ use latchkey_api::Named;
 #[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
 pub struct ServerArguments {
     /// The admin API, with the base path if it has one
-    #[arg(
-        long,
-        value_name = "URL",
-        env = "LATCHKEY_SERVER",
-        default_value = "http://127.0.0.1:7072"
-    )]
-    pub server: String,
+    /// [default: `http://127.0.0.1:7072`, or else that of a running `latchkey up`]
+    #[arg(long, value_name = "URL", env = "LATCHKEY_SERVER")]
+    pub server: Option<String>,
 
     /// Also trust certificates of this authority, PEM
     #[arg(long, value_name = "FILE", env = "LATCHKEY_CA_FILE")]

@@ -17,6 +17,7 @@ use super::address;
 use super::arguments::ServerArguments;
 use super::certificates::{tls, why_untrusted};
 use super::failure::{EXIT_USAGE, Failure, of_status};
+use super::find_up;
 use crate::output::print_json;
 use crate::text;
 
@@ -50,7 +51,7 @@ pub(crate) struct ApiResponse<T> {
 
 impl Client {
     pub(crate) fn new(arguments: &ServerArguments) -> Result<Self, Failure> {
-        let base = address::base(&arguments.server)?;
+        let base = address::base(&arguments.server.clone().unwrap_or_else(find_up::server))?;
         let token = address::token(arguments.token_file.as_deref())?;
         let config = Agent::config_builder()
             .http_status_as_error(false)

@@ -4,6 +4,7 @@ pub(crate) mod address;
 pub(crate) mod arguments;
 mod certificates;
 pub(crate) mod failure;
+mod find_up;
 pub(crate) mod http;
 pub(crate) mod open_store;
 pub(crate) mod response;

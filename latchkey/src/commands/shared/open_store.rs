@@ -1,7 +1,7 @@
 //! For commands that open the store themselves, next to a server or without one.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
@@ -9,7 +9,8 @@ use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
 use latchkey_state::{Driver, StoreUrl};
 
 use super::failure::Failure;
-use crate::config::{Flags, process_variables, resolve_secrets, resolve_store};
+use super::find_up;
+use crate::config::{Flags, Variables, process_variables, resolve_secrets, resolve_store};
 use crate::output::print_aside;
 
 /// The store, with the same settings as for `serve`.
@@ -26,13 +27,17 @@ pub struct StoreArguments {
     pub store: Option<String>,
 
     /// The directory with the SQLite file
-    /// [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey]
+    /// [default: $XDG_DATA_HOME/latchkey or ~/.local/share/latchkey, or else that of a running `latchkey up`]
     #[arg(long, value_name = "DIRECTORY")]
     pub data_dir: Option<String>,
 
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+
+    /// Found once, so that all parts of a command use the same store.
+    #[arg(skip)]
+    variables: OnceLock<Variables>,
 }
 
 impl StoreArguments {
@@ -40,6 +45,23 @@ impl StoreArguments {
     #[must_use]
     pub fn flags(&self) -> Flags {
         Flags::of_store(self.store.clone(), self.data_dir.clone())
+    }
+
+    /// The process's variables. They lead to a running `latchkey up` if nothing else names a store.
+    pub(crate) fn variables(&self) -> &Variables {
+        self.variables.get_or_init(|| {
+            let has_flag = self.config.is_some() || self.store.is_some() || self.data_dir.is_some();
+            if has_flag {
+                process_variables()
+            } else {
+                find_up::store_variables(process_variables())
+            }
+        })
+    }
+
+    /// The same arguments, for a command that must not reach a store that nobody named.
+    pub(crate) fn without_running_up(&self) -> Self {
+        Self { variables: OnceLock::from(process_variables()), ..self.clone() }
     }
 }
 
@@ -65,7 +87,8 @@ pub(crate) async fn open(
 
 /// The URL of the store of `arguments`.
 pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
-    let url = resolve_store(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+    let url =
+        resolve_store(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
     if url.file().is_some_and(|path| !path.exists()) {
         if absent == Absent::Tell {
             return Err(Failure::Unreachable(format!(
@@ -92,7 +115,7 @@ pub(crate) fn audit_log(
     arguments: &StoreArguments,
 ) -> Result<AuditLog, Failure> {
     let secrets =
-        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables())?;
+        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
     Ok(AuditLog::new(Arc::clone(driver), secrets))
 }
 

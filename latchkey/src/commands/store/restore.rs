@@ -59,6 +59,7 @@ pub(super) async fn restore(
     // A backup of an older version does not name its store.
     let is_named = backup.ask(whole_stamp(&*backup.store)).await?.is_some();
     let mut stamp = backup.stamp().await?;
+    let arguments = &arguments.without_running_up();
     let to = Opened::at(locate(arguments, Absent::Make)?).await?;
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;

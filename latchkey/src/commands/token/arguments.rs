@@ -94,7 +94,7 @@ pub struct RevokeArguments {
 /// The end of the help.
 pub(crate) const HELP: &str = "\
 This opens the store directly. Use the same settings as `latchkey serve`: --store or LATCHKEY_STORE,
---data-dir, or --config.
+--data-dir, or --config. Without any, it finds a running `latchkey up`.
 
 Exit codes:
   0  done

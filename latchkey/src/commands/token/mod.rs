@@ -19,7 +19,7 @@ use super::shared::failure::Failure;
 use super::shared::open_store;
 use super::shared::open_store::{Absent, StoreArguments};
 use super::shared::table::Table;
-use crate::config::{process_variables, resolve_secrets};
+use crate::config::resolve_secrets;
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 use arguments::{CreateArguments, RevokeArguments};
@@ -66,7 +66,7 @@ pub(crate) async fn run(command: &TokenCommand) -> Result<(), Failure> {
 async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     let CreateArguments { name, role, bodies, namespaces, expires, store } = arguments;
     let (opened, location) = open_store::open(store, Absent::Make).await?;
-    let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), &process_variables())?;
+    let secrets = resolve_secrets(store.config.as_deref(), &store.flags(), store.variables())?;
     let signer = secrets.signer().await;
     let rights = Rights { role: *role, may_see_bodies: *bodies, namespaces: namespaces.clone() };
     let log = open_store::audit_log_to_append(&opened, store).await?;
@@ -113,7 +113,7 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
     let (opened, location) = open_store::open(arguments, Absent::Tell).await?;
     // Without the secret, the list only lacks its warnings about signatures.
     let secrets =
-        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), &process_variables());
+        resolve_secrets(arguments.config.as_deref(), &arguments.flags(), arguments.variables());
     let signer = secrets.unwrap_or_default().signer().await;
     let tokens = listed(&opened, &signer).await?;
     if arguments.json {
