@@ -19,6 +19,9 @@ spec:
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.rbac }
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.local_ratelimit }
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.ratelimit }
+  # A pod that stops waits this long for running payments. Envoy Gateway raises the pod's grace period to
+  # fit. A payment whose client has hung up has no connection, so the pod always waits.
+  shutdown: { minDrainDuration: 60s, drainTimeout: 90s }
   bootstrap:
     type: Merge
     value: |
@@ -75,7 +78,12 @@ spec:
     failOpen: false
     # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
     # The default name is not in a registry of this project. Do not pull it.
-    code: { type: Image, image: { url: "ghcr.io/latchkey/filter:0.3.0" } } # CHANGE
+    code:
+      type: Image
+      image:
+        url: "ghcr.io/latchkey/filter:0.3.0" # CHANGE
+        # CHANGE: if your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
+        # pullSecretRef: { name: latchkey-registry }
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
     # CHANGE: docs/filter.md explains each field.
     config:
@@ -160,6 +168,58 @@ spec:
           - lb_endpoints:
             - endpoint: { address: { socket_address: { address: latchkey.latchkey.svc.cluster.local, port_value: 7070 } } }
             priority: 1
+  # Hands the request's metadata and the client's address to the listener below, in two headers.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: default/eg/http
+    operation:
+      op: add
+      jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')]"
+      value:
+        name: latchkey_context_save
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+          clear_route_cache: false
+          default_source_code:
+            inline_string: |
+              local function escape(character) return string.format("%%%02X", character:byte()) end
+              local function write(value, words)
+                if type(value) == "string" then
+                  table.insert(words, "s" .. value:gsub("[^%w._:/@-]", escape))
+                elseif type(value) == "number" then
+                  table.insert(words, string.format("n%.17g", value))
+                elseif type(value) == "boolean" then
+                  table.insert(words, tostring(value))
+                else
+                  table.insert(words, "{")
+                  for name, field in pairs(value) do
+                    write(name, words)
+                    write(field, words)
+                  end
+                  table.insert(words, "}")
+                end
+                return words
+              end
+              function envoy_on_request(request)
+                local headers, stream = request:headers(), request:streamInfo()
+                headers:remove("latchkey-context")
+                local address = stream:downstreamRemoteAddress():gsub(":%d+$", ""):gsub("[%[%]]", "")
+                headers:replace("latchkey-context-address", address)
+                local tls = stream:downstreamSslConnection()
+                local has_certificate = tls ~= nil and tls:peerCertificatePresented()
+                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate }
+                headers:replace("latchkey-context", table.concat(write(context, {}), ","))
+              end
+  # Your services do not get these headers.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: default/eg/http
+    operation:
+      op: add
+      jsonPath: "..http_filters[?(@.name == 'envoy.filters.http.router')]"
+      value:
+        name: latchkey_context_remove
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+          mutations: { request_mutations: [ { remove: latchkey-context }, { remove: latchkey-context-address } ] }
   # Envoy executes guarded requests through this listener, with the Gateway's own routes. CHANGE: add the filters
   # that follow Latchkey before the router.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
@@ -184,6 +244,12 @@ spec:
               server_header_transformation: PASS_THROUGH
               # The first listener has already checked or removed x-forwarded-client-cert.
               forward_client_cert_details: ALWAYS_FORWARD_ONLY
+              # Routes see the client's address as the first listener determined it.
+              original_ip_detection_extensions:
+              - name: envoy.http.original_ip_detection.custom_header
+                typed_config:
+                  "@type": type.googleapis.com/envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig
+                  header_name: latchkey-context-address
               http_filters:
               - name: latchkey_execute
                 typed_config:
@@ -194,6 +260,7 @@ spec:
                     request_mutations:
                     - append: { header: { key: x-envoy-max-retries, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     - append: { header: { key: x-envoy-upstream-rq-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                    - append: { header: { key: x-envoy-upstream-rq-per-try-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # These tell the filter whether a response comes from the upstream or from Envoy, and
                     # whether the request reached the upstream. Without them, a refused connection looks
                     # like a lost response.
@@ -202,6 +269,52 @@ spec:
                     - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # Only present after a redirect, which starts the count of attempts again.
                     - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+              # A route can set a header from what the first listener has verified, such as a JWT claim. If the value were
+              # missing here, your service would get the client's own header instead. This restores the metadata, or refuses.
+              - name: latchkey_context_restore
+                typed_config:
+                  "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                  default_source_code:
+                    inline_string: |
+                      -- CHANGE: routes cannot see a client's certificate here. If no guarded route sets a header from it,
+                      -- write true. Otherwise give the rule "execute": { "mode": "attached" }.
+                      local routes_ignore_certificates = false
+                      local function unescape(digits) return string.char(tonumber(digits, 16)) end
+                      local function read(word, next_word)
+                        local kind, text = word:sub(1, 1), word:sub(2)
+                        if kind == "s" then return (text:gsub("%%(%x%x)", unescape)) end
+                        if kind == "n" then return tonumber(text) end
+                        if kind ~= "{" then return word == "true" end
+                        local fields = {}
+                        for name in next_word do
+                          if name == "}" then break end
+                          fields[read(name)] = read(next_word(), next_word)
+                        end
+                        return fields
+                      end
+                      local function restore(request)
+                        local headers = request:headers()
+                        local saved = assert(headers:get("latchkey-context"), "latchkey_context_save did not run")
+                        local next_word = saved:gmatch("[^,]+")
+                        local context = read(next_word(), next_word)
+                        assert(routes_ignore_certificates or not context.has_certificate,
+                          "the client has a certificate. See routes_ignore_certificates in the manifests")
+                        for namespace, fields in pairs(context.metadata) do
+                          for name, value in pairs(fields) do
+                            request:streamInfo():dynamicMetadata():set(namespace, name, value)
+                          end
+                        end
+                        -- Envoy then chooses the route again, now with the metadata.
+                        headers:remove("latchkey-context")
+                        headers:remove("latchkey-context-address")
+                      end
+                      function envoy_on_request(request)
+                        local is_restored, why = pcall(restore, request)
+                        if not is_restored then
+                          request:logErr("latchkey: refused a guarded request: " .. tostring(why))
+                          request:respond({ [":status"] = "403" }, "The gateway did not send this request. Its log says why.\n")
+                        end
+                      end
               - name: envoy.filters.http.router
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -243,6 +356,8 @@ metadata: { name: latchkey, namespace: default }
 spec:
   targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: eg } ]
   connection: { bufferLimit: 2097152 }
+  # For HTTP/2, this window is the limit instead. Its default is 64 KiB.
+  http2: { initialStreamWindowSize: 2097152 }
   timeout: { http: { requestReceivedTimeout: 60s, streamIdleTimeout: 300s } }
 ---
 apiVersion: gateway.envoyproxy.io/v1alpha1

@@ -72,15 +72,15 @@ static_resources:
                   latchkey_upstream_us: "%FILTER_STATE(wasm.latchkey_upstream_us:PLAIN)%"
                   latchkey_store_us: "%FILTER_STATE(wasm.latchkey_store_us:PLAIN)%"
           # Route timeouts do not cover requests that wait for their claim, but these do. Keep both
-          # above every rule's execute.timeout_ms and on_conflict.wait.timeout_ms.
-          request_timeout: 60s
-          stream_idle_timeout: 60s
+          # above every rule's execute.timeout_ms and on_conflict.wait.timeout_ms. The first also ends
+          # slower uploads, which hold memory. The second ends streams that are silent for this long.
+          request_timeout: 300s
+          stream_idle_timeout: 300s
           # Authentication needs all headers, so this is how long a stranger can hold their memory.
           request_headers_timeout: 10s
-          # Rules match by path. A second spelling of a path would be unguarded.
-          normalize_path: true
-          merge_slashes: true
-          path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
+          # Other upgrades get 403. Envoy may forward their bytes before your service has agreed, and
+          # the service could read those bytes as requests that nothing has checked.
+          upgrade_configs: [ { upgrade_type: websocket } ]
           # In `attached` mode, Envoy answers if the upstream sends half a response. This tells the
           # client that its request may have been executed.
           local_reply_config:
@@ -172,8 +172,9 @@ static_resources:
             - name: all
               domains: [ "*" ]
               routes:
+              # Without a timeout, streams and slow requests take as long as they need.
               - match: { prefix: "/" }
-                route: { cluster: payments }
+                route: { cluster: payments, timeout: 0s }
 
   clusters:
   - name: payments # CHANGE: your service

@@ -42,6 +42,7 @@ static_resources:
                 request_mutations:
                 - append: { header: { key: x-envoy-max-retries, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                 - append: { header: { key: x-envoy-upstream-rq-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                - append: { header: { key: x-envoy-upstream-rq-per-try-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                 # These tell the filter whether a response comes from the upstream or from Envoy, and
                 # whether the request reached the upstream. Without them, a refused connection looks
                 # like a lost response.

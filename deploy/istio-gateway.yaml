@@ -1,11 +1,23 @@
 # Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-gateway` prints this with your rules and names. Adapt the lines marked
-# CHANGE. The gateway's environment needs these variables, for example from `envVarFrom` of the Helm chart
-# istio/gateway:
+# CHANGE, and add these values to the gateway's Helm chart istio/gateway:
 #
+#   envVarFrom:
 #   - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
 #   - { name: LATCHKEY_TOKEN, valueFrom: { secretKeyRef: { name: latchkey-filter, key: token } } }
+#   # A pod that stops waits for running payments. By default, Istio ends Envoy after 5 s.
+#   podAnnotations: { proxy.istio.io/config: "terminationDrainDuration: 60s" }
+#   terminationGracePeriodSeconds: 70
+#
+# If the filter's registry needs a login, create the Secret latchkey-registry with `kubectl create secret
+# docker-registry`, and add these too. Istio has no pull secrets for an EnvoyFilter.
+#
+#   env: { DOCKER_CONFIG: /etc/latchkey-registry }
+#   volumeMounts: [ { name: latchkey-registry, mountPath: /etc/latchkey-registry, readOnly: true } ]
+#   volumes:
+#   - name: latchkey-registry
+#     secret: { secretName: latchkey-registry, items: [ { key: .dockerconfigjson, path: config.json } ] }
 
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
@@ -61,7 +73,52 @@ spec:
                     }
                   ]
                 }
-  # The last filter before the router: authentication and authorisation come first.
+  # Hands the request's metadata and the client's address to the internal listener, in two headers. Keep the
+  # order of this patch and the next two.
+  - applyTo: HTTP_FILTER
+    match:
+      context: GATEWAY
+      listener:
+        portNumber: 80
+        filterChain: { filter: { name: envoy.filters.network.http_connection_manager, subFilter: { name: envoy.filters.http.router } } }
+    patch:
+      operation: INSERT_BEFORE
+      value:
+        name: latchkey_context_save
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+          clear_route_cache: false
+          default_source_code:
+            inline_string: |
+              local function escape(character) return string.format("%%%02X", character:byte()) end
+              local function write(value, words)
+                if type(value) == "string" then
+                  table.insert(words, "s" .. value:gsub("[^%w._:/@-]", escape))
+                elseif type(value) == "number" then
+                  table.insert(words, string.format("n%.17g", value))
+                elseif type(value) == "boolean" then
+                  table.insert(words, tostring(value))
+                else
+                  table.insert(words, "{")
+                  for name, field in pairs(value) do
+                    write(name, words)
+                    write(field, words)
+                  end
+                  table.insert(words, "}")
+                end
+                return words
+              end
+              function envoy_on_request(request)
+                local headers, stream = request:headers(), request:streamInfo()
+                headers:remove("latchkey-context")
+                local address = stream:downstreamRemoteAddress():gsub(":%d+$", ""):gsub("[%[%]]", "")
+                headers:replace("latchkey-context-address", address)
+                local tls = stream:downstreamSslConnection()
+                local has_certificate = tls ~= nil and tls:peerCertificatePresented()
+                local context = { metadata = stream:dynamicMetadata(), has_certificate = has_certificate }
+                headers:replace("latchkey-context", table.concat(write(context, {}), ","))
+              end
+  # Just before the router: authentication and authorisation come first.
   - applyTo: HTTP_FILTER
     match:
       context: GATEWAY
@@ -77,6 +134,20 @@ spec:
           type_urls:
           - type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm
           - type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC
+  # Your services do not get the two headers.
+  - applyTo: HTTP_FILTER
+    match:
+      context: GATEWAY
+      listener:
+        portNumber: 80
+        filterChain: { filter: { name: envoy.filters.network.http_connection_manager, subFilter: { name: envoy.filters.http.router } } }
+    patch:
+      operation: INSERT_BEFORE
+      value:
+        name: latchkey_context_remove
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+          mutations: { request_mutations: [ { remove: latchkey-context }, { remove: latchkey-context-address } ] }
   - applyTo: NETWORK_FILTER
     match:
       context: GATEWAY
@@ -90,10 +161,8 @@ spec:
           # these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
-          # Rules match by path. A second spelling of a path would be unguarded.
-          normalize_path: true
-          merge_slashes: true
-          path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
+          # For HTTP/2, this window limits the bodies that Envoy can hold. Istio's profile EDGE sets 64 KiB.
+          http2_protocol_options: { initial_stream_window_size: 2097152 }
           # Next to Istio's own logs, a line for each request that Latchkey handles. The alerts send you to it.
           access_log:
           - name: latchkey
@@ -150,6 +219,12 @@ spec:
               server_header_transformation: PASS_THROUGH
               # The first listener has already checked or removed x-forwarded-client-cert.
               forward_client_cert_details: ALWAYS_FORWARD_ONLY
+              # Routes see the client's address as the first listener determined it.
+              original_ip_detection_extensions:
+              - name: envoy.http.original_ip_detection.custom_header
+                typed_config:
+                  "@type": type.googleapis.com/envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig
+                  header_name: latchkey-context-address
               http_filters:
               - name: latchkey_execute
                 typed_config:
@@ -160,6 +235,7 @@ spec:
                     request_mutations:
                     - append: { header: { key: x-envoy-max-retries, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     - append: { header: { key: x-envoy-upstream-rq-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+                    - append: { header: { key: x-envoy-upstream-rq-per-try-timeout-ms, value: "0" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # These tell the filter whether a response comes from the upstream or from Envoy, and
                     # whether the request reached the upstream. Without them, a refused connection looks
                     # like a lost response.
@@ -168,6 +244,52 @@ spec:
                     - append: { header: { key: x-latchkey-attempts, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
                     # Only present after a redirect, which starts the count of attempts again.
                     - append: { header: { key: x-latchkey-redirected, value: "%REQ(X-ENVOY-ORIGINAL-URL):4%" }, append_action: OVERWRITE_IF_EXISTS_OR_ADD }
+              # A route can set a header from what the first listener has verified, such as a JWT claim. If the value were
+              # missing here, your service would get the client's own header instead. This restores the metadata, or refuses.
+              - name: latchkey_context_restore
+                typed_config:
+                  "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                  default_source_code:
+                    inline_string: |
+                      -- CHANGE: routes cannot see a client's certificate here. If no guarded route sets a header from it,
+                      -- write true. Otherwise give the rule "execute": { "mode": "attached" }.
+                      local routes_ignore_certificates = false
+                      local function unescape(digits) return string.char(tonumber(digits, 16)) end
+                      local function read(word, next_word)
+                        local kind, text = word:sub(1, 1), word:sub(2)
+                        if kind == "s" then return (text:gsub("%%(%x%x)", unescape)) end
+                        if kind == "n" then return tonumber(text) end
+                        if kind ~= "{" then return word == "true" end
+                        local fields = {}
+                        for name in next_word do
+                          if name == "}" then break end
+                          fields[read(name)] = read(next_word(), next_word)
+                        end
+                        return fields
+                      end
+                      local function restore(request)
+                        local headers = request:headers()
+                        local saved = assert(headers:get("latchkey-context"), "latchkey_context_save did not run")
+                        local next_word = saved:gmatch("[^,]+")
+                        local context = read(next_word(), next_word)
+                        assert(routes_ignore_certificates or not context.has_certificate,
+                          "the client has a certificate. See routes_ignore_certificates in the manifests")
+                        for namespace, fields in pairs(context.metadata) do
+                          for name, value in pairs(fields) do
+                            request:streamInfo():dynamicMetadata():set(namespace, name, value)
+                          end
+                        end
+                        -- Envoy then chooses the route again, now with the metadata.
+                        headers:remove("latchkey-context")
+                        headers:remove("latchkey-context-address")
+                      end
+                      function envoy_on_request(request)
+                        local is_restored, why = pcall(restore, request)
+                        if not is_restored then
+                          request:logErr("latchkey: refused a guarded request: " .. tostring(why))
+                          request:respond({ [":status"] = "403" }, "The gateway did not send this request. Its log says why.\n")
+                        end
+                      end
               - name: envoy.filters.http.router
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router

@@ -1,11 +1,28 @@
 # Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
 #
 # `latchkey envoy-config --for istio-sidecar` prints this with your rules and names. Adapt the lines marked
-# CHANGE. The sidecar's environment needs these variables. Add a container `istio-proxy` with `image: auto`
-# and this `env` to the pod's template:
+# CHANGE, and add these fields to the pod's template:
 #
-#   - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
-#   - { name: LATCHKEY_TOKEN, valueFrom: { secretKeyRef: { name: latchkey-filter, key: token } } }
+#   metadata:
+#     # A pod that stops waits for running payments. By default, Istio ends Envoy after 5 s.
+#     annotations: { proxy.istio.io/config: "terminationDrainDuration: 60s" }
+#   spec:
+#     terminationGracePeriodSeconds: 70
+#     containers:
+#     - name: istio-proxy
+#       image: auto
+#       env:
+#       - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
+#       - { name: LATCHKEY_TOKEN, valueFrom: { secretKeyRef: { name: latchkey-filter, key: token } } }
+#
+# If the filter's registry needs a login, create the Secret latchkey-registry with `kubectl create secret
+# docker-registry`, and add these too. Istio has no pull secrets for an EnvoyFilter.
+#
+#       - { name: DOCKER_CONFIG, value: /etc/latchkey-registry }
+#       volumeMounts: [ { name: latchkey-registry, mountPath: /etc/latchkey-registry, readOnly: true } ]
+#     volumes:
+#     - name: latchkey-registry
+#       secret: { secretName: latchkey-registry, items: [ { key: .dockerconfigjson, path: config.json } ] }
 
 # Without this, Istio's cluster for the service takes its address from the client's connection. The filter's
 # own requests have none.
@@ -79,7 +96,7 @@ spec:
                     }
                   ]
                 }
-  # The last filter before the router: authentication and authorisation come first.
+  # Just before the router: authentication and authorisation come first.
   - applyTo: HTTP_FILTER
     match:
       context: SIDECAR_INBOUND
@@ -108,10 +125,6 @@ spec:
           # these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
-          # Rules match by path. A second spelling of a path would be unguarded.
-          normalize_path: true
-          merge_slashes: true
-          path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
           # Next to Istio's own logs, a line for each request that Latchkey handles. The alerts send you to it.
           access_log:
           - name: latchkey

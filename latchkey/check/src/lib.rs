@@ -36,7 +36,7 @@ pub use output::{Output, human, json, report};
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
     envoy_config, envoy_config_without_authentication, has_only_senders, local, manifests,
-    needs_api_key, variables,
+    needs_api_key, prints_api_keys, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.

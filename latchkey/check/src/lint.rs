@@ -333,7 +333,8 @@ lints! {
         => "Set the cluster's `idle_timeout` below your service's keep-alive timeout. Gunicorn closes \
          idle connections after 2 s, Node.js after 5 s, and nginx after 75 s.";
     PathNotNormalised = ("path-not-normalised", Warning):
-        "Rules match by path. If a resource has several spellings, some of them are unguarded."
+        "A route here chooses a rule or turns Latchkey off. Another spelling of a guarded path, such as \
+         `/open/../payments`, can take that route."
         => "Set `normalize_path`, `merge_slashes` and `path_with_escaped_slashes_action` on the \
          connection manager. They apply to all requests of the listener.";
     HostsOpen = ("hosts-open", Warning):

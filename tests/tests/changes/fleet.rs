@@ -135,9 +135,8 @@ fn prepare(setup: &mut Setup, service: SocketAddr) -> anyhow::Result<()> {
     setup.ingress.replace("environment_variables: {", &variables)?;
     // Both API keys belong to one client.
     setup.ingress.replace("client: globex", "client: acme")?;
-    for part in [&mut setup.ingress, &mut setup.inner] {
-        part.replace("route: { cluster: payments", "route: { timeout: 0s, cluster: scripted")?;
-    }
+    setup.ingress.replace("route: { cluster: payments", "route: { cluster: scripted")?;
+    setup.inner.replace("route: { cluster: payments", "route: { timeout: 0s, cluster: scripted")?;
     let cluster = include_str!("../../src/scripted/cluster.yaml");
     let cluster = cluster.replace("PORT", &service.port().to_string());
     setup.inner.insert_before("- name: payments", &cluster)

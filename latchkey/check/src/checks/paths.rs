@@ -39,8 +39,20 @@ fn hosts(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+/// Whether a request's route decides how it is guarded. The filter itself knows every
+/// spelling of a rule's paths, but `/open/../payments` takes the route of `/open/`.
+fn routes_decide(case: &Case<'_>) -> bool {
+    let Some(routes) = case.gateway.all_routes(case.guard.manager) else { return true };
+    let is_special =
+        |route: &Route<'_>| route.node.text(RULE).is_some() || !route.runs(case.guard.filter());
+    // An exact path has no other spellings.
+    let is_wide = |route: &Route<'_>| route.node.text("match.path").is_none();
+    case.config.rules.iter().any(|rule| rule.matches.paths.is_empty())
+        || routes.iter().any(|route| route.forwards() && is_wide(route) && is_special(route))
+}
+
 fn paths(case: &Case<'_>, found: &mut Findings) {
-    if case.config.rules.iter().all(|rule| rule.matches.paths.is_empty()) {
+    if case.config.rules.iter().all(|rule| rule.matches.paths.is_empty()) || !routes_decide(case) {
         return;
     }
     let manager = &case.guard.manager.node;

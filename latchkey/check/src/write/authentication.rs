@@ -1,21 +1,77 @@
-//! Which routes need an API key. Senders of events have none.
+//! How the printed gateway learns who its clients are. Senders of events have no credentials.
 
-use std::collections::BTreeSet;
-
-use latchkey_core::config::{ClientName, Config, Host, PathMatch, Rule};
+use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;
 
-use super::template::{quoted, yaml_string};
+/// Envoy writes the client's certificate to this header.
+pub(super) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
-/// A route to the upstream for the requests of one rule.
-#[derive(Serialize)]
-pub(super) struct Route<'a> {
-    /// The fields of Envoy's `match`, as YAML.
-    conditions: String,
-    /// Whether its requests need no API key.
-    is_open: bool,
-    /// The rule's name.
-    rule: &'a str,
+/// What the template knows as `authentication`. The default asks nobody for anything.
+#[derive(Default, Serialize)]
+pub(super) struct Authentication<'a> {
+    has_api_keys: bool,
+    /// The headers that rules read the name of an API key's client from.
+    client_headers: Vec<&'a str>,
+    /// The names under which rules read a token's payload.
+    jwt_payloads: Vec<&'a str>,
+    has_certificates: bool,
+    has_certificate_header: bool,
+}
+
+impl<'a> Authentication<'a> {
+    /// What the rules need. API keys protect the service if the rules ask for nothing else.
+    pub(super) fn new(config: &'a Config) -> Self {
+        let mut all = Self::default();
+        for client in config.rules.iter().flat_map(Rule::clients) {
+            match &client.name {
+                ClientName::Header(name) if name == CERTIFICATE_HEADER => {
+                    all.has_certificates = true;
+                    all.has_certificate_header = true;
+                }
+                ClientName::Header(name) => add_new(&mut all.client_headers, name),
+                ClientName::JwtClaim { payload, .. } => add_new(&mut all.jwt_payloads, payload),
+                ClientName::UriSan => all.has_certificates = true,
+                ClientName::Fixed(_) => {}
+            }
+        }
+        all.has_api_keys = !all.client_headers.is_empty()
+            || (all.jwt_payloads.is_empty() && !all.has_certificates);
+        all
+    }
+
+    /// Without the parts that a user has to fill in.
+    pub(super) fn ready_to_run(self) -> Self {
+        let Self { client_headers, .. } = self;
+        Self { has_api_keys: true, client_headers, ..Self::default() }
+    }
+
+    pub(super) fn has_api_keys(&self) -> bool {
+        self.has_api_keys
+    }
+
+    /// What the user has to do before the gateway lets these clients in.
+    pub(super) fn next_steps(&self) -> Vec<&'static str> {
+        let mut steps = Vec::new();
+        if !self.jwt_payloads.is_empty() {
+            steps.push(
+                "Envoy accepts no token until you fill in your issuer. See the lines marked CHANGE \
+                 in jwt_authn and in the cluster `latchkey_jwks`",
+            );
+        }
+        if self.has_certificates {
+            steps.push(
+                "Envoy needs tls.crt and tls.key, and your clients' authority in clients-ca.crt. It \
+                 does not start without these files",
+            );
+        }
+        steps
+    }
+}
+
+fn add_new<'a>(names: &mut Vec<&'a str>, name: &'a str) {
+    if !names.contains(&name) {
+        names.push(name);
+    }
 }
 
 /// Whether a rule reads the client's name that the template's authentication sets.
@@ -27,89 +83,12 @@ pub(super) fn has_only_senders(config: &Config) -> bool {
     config.rules.iter().all(is_open)
 }
 
-fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
+pub(super) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     rule.clients()
         .filter_map(|it| if let ClientName::Header(name) = &it.name { Some(&**name) } else { None })
 }
 
-/// The routes that let senders in. All other routes need an API key, whoever their rule's client is.
-pub(super) fn routes_for_senders(config: &Config) -> Vec<Route<'_>> {
-    // Earlier rules need routes too, or a later route could take their requests.
-    let Some(last_open) = config.rules.iter().rposition(is_open) else { return Vec::new() };
-    let mut routes = Vec::new();
-    for rule in &config.rules[..=last_open] {
-        let headers = header_conditions(rule, config).join(", ");
-        for path in paths(rule) {
-            let conditions =
-                if headers.is_empty() { path } else { format!("{path}, headers: [ {headers} ]") };
-            routes.push(Route { conditions, is_open: is_open(rule), rule: &rule.name });
-        }
-    }
-    routes
-}
-
-fn is_open(rule: &Rule) -> bool {
+/// Whether the rule is for a sender of events, which needs no authentication.
+pub(super) fn is_open(rule: &Rule) -> bool {
     rule.is_for_events() && client_headers(rule).next().is_none()
-}
-
-/// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes that
-/// keep authentication on must take that spelling too.
-fn paths(rule: &Rule) -> Vec<String> {
-    let ignores_case = rule.matches.ignore_case;
-    let case = if ignores_case { ", case_sensitive: false" } else { "" };
-    let exact = |path: &str| format!("path: {}{case}", quoted(path));
-    let of_path = |path: &PathMatch| match path {
-        PathMatch::Prefix(path) => vec![format!("prefix: {}{case}", quoted(path))],
-        PathMatch::Exact(path) if is_open(rule) => vec![exact(path)],
-        PathMatch::Exact(path) => vec![exact(path), exact(&format!("{path}/"))],
-        PathMatch::Regex(path) => {
-            let flag = if ignores_case { "(?i)" } else { "" };
-            let slash = if is_open(rule) { "" } else { "/?" };
-            let regex = format!("{flag}(?:{}){slash}", path.pattern());
-            vec![format!("safe_regex: {{ regex: {} }}", quoted(&regex))]
-        }
-    };
-    rule.matches.paths.iter().flat_map(of_path).collect()
-}
-
-/// What a route asks of the request's headers. Other requests take a route that needs an API key.
-fn header_conditions(rule: &Rule, config: &Config) -> Vec<String> {
-    let fits = |name: &str, regex: &str| {
-        format!(
-            r#"{{ name: "{name}", string_match: {{ safe_regex: {{ regex: {} }} }} }}"#,
-            quoted(regex)
-        )
-    };
-    let mut conditions = Vec::new();
-    if !rule.matches.hosts.is_empty() {
-        let hosts = rule.matches.hosts.iter().map(|host| match host {
-            Host::Exact(name) => format!(r"\Q{name}\E"),
-            Host::Below(end) => format!(r".+\Q{end}\E"),
-        });
-        let hosts = hosts.collect::<Vec<_>>().join("|");
-        conditions.push(fits(":authority", &format!(r"(?i)({hosts})\.?(:\d+)?")));
-    }
-    if !is_open(rule) {
-        return conditions;
-    }
-    // Some senders check an endpoint with GET, but a wider path can have other pages too.
-    let is_exact = matches!(rule.matches.paths[..], [PathMatch::Exact(_)]);
-    let checks = if is_exact { "GET|HEAD|OPTIONS" } else { "OPTIONS" };
-    conditions.push(fits(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
-    // Some servers read `/;a/payments` and `/hooks/..;/payments` as `/payments`.
-    let has_parameters = rule.matches.paths.iter().any(|path| match path {
-        PathMatch::Prefix(path) | PathMatch::Exact(path) => path.contains(';'),
-        PathMatch::Regex(path) => path.pattern().contains(';'),
-    });
-    if !is_exact && !has_parameters {
-        conditions.push(fits(":path", r"[^;?]*(\?.*)?"));
-    }
-    // The service trusts these names.
-    let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
-    conditions.extend(
-        names
-            .into_iter()
-            .map(|it| format!("{{ name: {}, present_match: false }}", yaml_string(it))),
-    );
-    conditions
 }

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 
-use super::authentication::{Route, has_only_senders, routes_for_senders};
+use super::authentication::{Authentication, has_only_senders};
 use super::default_rules::default_rules;
+use super::routes::Routing;
 use super::state::{TOKEN, with_state};
 use super::surroundings::Surroundings;
 use super::template;
@@ -35,17 +36,16 @@ pub struct Values {
 /// What differs between the commands that write this configuration.
 #[derive(Clone, Copy)]
 pub(super) struct Variant {
-    /// Whether Envoy asks clients for an API key.
+    /// Whether Envoy asks clients for credentials.
     pub(super) authenticates: bool,
     pub(super) admin_port: u16,
-    /// Whether the access log is a short line for people, instead of JSON.
-    pub(super) has_short_log: bool,
+    /// Whether `latchkey up` runs it as it is. Its access log is then a short line for people.
+    pub(super) is_for_up: bool,
 }
 
 impl Variant {
     /// That of `latchkey envoy-config`.
-    pub(super) const USUAL: Self =
-        Self { authenticates: true, admin_port: 9901, has_short_log: false };
+    pub(super) const USUAL: Self = Self { authenticates: true, admin_port: 9901, is_for_up: false };
 }
 
 /// The names that the template can use.
@@ -57,11 +57,11 @@ struct TemplateValues<'a> {
     tls: Option<StateTls<'a>>,
     admin_port: u16,
     has_short_log: bool,
-    authenticates: bool,
+    authentication: Authentication<'a>,
     api_keys: Vec<ApiKey<'a>>,
     /// Other machines can reach the gateway, and no rule is for clients with an API key.
     is_for_remote_senders: bool,
-    routes: Vec<Route<'a>>,
+    routing: Routing<'a>,
     filter_file: &'a str,
     filter_config: String,
     surroundings: Surroundings,
@@ -101,17 +101,22 @@ pub(super) fn render(
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
     // The server wants a certificate or a token from other machines.
     let needs_token = !is_local(&state.host) && state_tls.is_none();
+    let authentication = match variant {
+        Variant { authenticates: false, .. } => Authentication::default(),
+        Variant { is_for_up: true, .. } => Authentication::new(&config).ready_to_run(),
+        Variant { .. } => Authentication::new(&config),
+    };
     let template_values = TemplateValues {
         listen: Address::from(&Endpoint { host: listen.ip().to_string(), port: listen.port() }),
         upstream: Address::from(upstream),
         state: Address::from(state),
         tls: state_tls.as_deref().map(|directory| StateTls::new(state, directory)),
         admin_port: variant.admin_port,
-        has_short_log: variant.has_short_log,
-        authenticates: variant.authenticates,
+        has_short_log: variant.is_for_up,
+        authentication,
         api_keys: api_keys.iter().map(|(client, key)| ApiKey { client, key }).collect(),
         is_for_remote_senders: !listen.ip().is_loopback() && has_only_senders(&config),
-        routes: if variant.authenticates { routes_for_senders(&config) } else { Vec::new() },
+        routing: Routing::new(&config, variant.authenticates),
         filter_file: filter,
         filter_config: with_state(document.text.trim(), None, needs_token),
         surroundings: Surroundings::new(&config, document)?,

@@ -18,7 +18,7 @@ pub struct Local {
 /// If the filter's configuration is invalid.
 pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Local, InputError> {
     let authenticates = needs_api_key(Some(config));
-    let variant = Variant { authenticates, admin_port, has_short_log: true };
+    let variant = Variant { authenticates, admin_port, is_for_up: true };
     let text = bootstrap::render(values, Some(config), variant)?;
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
     let mut findings = check(None, Some(&envoy))?;

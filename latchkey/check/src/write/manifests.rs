@@ -1,8 +1,10 @@
 //! Manifests for control planes. Those for the default rules are in `deploy/`.
 
-use latchkey_core::config::{Execute, ExecuteTo};
+use latchkey_core::config::{ClientName, Config, Execute, ExecuteTo, Rule};
 use serde::Serialize;
+use serde_json::{Value, json};
 
+use super::authentication::CERTIFICATE_HEADER;
 use super::default_rules::default_rules;
 use super::platform::{Platform, Target};
 use super::state::with_state;
@@ -14,6 +16,9 @@ use crate::{Document, Findings, InputError, Lint};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;
+
+/// The cluster of the internal listener, for rules that name none.
+const EXECUTE_CLUSTER: &str = "latchkey_execute";
 
 /// The filter's image.
 pub const IMAGE: &str = concat!("ghcr.io/latchkey/filter:", env!("CARGO_PKG_VERSION"));
@@ -125,11 +130,30 @@ fn filter_config(values: &Manifests, file: Option<&Document>) -> Result<Document
         None => default_rules(Some(*platform))?,
     };
     // Errors must point at the user's own text, so check the text before changing it.
-    document.config()?;
+    let config = document.config()?;
+    if *platform != Platform::IstioSidecar {
+        document.text = with_gateway_routes(&document.text, &config);
+    }
     // Istio names the clusters of services, and balances and encrypts the way to them.
     let cluster = platform.is_istio().then(|| format!("outbound|{}||{}", state.port, state.host));
     document.text = with_state(&document.text, cluster.as_deref(), true);
     Ok(document)
+}
+
+/// Lets the rules that choose no way to execute use the gateway's routes. A direct execution would skip
+/// the rewrites and headers of these routes.
+fn with_gateway_routes(text: &str, config: &Config) -> String {
+    if !config.rules.iter().any(|rule| rule.has_default_execute) {
+        return text.to_owned();
+    }
+    let mut written: Value = serde_json::from_str(text).unwrap_or_default();
+    let written_rules = written.get_mut("rules").and_then(Value::as_array_mut);
+    for (written_rule, rule) in written_rules.into_iter().flatten().zip(&config.rules) {
+        if rule.has_default_execute {
+            written_rule["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
+        }
+    }
+    format!("{written:#}")
 }
 
 fn target(values: &Manifests) -> Result<Target, InputError> {
@@ -142,18 +166,35 @@ fn target(values: &Manifests) -> Result<Target, InputError> {
     Ok(target)
 }
 
-/// The control plane of a gateway makes the service's cluster, so no manifest removes Envoy's mark there.
-pub(super) fn check_direct(document: &Document, found: &mut Findings) -> Result<(), InputError> {
+/// Reports the rules that the manifests of a gateway cannot execute as its routes would.
+pub(super) fn check_gateway(document: &Document, found: &mut Findings) -> Result<(), InputError> {
     for (at, rule) in document.config()?.rules.iter().enumerate() {
-        if matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. }) {
-            let place = document.places()(&format!("rules[{at}].execute"));
-            let what = "these manifests do not remove x-envoy-internal";
+        let Execute::Detached { to, .. } = &rule.execute else { continue };
+        let place = document.places()(&format!("rules[{at}].execute"));
+        if *to == ExecuteTo::Direct && !rule.has_default_execute {
+            // The control plane makes the service's cluster, so no manifest removes Envoy's mark there.
+            let what = "these manifests do not remove x-envoy-internal, and direct executions keep \
+                        a client's header that a route would overwrite";
             let instead =
-                r#"`"cluster": "latchkey_execute"`, or a service that ignores this header"#;
+                r#"`"cluster": "latchkey_execute"`, or a service that trusts no such header"#;
             found.add(Lint::ClientsLookInternal, place, what, instead);
+        } else if knows_clients_by_certificate(rule) {
+            let what = "routes cannot set headers from a client's certificate in the internal \
+                        listener, so it answers these clients with 403";
+            let instead =
+                r#"`"mode": "attached"`, or `routes_ignore_certificates = true` in the manifests"#;
+            found.add(Lint::HeaderLost, place, what, instead);
         }
     }
     Ok(())
+}
+
+fn knows_clients_by_certificate(rule: &Rule) -> bool {
+    rule.clients().any(|client| match &client.name {
+        ClientName::UriSan => true,
+        ClientName::Header(name) => name == CERTIFICATE_HEADER,
+        ClientName::JwtClaim { .. } | ClientName::Fixed(_) => false,
+    })
 }
 
 /// The name of the chart's headless Service, if `state` looks like its usual Service:

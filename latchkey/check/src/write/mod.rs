@@ -9,6 +9,7 @@ mod default_rules;
 mod local;
 mod manifests;
 mod platform;
+mod routes;
 mod state;
 mod surroundings;
 mod template;
@@ -19,6 +20,7 @@ mod tls;
 use std::path::Path;
 
 use crate::{Document, Findings, InputError, Output, check, human};
+use authentication::Authentication;
 pub use bootstrap::Values;
 use bootstrap::Variant;
 use default_rules::default_rules;
@@ -31,7 +33,18 @@ use state::TOKEN;
 /// in it. `config` is a file with the filter's configuration.
 #[must_use]
 pub fn envoy_config(values: &Values, config: Option<&Path>) -> Output {
-    printed(config, |config| checked(bootstrap::render(values, config, Variant::USUAL)?))
+    let mut next_steps = Vec::new();
+    let mut output = printed(config, |document| {
+        let text = bootstrap::render(values, document, Variant::USUAL)?;
+        if let Some(document) = document {
+            next_steps = Authentication::new(&document.config()?).next_steps();
+        }
+        checked(text)
+    });
+    for step in next_steps {
+        output.stderr += &format!("latchkey: {step}\n");
+    }
+    output
 }
 
 /// Like [`envoy_config`], for a gateway that asks nobody for an API key.
@@ -53,6 +66,12 @@ pub fn has_only_senders(config: &Document) -> bool {
     config.config().is_ok_and(|it| authentication::has_only_senders(&it))
 }
 
+/// Whether [`envoy_config`] asks clients for API keys. Tokens or certificates can replace them.
+#[must_use]
+pub fn prints_api_keys(config: &Document) -> bool {
+    config.config().is_ok_and(|it| Authentication::new(&it).has_api_keys())
+}
+
 /// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
 /// rules.
 #[must_use]
@@ -60,7 +79,7 @@ pub fn manifests(values: &Manifests, config: Option<&Path>) -> Output {
     printed(config, |config| {
         let mut findings = check(config, None)?;
         if let Some(config) = config.filter(|_| values.platform != Platform::IstioSidecar) {
-            manifests::check_direct(config, &mut findings)?;
+            manifests::check_gateway(config, &mut findings)?;
         }
         Ok((manifests::render(values, config)?, findings))
     })

@@ -8,7 +8,16 @@ pub(super) const TOKEN: &str = "LATCHKEY_TOKEN";
 /// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`. The rest
 /// of the text stays.
 pub(super) fn with_state(text: &str, cluster: Option<&str>, needs_token: bool) -> String {
-    let Some((before, mut state, after)) = split(text) else { return text.to_owned() };
+    let Some((before, mut state, after)) = split(text) else {
+        // The default state has a token that is optional.
+        let is_default = cluster.is_none() && !needs_token;
+        return match text.split_once('{').filter(|_| !is_default) {
+            Some((before, after)) => {
+                with_state(&format!("{before}{{\n  \"state\": {{}},{after}"), cluster, needs_token)
+            }
+            None => text.to_owned(),
+        };
+    };
     let previous = state.clone();
     if let Some(cluster) = cluster {
         state.insert("cluster".to_owned(), cluster.into());
@@ -42,6 +51,16 @@ fn split(text: &str) -> Option<(&str, Map<String, Value>, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn adds_the_state_if_its_default_does_not_fit() {
+        let text = r#"{ "rules": [] }"#;
+        assert_eq!(with_state(text, None, false), text);
+        assert_eq!(
+            with_state(text, Some("a"), true),
+            "{\n  \"state\": { \"cluster\": \"a\", \"token_env\": \"LATCHKEY_TOKEN\" }, \"rules\": [] }"
+        );
+    }
 
     #[test]
     fn changes_only_the_state() {

@@ -18,6 +18,10 @@ const CLIENT_HEADER: &str = "x-client-id";
 const REQUEST_TIMEOUT_S: u64 = 60;
 const LONG_IDLE_TIMEOUT_S: u64 = 300;
 const BUFFER_BYTES: u64 = 2 * 1024 * 1024;
+const DRAIN_S: u64 = 60;
+
+/// How long a pod that stops still gets new requests, and needs to store their outcomes.
+const DRAIN_MARGIN_MS: u64 = 25_000;
 
 /// How much longer than the longest execution a raised timeout is.
 const MARGIN_MS: u64 = 30_000;
@@ -28,13 +32,17 @@ pub(super) struct Surroundings {
     state_cluster: String,
     /// The cluster of the internal listener, if a rule executes through one.
     execute_cluster: Option<String>,
+    /// The other names that rules have for that cluster.
+    other_execute_clusters: BTreeSet<String>,
     /// The environment variables that the filter reads.
     pub(super) variables: BTreeSet<String>,
     client_header: String,
     request_timeout_s: u64,
-    /// For control planes. A plain Envoy's idle timeout is `request_timeout_s`.
+    /// Envoy's default for idle streams, unless a rule needs more.
     long_idle_timeout_s: u64,
     buffer_bytes: u64,
+    /// How long a pod that stops has to wait for its executions.
+    drain_s: u64,
 }
 
 impl Surroundings {
@@ -46,11 +54,13 @@ impl Surroundings {
         Ok(Self {
             state_cluster: config.state.cluster.clone(),
             execute_cluster: execute_cluster.map(str::to_owned),
+            other_execute_clusters: other_execute_clusters(config),
             variables: secrets.chain(config.state.token_env.clone()).collect(),
             client_header: client_header(config).to_owned(),
             request_timeout_s: timeout_s(config, REQUEST_TIMEOUT_S),
             long_idle_timeout_s: timeout_s(config, LONG_IDLE_TIMEOUT_S),
             buffer_bytes: buffer_bytes(config),
+            drain_s: DRAIN_S.max((longest_wait_ms(config) + DRAIN_MARGIN_MS).div_ceil(1_000)),
         })
     }
 }
@@ -58,6 +68,12 @@ impl Surroundings {
 /// The cluster of the first rule that executes through an internal listener.
 pub(super) fn first_execute_cluster(config: &Config) -> Option<&str> {
     config.rules.iter().find_map(execute_cluster).map(|(cluster, _)| cluster)
+}
+
+fn other_execute_clusters(config: &Config) -> BTreeSet<String> {
+    let names = config.rules.iter().filter_map(execute_cluster).map(|(cluster, _)| cluster);
+    let first = first_execute_cluster(config);
+    names.filter(|name| Some(*name) != first).map(str::to_owned).collect()
 }
 
 fn check_cluster_names(
@@ -86,9 +102,13 @@ fn client_header(config: &Config) -> &str {
     CLIENT_HEADER
 }
 
+fn longest_wait_ms(config: &Config) -> u64 {
+    config.rules.iter().map(client_wait_ms).max().unwrap_or_default()
+}
+
 /// `usual_s`, unless a rule lets clients wait that long.
 fn timeout_s(config: &Config, usual_s: u64) -> u64 {
-    let longest_wait_ms = config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
+    let longest_wait_ms = longest_wait_ms(config);
     if longest_wait_ms < usual_s * 1_000 {
         return usual_s;
     }

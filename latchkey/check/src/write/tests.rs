@@ -131,7 +131,7 @@ const CONFIG: &str = r#"{ "namespace": "prod",
     "name": "orders",
     "match": { "path_prefix": "/orders" },
     "client": { "header": "X-Tenant" },
-    "execute": { "cluster": "inner", "timeout_ms": 120500 },
+    "execute": { "cluster": "inner", "timeout_ms": 420500 },
     "on_ambiguous": "hold",
     "request_body_max_bytes": 4194304
   } ] }
@@ -143,8 +143,8 @@ fn adapts_envoy_to_the_filter() {
     assert_eq!(ids(&text), ["listener-not-needed"]);
     insta::assert_snapshot!(changed(&text), @r#"
     per_connection_buffer_limit_bytes: 8388608
-    request_timeout: 151s
-    stream_idle_timeout: 151s
+    request_timeout: 451s
+    stream_idle_timeout: 451s
     forwarding: { header: x-tenant, hide_credentials: true }
     environment_variables: { host_env_keys: [ NEW, OLD, TOKEN ] }
     { "namespace": "prod",
@@ -154,7 +154,7 @@ fn adapts_envoy_to_the_filter() {
     "name": "orders",
     "match": { "path_prefix": "/orders" },
     "client": { "header": "X-Tenant" },
-    "execute": { "cluster": "inner", "timeout_ms": 120500 },
+    "execute": { "cluster": "inner", "timeout_ms": 420500 },
     "on_ambiguous": "hold",
     "request_body_max_bytes": 4194304
     } ] }
@@ -177,7 +177,7 @@ fn omits_the_internal_listener_if_no_rule_needs_it() {
     let direct = CONFIG.replace(r#""cluster": "inner""#, r#""direct": true"#);
     let text = rendered(&direct).unwrap();
     assert_eq!(ids(&text), [""; 0]);
-    assert!(!text.contains("internal_listener") && text.contains("request_timeout: 151s"));
+    assert!(!text.contains("internal_listener") && text.contains("request_timeout: 451s"));
 }
 
 /// A configuration with these rules for senders, after the rules of `CONFIG` if it `has_clients`.
@@ -275,11 +275,76 @@ fn the_example_lets_duplicates_wait_for_a_whole_execution() {
     assert!(u64::from(rule.on_conflict.wait_ms) > execution_ms);
 }
 
+/// The output for these rules, and the connection manager in it.
+fn with_rules(rules: &Value) -> (String, Value) {
+    let text = rendered(&json!({ "rules": rules }).to_string()).unwrap();
+    let manager = "/static_resources/listeners/0/filter_chains/0/filters/0/typed_config";
+    let manager = Yaml::read(&text).unwrap().value.pointer(manager).unwrap().clone();
+    (text, manager)
+}
+
+fn rule(name: &str, client: &Value) -> Value {
+    json!({ "name": name, "paths": [format!("/{name}")], "client": client })
+}
+
 #[test]
-fn reports_what_it_cannot_fill_in() {
-    let claims = CONFIG.replace(r#""header": "X-Tenant""#, r#""jwt_claim": "sub""#);
-    let text = rendered(&claims).unwrap();
-    assert_eq!(ids(&text), ["jwt-payload-missing", "listener-not-needed"]);
+fn no_kind_of_client_makes_an_error_in_the_output() {
+    let clients = [
+        json!({ "header": "x-tenant" }),
+        json!({ "header": "x-partner" }),
+        json!({ "header": "x-forwarded-client-cert" }),
+        json!({ "jwt_claim": "sub" }),
+        json!({ "jwt_claim": "sub", "jwt_payload": "partners" }),
+        json!({ "uri_san": true }),
+        json!({ "fixed": "shop" }),
+    ];
+    let sender = json!({ "source": "github-events", "match": { "path_exact": "/hooks" } });
+    for one in &clients {
+        for other in &clients {
+            let (text, _) = with_rules(&json!([rule("a", one), rule("b", other), sender]));
+            let (_, findings) = checked(text).unwrap();
+            assert_eq!(findings.exit_code(false), 0, "{one} {other}: {}", human(&findings));
+        }
+    }
+}
+
+#[test]
+fn tokens_replace_api_keys_and_have_no_issuer_until_the_user_names_it() {
+    let (text, manager) = with_rules(&json!([rule("a", &json!({ "jwt_claim": "sub" }))]));
+    assert_eq!(ids(&text), [""; 0]);
+    assert!(!text.contains("api_key_auth"), "{text}");
+    let filter = &manager["http_filters"][0]["typed_config"];
+    let all =
+        json!([{ "match": { "prefix": "/" }, "requires": { "provider_name": "jwt_payload" } }]);
+    assert_eq!(filter["rules"], all);
+    let issuer = &Yaml::read(&text).unwrap().value["static_resources"]["clusters"][2];
+    assert!(issuer["name"] == "latchkey_jwks" && issuer["load_assignment"].is_null(), "{issuer}");
+}
+
+#[test]
+fn only_the_requests_of_an_attached_rule_have_a_route_timeout() {
+    let client = json!({ "header": "x-tenant" });
+    let mut attached = rule("streams", &client);
+    attached["execute"] = json!({ "mode": "attached" });
+    let everything = json!({ "name": "all", "paths": ["/"], "client": client });
+    for (direct, is_normalised) in [(rule("payments", &client), false), (everything, true)] {
+        let (text, manager) = with_rules(&json!([attached, direct]));
+        assert_eq!(checked(text).unwrap().1.exit_code(false), 0);
+        let routes = manager["route_config"]["virtual_hosts"][0]["routes"].as_array().unwrap();
+        let timeouts: Vec<_> = routes.iter().map(|route| &route["route"]["timeout"]).collect();
+        assert_eq!(timeouts, ["30s", "0s"]);
+        assert_eq!(manager["merge_slashes"] == true, is_normalised);
+    }
+}
+
+#[test]
+fn paths_are_normalised_only_if_another_spelling_could_take_a_senders_route() {
+    for (kind, is_normalised) in [("path_exact", false), ("path_prefix", true)] {
+        let sender = json!({ "source": "github-events", "match": { kind: "/hooks" } });
+        let (text, _) = with_rules(&json!([sender]));
+        assert_eq!(text.contains("UNESCAPE_AND_REDIRECT"), is_normalised, "{kind}");
+        assert!(!ids(&text).contains(&"path-not-normalised"), "{kind}");
+    }
 }
 
 #[test]

@@ -31,7 +31,13 @@ impl Bootstrap {
 
     /// `deploy/envoy.yaml` with private API keys. Its rule executes directly.
     pub(crate) fn plain() -> Self {
-        Self(serde_saphyr::from_str(&BOOTSTRAP.replace("-demo-key", "-own-key")).unwrap())
+        let text = BOOTSTRAP.replace("-demo-key", "-own-key");
+        let mut plain = Self(serde_saphyr::from_str(&text).unwrap());
+        // Many tests add routes that choose a rule, and those need normalised paths.
+        *plain.manager(0, "normalize_path") = json!(true);
+        *plain.manager(0, "merge_slashes") = json!(true);
+        *plain.manager(0, "path_with_escaped_slashes_action") = json!("UNESCAPE_AND_REDIRECT");
+        plain
     }
 
     /// The value at a path. It is created if it is missing.

@@ -361,9 +361,16 @@ const CASES: &[Case] = &[
         *it.at("static_resources.clusters.0.common_http_protocol_options") =
             json!({ "idle_timeout": "4s" });
     }),
-    ("path-not-normalised", |it| *it.manager(0, "normalize_path") = Value::Null),
-    ("path-not-normalised", |it| *it.manager(0, "merge_slashes") = json!(false)),
     ("path-not-normalised", |it| {
+        *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("payments");
+        *it.manager(0, "normalize_path") = Value::Null;
+    }),
+    ("path-not-normalised", |it| {
+        *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("payments");
+        *it.manager(0, "merge_slashes") = json!(false);
+    }),
+    ("path-not-normalised", |it| {
+        *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("payments");
         *it.manager(0, "path_with_escaped_slashes_action") = json!("KEEP_UNCHANGED");
     }),
     ("hosts-open", |it| it.rule(|rule| rule["match"]["hosts"] = json!(["pay.example"]))),

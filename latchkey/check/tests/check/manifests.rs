@@ -78,6 +78,7 @@ fn changed(config: &str, platform: Platform, target: &str) -> String {
 fn manifests_fit_the_rules() {
     insta::assert_snapshot!(changed(CONFIG, Platform::EnvoyGateway, "shop/public/https"), @r#"
     metadata: { name: latchkey, namespace: shop }
+    shutdown: { minDrainDuration: 145s, drainTimeout: 175s }
     - { name: ORDERS_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: orders_secret } } }
     metadata: { name: latchkey, namespace: shop }
     env: { hostKeys: [ LATCHKEY_TOKEN, ORDERS_SECRET ] }
@@ -103,6 +104,7 @@ fn manifests_fit_the_rules() {
     metadata: { name: latchkey, namespace: shop }
     targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: public } ]
     connection: { bufferLimit: 8388608 }
+    http2: { initialStreamWindowSize: 8388608 }
     timeout: { http: { requestReceivedTimeout: 150s, streamIdleTimeout: 300s } }
     metadata: { name: latchkey, namespace: shop }
     metadata: { name: latchkey, namespace: shop }
@@ -149,6 +151,28 @@ fn istio_knows_listeners_by_their_port() {
     let error =
         "latchkey: --target: `https` is not a port. Write one, as istio-ingress/ingress/80\n";
     assert_eq!((refused.stderr.as_str(), refused.code), (error, 2));
+}
+
+#[test]
+fn a_short_rule_executes_through_the_routes_of_a_gateway() {
+    let config = r#"{ "rules": [ { "paths": ["/orders"], "client": { "jwt_claim": "sub" } } ] }"#;
+    for (platform, name) in PLATFORMS {
+        let printed = with(config, &values(platform));
+        assert!(printed.code == 0 && !printed.stderr.contains("internal"), "{}", printed.stderr);
+        let uses_routes = printed.stdout.contains(r#""cluster": "latchkey_execute""#);
+        assert_eq!(uses_routes, platform != Platform::IstioSidecar, "{name}");
+        assert!(printed.stdout.contains(r#""token_env": "LATCHKEY_TOKEN" }"#), "{name}");
+    }
+}
+
+#[test]
+fn an_istio_pod_outlives_the_longest_execution() {
+    for platform in [Platform::IstioGateway, Platform::IstioSidecar] {
+        let printed = with(CONFIG, &values(platform)).stdout;
+        for line in ["terminationDrainDuration: 145s", "terminationGracePeriodSeconds: 155"] {
+            assert!(printed.contains(line), "{printed}");
+        }
+    }
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn a_file_overrides_the_embedded_configuration() {
     assert_eq!(ids(&it.findings_with_file(Some(&embedded))), [""; 0]);
     let other = embedded.replace("30000", "59000");
     assert_eq!(ids(&it.findings_with_file(Some(&other))), ["configuration-differs"]);
-    let longer = embedded.replace("30000", "60000");
+    let longer = embedded.replace("30000", "300000");
     let found = it.findings_with_file(Some(&longer));
     let expected = ["outer-timeout-too-short", "outer-timeout-too-short", "configuration-differs"];
     assert_eq!(ids(&found), expected);

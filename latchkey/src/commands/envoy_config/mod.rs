@@ -11,7 +11,8 @@ use clap::Args;
 use clap::builder::ArgPredicate::IsPresent;
 use latchkey_check::{
     Document, Endpoint, IMAGE, Manifests, Output, Platform, STATE_SERVICE, Target, Values,
-    envoy_config, envoy_config_without_authentication, has_only_senders, manifests, variables,
+    envoy_config, envoy_config_without_authentication, has_only_senders, manifests,
+    prints_api_keys, variables,
 };
 
 use crate::api_keys;
@@ -116,7 +117,8 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     let folder = arguments.files.or_else(files::folder_of_output);
     // A pipe can be read only once, which is left to the printing.
     let document = config.filter(|it| it.is_file()).and_then(|it| Document::read(it).ok());
-    let api_keys = if arguments.no_authentication {
+    let has_other_credentials = document.as_ref().is_some_and(|it| !prints_api_keys(it));
+    let api_keys = if arguments.no_authentication || has_other_credentials {
         Ok(Vec::new())
     } else if document.as_ref().is_some_and(has_only_senders) {
         api_keys::given()

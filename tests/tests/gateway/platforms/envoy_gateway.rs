@@ -7,8 +7,8 @@ use serde_json_path::JsonPath;
 
 use crate::platforms::Surroundings;
 use crate::platforms::resources::{
-    Resources, authorisation, cluster, filter, idle_timeout, manager, socket, spec,
-    use_local_filter,
+    Resources, authorisation, claims, cluster, filter, idle_timeout, manager, socket, spec,
+    use_local_filter, verified_headers,
 };
 
 const NAME: &str = "default/eg/http";
@@ -38,7 +38,13 @@ pub(crate) fn translate(
     }
     let order = proxy["filterOrder"].as_array().context("no filterOrder")?;
     order.iter().for_each(|position| reorder(&mut filters, position));
+    // It leaves the metadata that a policy with `jwt` would.
+    let namespace = "envoy.filters.http.jwt_authn";
+    let metadata = json!([{ "metadata_namespace": namespace, "value": { "payload": claims() } }]);
+    filters.insert(0, filter("claims", "set_metadata.v3.Config", json!({ "metadata": metadata })));
+    let window = &client_traffic["http2"]["initialStreamWindowSize"];
     let manager = manager(json!({
+        "http2_protocol_options": { "initial_stream_window_size": window },
         "stat_prefix": "http-80",
         "http_filters": filters,
         "access_log": [access_log(&proxy["telemetry"]["accessLog"]["settings"][1])],
@@ -65,6 +71,7 @@ pub(crate) fn translate(
         idle_timeout(&backend_traffic["timeout"]["http"]["connectionIdleTimeout"]);
     let route = json!({
         "match": { "path_separated_prefix": "/payments" },
+        "request_headers_to_add": verified_headers(),
         "route": { "cluster": service, "upgrade_configs": [{ "upgrade_type": "websocket" }] },
         "typed_per_filter_config": {
             API_KEYS: api_keys(spec(manifests, "SecurityPolicy")),
@@ -157,7 +164,7 @@ fn api_keys(policy: &Value) -> Value {
     })
 }
 
-/// Adds a resource, or a field to each place that a path finds in one.
+/// Adds a resource. Or adds a field to each place that a path finds in one, or an item before it.
 fn apply(patch: &Value, resources: &mut Resources) -> anyhow::Result<()> {
     let operation = &patch["operation"];
     let all = match patch["type"].as_str() {
@@ -176,8 +183,14 @@ fn apply(patch: &Value, resources: &mut Resources) -> anyhow::Result<()> {
     let places: Vec<String> = found.locations().map(|it| it.to_json_pointer()).collect();
     anyhow::ensure!(!places.is_empty(), "it finds nothing");
     for place in places {
-        let field = operation["path"].as_str().context("no path")?;
-        resource.pointer_mut(&place).context("no place")?[field] = operation["value"].clone();
+        let value = operation["value"].clone();
+        if let Some(field) = operation["path"].as_str() {
+            resource.pointer_mut(&place).context("no place")?[field] = value;
+        } else {
+            let (list, index) = place.rsplit_once('/').context("no list")?;
+            let list = resource.pointer_mut(list).and_then(Value::as_array_mut);
+            list.context("no list")?.insert(index.parse()?, value);
+        }
     }
     Ok(())
 }

@@ -5,14 +5,15 @@ use serde_json::{Value, json};
 use crate::platforms::Surroundings;
 use crate::platforms::istio::{bootstrap, patch, state};
 use crate::platforms::resources::{
-    Resources, authorisation, cluster, filter, idle_timeout, manager, socket,
+    Resources, authorisation, claims, cluster, filter, idle_timeout, manager, socket,
+    verified_headers,
 };
 
 use crate::keys::clients::jwt;
 
 /// The header of a client with a token.
 pub(crate) fn token() -> String {
-    format!("Bearer {}", jwt::token(&json!({ "sub": "acme" })))
+    format!("Bearer {}", jwt::token(&claims()))
 }
 
 pub(crate) fn translate(
@@ -52,10 +53,12 @@ pub(crate) fn translate(
     let retries = "connect-failure,refused-stream,unavailable,cancelled,retriable-status-codes";
     let route = json!({
         "match": { "prefix": "/", "case_sensitive": true },
+        "request_headers_to_add": verified_headers(),
         "route": {
             "cluster": name,
             "timeout": "0s",
-            "retry_policy": { "retry_on": retries, "num_retries": 2 },
+            // No payment is this fast, so the internal listener has to override the timeout.
+            "retry_policy": { "retry_on": retries, "num_retries": 2, "per_try_timeout": "0.001s" },
             "max_stream_duration": { "max_stream_duration": "0s", "grpc_timeout_header_max": "0s" },
         },
     });

@@ -151,6 +151,10 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
     }
     let guarded = requests::is_guarded(stage, client, &name).await.with_context(|| envoy.log_end());
     guarded?;
+    if platform.name.ends_with("-gateway") {
+        let verified = requests::have_verified_headers(stage, client, &name).await;
+        verified.with_context(|| envoy.log_end())?;
+    }
     requests::are_logged(&envoy).await.with_context(|| envoy.log_end())?;
 
     let source = format!("http://{admin}");

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{check_replay, check_status, is_in_progress, pay};
 use latchkey_tests::stage::{Service, Stage};
@@ -63,5 +63,31 @@ pub(crate) async fn is_guarded(stage: &Stage, to: SocketAddr, name: &str) -> any
     check_status(&again, 201)?;
     ensure!(again.is_replayed(), "the retry was not a replay: {again}");
     ensure!(stage.executions(&slow).await?.len() == 1, "the payment was executed again");
+    Ok(())
+}
+
+/// Checks that the service gets the headers that a gateway's route sets, and not the client's own.
+pub(crate) async fn have_verified_headers(
+    stage: &Stage,
+    to: SocketAddr,
+    name: &str,
+) -> anyhow::Result<()> {
+    let reference = format!("{name}-forged");
+    let mut request = pay("/payments", &reference).header("authorization", token());
+    for forged in ["x-user", "x-roles", "x-address", "latchkey-context", "latchkey-context-address"]
+    {
+        request = request.header(forged, "127.0.0.9");
+    }
+    check_status(&request.send(to).await?, 201)?;
+    let execution = stage.executions(&reference).await?.pop().context("no execution")?;
+    let values = |wanted: &str| -> Vec<&str> {
+        let lines = execution.headers.iter().filter(|(name, _)| name.starts_with(wanted));
+        lines.map(|(_, value)| value.as_str()).collect()
+    };
+    let is_verified = values("x-user") == ["acme"]
+        && values("x-roles") == [r#"["pay, 100%}"]"#]
+        && values("x-address") == ["127.0.0.1"]
+        && values("latchkey-context").is_empty();
+    ensure!(is_verified, "the service got {:?}", execution.headers);
     Ok(())
 }

@@ -112,6 +112,26 @@ pub(crate) fn authorisation() -> Value {
     } })
 }
 
+/// The headers that a route sets from what only the first listener knows.
+pub(crate) fn verified_headers() -> Value {
+    let header = |key: &str, value: &str| {
+        json!({
+            "header": { "key": key, "value": value },
+            "append_action": "OVERWRITE_IF_EXISTS_OR_ADD",
+        })
+    };
+    json!([
+        header("x-user", "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:payload:sub)%"),
+        header("x-roles", "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:payload:roles)%"),
+        header("x-address", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
+    ])
+}
+
+/// The claims of the client's token. The role has the characters that separate words in a header.
+pub(crate) fn claims() -> Value {
+    json!({ "sub": "acme", "roles": ["pay, 100%}"] })
+}
+
 /// An HTTP connection manager with these fields.
 pub(crate) fn manager(mut config: Value) -> Value {
     let kind = "envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager";

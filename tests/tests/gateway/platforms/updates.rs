@@ -17,7 +17,7 @@ const NEW_TOKEN: &str = "ffeeddccbbaa99887766554433221100";
 
 /// Where the filter is in the listeners of Envoy Gateway.
 const PLUGIN: &str =
-    "/resources/0/default_filter_chain/filters/0/typed_config/http_filters/2/typed_config/config";
+    "/resources/0/default_filter_chain/filters/0/typed_config/http_filters/4/typed_config/config";
 
 const WORKERS: u64 = 2;
 

@@ -231,10 +231,36 @@ async fn clients_cannot_send_the_gateways_own_headers_in_any_spelling() {
 fn with_tunnels(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["match"]["methods"] = json!(["POST", "GET"]);
     setup.rule("payments")["key"] = json!({ "required": false });
-    let upgrades = "upgrade_configs: [ { upgrade_type: websocket }, { upgrade_type: CONNECT } ]";
-    setup.ingress.insert_before("http_filters:", upgrades)?;
+    let websockets = "{ upgrade_type: websocket }";
+    setup.ingress.replace(websockets, &format!("{websockets}, {{ upgrade_type: CONNECT }}"))?;
     let route = "- match: { connect_matcher: {} }\n  route: { cluster: scripted, timeout: 0s }";
     setup.ingress.insert_before("- match: { safe_regex", route)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn paths_pass_unchanged_and_no_spelling_leads_around_a_rule() {
+    let as_printed = |_: &mut Setup| Ok(());
+    play_scripted(&EVERY_MODE, as_printed, async |act, upstream, _| {
+        let without_key = |target: &str| {
+            format!(
+                "POST {target} HTTP/1.1\r\nhost: payments.example\r\nx-api-key: acme-demo-key\r\n\
+                 content-length: 0\r\n\r\n"
+            )
+        };
+        upstream.respond_with("invoice", &[response(200, &[], "")]);
+        let target = path("unguarded", "2026%2F001//%7e/invoice");
+        raw::exchange(act.gateway(), without_key(&target).as_bytes()).await?;
+        let received = upstream.received("invoice", 1)?;
+        ensure!(received[0].start.contains(&target), "{received:?}");
+
+        for target in ["//payments", "/%70ayments", "/a/%2e%2e/payments", "/a%2F..%2Fpayments"] {
+            let response = raw::exchange(act.gateway(), without_key(target).as_bytes()).await?;
+            let text = String::from_utf8_lossy(&response);
+            ensure!(text.contains("idempotency-key-missing"), "{target}: {text}");
+        }
+        Ok(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,190 @@
+//! The routes before the last one, which takes all other requests.
+//!
+//! A sender of events gets a route without authentication, and an attached rule a route with a timeout.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Config, Execute, ExecuteTo, Host, KeyRule, PathMatch, Rule};
+use serde::Serialize;
+
+use super::authentication::{client_headers, is_open};
+use super::template::{quoted, yaml_string};
+
+/// How long an attached execution may take. Detached ones have the same default.
+const ATTACHED_TIMEOUT_S: u32 = 30;
+
+/// What the template knows as `routing`.
+#[derive(Serialize)]
+pub(super) struct Routing<'a> {
+    routes: Vec<Route<'a>>,
+    /// Whether a path such as `/hooks/../payments` could take a route that is meant for other requests.
+    needs_plain_paths: bool,
+    /// Whether an `Upgrade` header could hide a key, because the filter cannot read such a body.
+    has_optional_key_in_body: bool,
+}
+
+/// A route to the upstream for the requests of one rule.
+#[derive(Serialize)]
+struct Route<'a> {
+    /// The fields of Envoy's `match`, as YAML.
+    conditions: String,
+    purpose: Purpose<'a>,
+}
+
+/// How a route differs from the last one.
+#[derive(Clone, Copy, Default, Serialize)]
+struct Purpose<'a> {
+    /// Whether its requests need no authentication.
+    is_open: bool,
+    /// The rule that it names in its metadata.
+    rule: Option<&'a str>,
+    /// 0 for no timeout.
+    timeout_s: u32,
+}
+
+impl<'a> Routing<'a> {
+    /// Senders need no routes of their own unless the gateway `authenticates`.
+    pub(super) fn new(config: &'a Config, authenticates: bool) -> Self {
+        // Earlier rules need routes too, or a later route could take their requests.
+        let last_open = config.rules.iter().rposition(is_open).filter(|_| authenticates);
+        let last_attached = config.rules.iter().rposition(is_attached);
+        let mut routing = Self {
+            routes: Vec::new(),
+            needs_plain_paths: false,
+            has_optional_key_in_body: config.rules.iter().any(has_optional_key_in_body),
+        };
+        for (at, rule) in config.rules.iter().enumerate() {
+            let timeout_s = if is_attached(rule) { ATTACHED_TIMEOUT_S } else { 0 };
+            if authenticates && is_open(rule) {
+                let purpose = Purpose { is_open: true, rule: Some(&rule.name), timeout_s };
+                routing.add(rule, &sender_conditions(rule, config), purpose);
+                continue;
+            }
+            let keeps_authentication = Some(at) < last_open;
+            if is_attached(rule) || (Some(at) < last_attached && !keeps_authentication) {
+                // With the rule's name, `latchkey check` sees that no direct execution skips the timeout.
+                let is_named = is_attached(rule) && may_share_paths_with_direct(rule, config);
+                let name = is_named.then_some(rule.name.as_str());
+                let purpose = Purpose { is_open: false, rule: name, timeout_s };
+                routing.add(rule, &guarded_conditions(rule), purpose);
+            }
+            if keeps_authentication {
+                routing.add(rule, &[], Purpose::default());
+            }
+        }
+        routing
+    }
+
+    /// Adds a route for each path of the rule.
+    fn add(&mut self, rule: &Rule, header_conditions: &[String], purpose: Purpose<'a>) {
+        let mut headers = Vec::from_iter(host_condition(rule));
+        headers.extend_from_slice(header_conditions);
+        let headers = headers.join(", ");
+        for path in paths(rule) {
+            let conditions =
+                if headers.is_empty() { path } else { format!("{path}, headers: [ {headers} ]") };
+            self.routes.push(Route { conditions, purpose });
+        }
+        let is_wide = rule.matches.paths.iter().any(|path| !matches!(path, PathMatch::Exact(_)));
+        self.needs_plain_paths |= is_wide && purpose.rule.is_some();
+    }
+}
+
+fn is_attached(rule: &Rule) -> bool {
+    rule.execute == Execute::Attached
+}
+
+fn has_optional_key_in_body(rule: &Rule) -> bool {
+    !rule.key.required && rule.keys().any(KeyRule::reads_body)
+}
+
+fn may_share_paths_with_direct(rule: &Rule, config: &Config) -> bool {
+    let is_direct =
+        |other: &&Rule| matches!(other.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
+    let mut direct_paths =
+        config.rules.iter().filter(is_direct).flat_map(|other| &other.matches.paths);
+    direct_paths.any(|direct| rule.matches.paths.iter().any(|own| may_overlap(own, direct)))
+}
+
+fn may_overlap(one: &PathMatch, other: &PathMatch) -> bool {
+    let text = |path: &PathMatch| match path {
+        PathMatch::Prefix(text) | PathMatch::Exact(text) => text.to_ascii_lowercase(),
+        PathMatch::Regex(_) => String::new(),
+    };
+    let (one, other) = (text(one), text(other));
+    one.starts_with(&other) || other.starts_with(&one)
+}
+
+/// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes that
+/// keep authentication on must take that spelling too.
+fn paths(rule: &Rule) -> Vec<String> {
+    let ignores_case = rule.matches.ignore_case;
+    let case = if ignores_case { ", case_sensitive: false" } else { "" };
+    let exact = |path: &str| format!("path: {}{case}", quoted(path));
+    let of_path = |path: &PathMatch| match path {
+        PathMatch::Prefix(path) => vec![format!("prefix: {}{case}", quoted(path))],
+        PathMatch::Exact(path) if is_open(rule) => vec![exact(path)],
+        PathMatch::Exact(path) => vec![exact(path), exact(&format!("{path}/"))],
+        PathMatch::Regex(path) => {
+            let flag = if ignores_case { "(?i)" } else { "" };
+            let slash = if is_open(rule) { "" } else { "/?" };
+            let regex = format!("{flag}(?:{}){slash}", path.pattern());
+            vec![format!("safe_regex: {{ regex: {} }}", quoted(&regex))]
+        }
+    };
+    rule.matches.paths.iter().flat_map(of_path).collect()
+}
+
+/// A condition on a request header.
+fn fits(name: &str, regex: &str) -> String {
+    format!(
+        r#"{{ name: "{name}", string_match: {{ safe_regex: {{ regex: {} }} }} }}"#,
+        quoted(regex)
+    )
+}
+
+fn host_condition(rule: &Rule) -> Option<String> {
+    let hosts = rule.matches.hosts.iter().map(|host| match host {
+        Host::Exact(name) => format!(r"\Q{name}\E"),
+        Host::Below(end) => format!(r".+\Q{end}\E"),
+    });
+    let hosts = hosts.collect::<Vec<_>>().join("|");
+    (!hosts.is_empty()).then(|| fits(":authority", &format!(r"(?i)({hosts})\.?(:\d+)?")))
+}
+
+/// What tells the requests that a rule guards from others on its paths, as far as a route can.
+fn guarded_conditions(rule: &Rule) -> Vec<String> {
+    let mut conditions = vec![fits(":method", &rule.matches.methods.join("|"))];
+    if let [header] = rule.key.headers.as_slice()
+        && !rule.key.required
+        && !rule.key.reads_body()
+    {
+        conditions.push(format!("{{ name: {}, present_match: true }}", yaml_string(header)));
+    }
+    conditions
+}
+
+/// What a sender's route asks of a request. Other requests take a route with authentication.
+fn sender_conditions(rule: &Rule, config: &Config) -> Vec<String> {
+    let mut conditions = Vec::new();
+    // Some senders check an endpoint with GET, but a wider path can have other pages too.
+    let is_exact = matches!(rule.matches.paths[..], [PathMatch::Exact(_)]);
+    let checks = if is_exact { "GET|HEAD|OPTIONS" } else { "OPTIONS" };
+    conditions.push(fits(":method", &format!("{}|{checks}", rule.matches.methods.join("|"))));
+    // Some servers read `/;a/payments` and `/hooks/..;/payments` as `/payments`.
+    let has_parameters = rule.matches.paths.iter().any(|path| match path {
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => path.contains(';'),
+        PathMatch::Regex(path) => path.pattern().contains(';'),
+    });
+    if !is_exact && !has_parameters {
+        conditions.push(fits(":path", r"[^;?]*(\?.*)?"));
+    }
+    // The service trusts these names.
+    let names: BTreeSet<_> = config.rules.iter().flat_map(client_headers).collect();
+    conditions.extend(
+        names
+            .into_iter()
+            .map(|it| format!("{{ name: {}, present_match: false }}", yaml_string(it))),
+    );
+    conditions
+}
