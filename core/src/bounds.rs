@@ -22,9 +22,9 @@ pub(crate) const LEASE_MAX_MS: u64 = 60 * 60 * 1_000;
 pub(crate) const TTL_MAX_S: u64 = 90 * 24 * 60 * 60;
 
 /// Twice Envoy's default for routes, because an execution outlives its client.
-pub(crate) const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
+pub const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
 /// An hour.
-pub(crate) const EXECUTE_TIMEOUT_MAX_MS: u32 = 60 * 60 * 1_000;
+pub const EXECUTE_TIMEOUT_MAX_MS: u32 = 60 * 60 * 1_000;
 /// Five minutes: queues of application servers and calls to providers end within that time.
 pub(crate) const LISTEN_DEFAULT_MS: u32 = 5 * 60 * 1_000;
 /// An hour.

@@ -28,6 +28,8 @@ pub use rule::{
 };
 pub use senders::{Sender, Source};
 
+pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS};
+
 /// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
 

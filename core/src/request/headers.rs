@@ -202,7 +202,8 @@ pub fn forwarded(name: &str, key: &KeyRule) -> bool {
 }
 
 /// Whether the request header `name` is for the upstream, and not for Envoy or Latchkey.
-fn is_end_to_end(name: &str) -> bool {
+#[must_use]
+pub fn is_end_to_end(name: &str) -> bool {
     !(name.starts_with(':')
         || name == "accept-encoding"
         || name == "content-length"

@@ -13,6 +13,7 @@ mod checks;
 mod coverage;
 mod edit;
 mod endpoint;
+mod execution;
 mod finding;
 mod input;
 mod into;
@@ -108,11 +109,9 @@ pub fn check_against(
         let yaml = document.yaml()?;
         let gateway = read::Gateway::new(&document.name, &yaml);
         checks::check(&gateway, document, config.as_ref(), network, &mut found)?;
-        coverage::check(
-            &gateway,
-            &change::Version::all_in(&gateway, document, filter)?,
-            &mut found,
-        );
+        let versions = change::Version::all_in(&gateway, document, filter)?;
+        coverage::check(&gateway, &versions, &mut found);
+        into::check(&gateway, document, filter, &mut found);
     }
     if let Some(old) = old {
         change::check(filter, envoy, old, &mut found)?;

@@ -215,6 +215,29 @@ lints! {
          outer listener has."
         => "Put the other filter before Latchkey, or run `latchkey envoy-config --into envoy.yaml` to \
          update the internal listener.";
+    CannotBeAdded = ("cannot-be-added", Error):
+        "`latchkey envoy-config --into` cannot tell that Latchkey would guard the right requests of \
+         the right clients in this file, so it changes nothing."
+        => "Follow the finding's advice, and run the command again.";
+    ExecutionDiffers = ("execution-differs", Error):
+        "A detached execution is a call of the filter, and not the client's own request. This \
+         setting would not apply to it, so your service would get another request than before."
+        => "Take the setting off the guarded routes, or use attached mode.";
+    InnerRouteDiffers = ("inner-route-differs", Error):
+        "Guarded requests take the routes of the internal listener. They miss what only the \
+         client's route does, such as a rewrite."
+        => "Run `latchkey envoy-config --into` again, or copy the setting to your own internal listener.";
+    InnerRouteDoesMore = ("inner-route-does-more", Warning):
+        "Guarded requests reach your service in another form than unguarded or observed ones."
+        => "Give both routes the same clusters, rewrites and headers.";
+    InnerNeedsFirstListener = ("inner-needs-first-listener", Error):
+        "The internal listener has neither the client's connection nor the metadata of its request. \
+         Envoy skips an empty value, so a header that a client has forged reaches your service."
+        => "Let `latchkey envoy-config --into` generate the listener, or set the header before Latchkey.";
+    ResponseChangedTwice = ("response-changed-twice", Warning):
+        "Latchkey's responses and replays pass all filters and the route of the first listener. What \
+         has changed the stored response changes it again."
+        => "Make the change in one filter, before Latchkey.";
     ListenerNotNeeded = ("listener-not-needed", Note):
         "Envoy spends about a third more CPU time on an execution through an internal listener."
         => "Replace `execute.cluster` with `execute.direct`, and remove the internal listener.";

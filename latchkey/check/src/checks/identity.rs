@@ -136,7 +136,7 @@ fn header_proof(
     rule: &Rule,
     counts: impl Fn(&Filter<'_>) -> bool,
 ) -> Proof {
-    let filters = || case.guard.before().iter().filter(|it| counts(it));
+    let filters = || case.guard.before().iter().filter(|it| !it.is_carrier() && counts(it));
     let on = |route: &Route<'_>| {
         let running = filters().filter(|it| route.runs(it));
         running.map(|it| proof(it, route.per_filter(it.name()).as_ref(), header, rule)).max()

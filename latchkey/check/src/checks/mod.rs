@@ -7,6 +7,8 @@ mod clusters;
 mod cors;
 mod headers;
 mod identity;
+mod inner_listener;
+mod inner_routes;
 mod listening;
 mod markers;
 mod order;
@@ -132,6 +134,8 @@ fn when_enforced(case: &Case<'_>, found: &mut Findings) {
     markers::check(case, found);
     responses::check(case, found);
     repeats::check(case, found);
+    inner_routes::check(case, found);
+    inner_listener::check(case, found);
     timeouts::check(case, found);
     listening::check(case, found);
     clusters::check_enforced(case, found);

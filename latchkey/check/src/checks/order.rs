@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::{Filter, Manager, Route};
+use crate::read::{Filter, Manager, Route, is_generated};
 
 /// Types of authentication and authorisation filters.
 const AUTHENTICATION: [&str; 6] =
@@ -71,7 +71,8 @@ pub(super) fn is_authentication(filter: &Filter<'_>) -> bool {
 }
 
 fn direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
-    let instead = "`execute.cluster` with an internal listener that has these filters and routes";
+    let instead = "run `latchkey envoy-config --into` with this file. It puts Latchkey after your filters, and \
+                   generates an internal listener from your routes";
     for filter in case.after(rule) {
         let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
         found.add(Lint::DirectSkipsFilters, case.place(filter.node.path()), what, instead);
@@ -155,7 +156,7 @@ fn is_like_direct<'a>(case: &Case<'a>, rule: &Rule, inner: &Manager<'a>) -> bool
 
 fn cluster(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for inner in executing(case, rule) {
-        if is_like_direct(case, rule, inner) {
+        if !is_generated(&inner.listener) && is_like_direct(case, rule, inner) {
             let listener = inner.listener_name();
             let what =
                 format!("the listener `{listener}` does nothing for the rule `{}`", rule.name);
@@ -170,11 +171,9 @@ fn cluster(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
             }
             let (name, listener) = (filter.name(), inner.listener_name());
             let what = format!("the listener `{listener}` has no filter like `{name}`");
-            let instead = format!(
-                "add `{name}` to the listener `{listener}`, or put it before the Latchkey filter"
-            );
+            // A copy in the internal listener would lack the client's metadata, and change responses again.
             let place = case.place(filter.node.path());
-            found.add(Lint::ClusterSkipsFilters, place, what, instead);
+            found.add(Lint::ClusterSkipsFilters, place, what, FIRST);
         }
     }
 }

@@ -15,7 +15,7 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use change::Change;
+pub(crate) use change::{Action, Change};
 pub(crate) use path::path_of_name;
 
 use self::draft::Draft;

@@ -1,8 +1,38 @@
 //! `latchkey envoy-config --into`: adds Latchkey to the Envoy configuration of a user.
+//!
+//! Latchkey becomes the last filter before the router. So each of the user's filters sees the request
+//! and the response once, on the client's own stream, and none is copied. What is left is the work of
+//! the router. If a route changes nothing, the filter calls its cluster (`direct`). Otherwise it calls
+//! an internal listener, which is generated from the user's routes (`inner/`).
+//!
+//! `plan` collects the changes, `edit/` makes them in the text, and `latchkey check` judges the result.
+
+mod clusters;
+mod cors;
+mod direct;
+mod filter;
+mod filters;
+mod findings;
+mod inner;
+mod jwt;
+mod limits;
+mod manager;
+mod obstacles;
+mod plan;
+mod reach;
+mod resources;
+mod rules;
+
+pub(crate) use findings::check;
+use plan::Plan;
 
 use crate::endpoint::Endpoint;
-use crate::finding::Findings;
+use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
+use crate::lint::{Lint, Severity};
+use crate::network::Network;
+use crate::read::Gateway;
+use crate::{change, checks, coverage, edit};
 
 /// What the user asks for.
 #[derive(Clone, Debug, Default)]
@@ -16,7 +46,7 @@ pub struct IntoRequest {
     /// The only listener to change. Without it, all listeners that the rules' requests can reach.
     pub listener: Option<String>,
     /// The state endpoint of `latchkey serve`. Without it, an existing cluster stays, and a new
-    /// one leads to `127.0.0.1:7400`.
+    /// one leads to `127.0.0.1:7070`.
     pub state: Option<Endpoint>,
     /// The directory with Envoy's certificates for the state endpoint, if it uses TLS.
     pub state_tls: Option<String>,
@@ -60,6 +90,46 @@ impl From<InputError> for IntoError {
 ///
 /// # Errors
 /// If an input is invalid, or if guarded requests would reach the service in another form.
-pub fn into(envoy: &Document, _request: &IntoRequest) -> Result<Fitted, IntoError> {
-    Err(InputError::whole(&envoy.name, "this build cannot change files".to_owned()).into())
+pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
+    let yaml = envoy.yaml()?;
+    let gateway = Gateway::new(&envoy.name, &yaml);
+    let plan = Plan::new(&gateway, envoy, request)?;
+    let Some((rules, filter)) = plan.first_filter.filter(|_| plan.refusals.all().is_empty()) else {
+        return Err(IntoError::Refused(plan.refusals));
+    };
+    let new = Document { name: envoy.name.clone(), text: edit::apply(envoy, &plan.changes)? };
+    let new_yaml = new.yaml()?;
+    let new_gateway = Gateway::new(&new.name, &new_yaml);
+    let mut findings = Findings::default();
+    checks::check(&new_gateway, &new, None, Network::default(), &mut findings)?;
+    let versions = change::Version::all_in(&new_gateway, &new, None)?;
+    coverage::check(&new_gateway, &versions, &mut findings);
+    if new.text != envoy.text && !gateway.guards().is_empty() {
+        change::check(None, Some(&new), envoy, &mut findings)?;
+        if request.observe {
+            findings.remove(Lint::UnguardedNow);
+        }
+    }
+    findings.sort();
+
+    // The errors of a rule that only observes count too, because it is meant to enforce one day.
+    let mut refusals = Findings::default();
+    for error in findings.all().iter().filter(|it| it.lint.severity() == Severity::Error) {
+        let place = place_before(&gateway, request, &error.place);
+        let instead = format!("{}{}", error.instead, plan.other_way_out);
+        refusals.add(error.lint, place, &error.what, instead);
+    }
+    if !refusals.all().is_empty() {
+        return Err(IntoError::Refused(refusals));
+    }
+    Ok(Fitted { text: new.text, reasons: plan.reasons, rules, filter, findings })
+}
+
+/// The place in the user's files for one in the new file. New items follow the old ones in their
+/// lists, so the old ones keep their paths.
+fn place_before(gateway: &Gateway<'_>, request: &IntoRequest, place: &Place) -> Place {
+    match (place.path.split_once(": "), &request.rules) {
+        (Some((_, field)), Some(rules)) => rules.places()(field),
+        _ => gateway.place(&place.path, place.listener.as_deref()),
+    }
 }

@@ -33,7 +33,7 @@ impl<'a> Case<'a> {
         let is_grpc =
             self.guard.after().iter().any(Filter::is_grpc_bridge) && self.is_for_grpc(rule);
         let acts = move |it: &Filter<'_>| !it.is_for_grpc() || (is_grpc && it.is_grpc_bridge());
-        let between = move |it: &&Filter<'_>| !it.is_router() && acts(it);
+        let between = move |it: &&Filter<'_>| !it.is_router() && !it.is_carrier() && acts(it);
         self.guard.after().iter().filter(between).filter(move |it| runs(it))
     }
 

@@ -7,6 +7,13 @@ use crate::node::Node;
 /// The name of a Latchkey filter, its plugin, its VM or its file contains this.
 const OURS: &str = "latchkey";
 
+/// The filters that `--into` puts on both sides of Latchkey, to carry values to an internal listener.
+pub(crate) const CARRIER_BEFORE: &str = "latchkey_carry";
+pub(crate) const CARRIER_AFTER: &str = "latchkey_carry_end";
+
+/// The same in the manifests.
+const CARRIERS_OF_MANIFESTS: [&str; 2] = ["latchkey_context_save", "latchkey_context_remove"];
+
 /// An HTTP filter.
 #[derive(Clone)]
 pub(crate) struct Filter<'a> {
@@ -61,12 +68,18 @@ impl<'a> Filter<'a> {
         self.kind == "HeaderMutation"
     }
 
+    /// Whether it is one of our filters that only carry values to an internal listener.
+    pub(crate) fn is_carrier(&self) -> bool {
+        [CARRIER_BEFORE, CARRIER_AFTER].contains(&self.name())
+            || CARRIERS_OF_MANIFESTS.contains(&self.name())
+    }
+
     pub(crate) fn is_router(&self) -> bool {
         self.kind == "Router"
     }
 
     /// Envoy's configuration of the plugin, if this is a Latchkey filter.
-    pub(super) fn our_plugin(&self) -> Option<Node<'a>> {
+    pub(crate) fn our_plugin(&self) -> Option<Node<'a>> {
         let extension = match self.kind {
             // This wrapper applies the filter to some requests only.
             "ExtensionWithMatcher" => self.config()?.get("extension_config")?,

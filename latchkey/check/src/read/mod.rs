@@ -15,12 +15,12 @@ use crate::node::Node;
 use crate::yaml::Yaml;
 
 pub(crate) use case::Case;
-pub(crate) use filter::Filter;
+pub(crate) use filter::{CARRIER_AFTER, CARRIER_BEFORE, Filter};
 pub(crate) use guard::Guard;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use overlap::{Overlap, overlap};
 use resources::Resources;
-pub(crate) use routes::{RULE, Route, best_domain};
+pub(crate) use routes::{RULE, Route, Traffic, best_domain};
 pub(crate) use routing::{Choice, Handling, Routing, handling};
 
 /// A document with Envoy's configuration.
@@ -175,4 +175,9 @@ pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {
     let is_plain = |it: &Node<'_>| it.typed_config_of("RawBuffer").is_some();
     cluster.get("transport_socket").is_some_and(|it| !is_plain(&it))
         || cluster.get("transport_socket_matches").is_some()
+}
+
+/// Whether `--into` has generated this listener or cluster.
+pub(crate) fn is_generated(resource: &Node<'_>) -> bool {
+    resource.is_true("metadata.filter_metadata.latchkey.generated")
 }

@@ -8,6 +8,7 @@ mod bootstrap;
 mod default_rules;
 mod local;
 mod manifests;
+pub(crate) mod parts;
 mod platform;
 mod routes;
 mod state;
@@ -27,7 +28,7 @@ use default_rules::default_rules;
 pub use local::{Local, local};
 pub use manifests::{IMAGE, Manifests, STATE_SERVICE};
 pub use platform::{Platform, PlatformError, Target, TargetError};
-use state::TOKEN;
+pub(crate) use state::TOKEN;
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
 /// in it. `config` is a file with the filter's configuration.

@@ -92,6 +92,34 @@ const CASES: &[Case] = &[
         *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("refunds");
     }),
     ("filter-off-on-route", |it| *it.route(0, "typed_per_filter_config") = off("latchkey")),
+    ("inner-route-differs", |it| *it.route(0, "route.prefix_rewrite") = json!("/v2/")),
+    ("inner-route-differs", |it| *it.route(0, "route.host_rewrite_literal") = json!("pay.localhost")),
+    ("inner-route-differs", |it| *it.route(0, "request_headers_to_remove") = json!(["x-admin"])),
+    ("inner-route-differs", |it| *it.route(0, "response_headers_to_remove") = json!(["x-debug"])),
+    ("inner-route-differs", |it| *it.route(1, "match.prefix") = json!("/refunds")),
+    ("inner-route-does-more", |it| *it.route(1, "route.prefix_rewrite") = json!("/v2/")),
+    ("inner-needs-first-listener", |it| add_in_both(it, "request", "%DYNAMIC_METADATA(auth:sub)%")),
+    ("inner-needs-first-listener", |it| add_in_both(it, "request", "%DOWNSTREAM_PEER_URI_SAN%")),
+    ("inner-needs-first-listener", |it| add_in_both(it, "request", "%CEL(source.address)%")),
+    ("inner-needs-first-listener", |it| {
+        for listener in [0, 1] {
+            *it.route(listener, "route.hash_policy") = json!([{ "connection_properties": { "source_ip": true } }]);
+        }
+    }),
+    ("response-changed-twice", |it| add_in_both(it, "response", "DENY")),
+    ("response-changed-twice", |it| {
+        it.filters(0).insert(2, wrapping_script());
+        it.filters(1).insert(1, wrapping_script());
+    }),
+    ("response-changed-twice", |it| {
+        it.execute_attached();
+        it.filters(0).insert(2, wrapping_script());
+    }),
+    ("route-timeout-too-short", |it| *it.route(1, "route.retry_policy.per_try_idle_timeout") = json!("8s")),
+    ("execution-differs", |it| {
+        it.execute_directly();
+        it.filters(0).insert(1, filter("sticky", "stateful_session.v3.StatefulSession"));
+    }),
     ("rule-unreached", |it| *it.route(0, "match.prefix") = json!("/v1/")),
     ("route-bypasses-rule", |it| {
         let alias = json!({ "match": { "prefix": "/v1/" }, "route": { "cluster": "payments", "prefix_rewrite": "/" } });
@@ -455,6 +483,21 @@ fn transcode_after(it: &mut Bootstrap) {
     it.filters(1).insert(1, transcoder());
 }
 
+/// The routes of both listeners add a header to each `side`: request or response.
+fn add_in_both(it: &mut Bootstrap, side: &str, value: &str) {
+    for listener in [0, 1] {
+        let header = json!({ "header": { "key": "x-added", "value": value } });
+        *it.route(listener, &format!("{side}_headers_to_add")) = json!([header]);
+    }
+}
+
+fn wrapping_script() -> Value {
+    let mut script = filter("wrap", "lua.v3.Lua");
+    let code = "function envoy_on_response(it) it:body():setBytes('{}') end";
+    script["typed_config"]["default_source_code"]["inline_string"] = json!(code);
+    script
+}
+
 fn public_key(it: &mut Bootstrap) {
     it.filters(0)[0]["typed_config"]["credentials"][1]["key"] = json!("globex-demo-key");
 }
@@ -500,8 +543,8 @@ fn each_change_causes_one_finding() {
 
 #[test]
 fn every_lint_has_a_change() {
-    // It needs a second file, so it has a test of its own.
-    let apart = [Lint::ConfigurationDiffers];
+    // They need a second file, so they have tests of their own.
+    let apart = [Lint::CannotBeAdded, Lint::ConfigurationDiffers];
     let made: Vec<&str> = CASES
         .iter()
         .map(|(id, _)| *id)

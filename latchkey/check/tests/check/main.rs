@@ -6,6 +6,7 @@ mod cases;
 mod changes;
 mod control_planes;
 mod coverage;
+mod into;
 mod manifests;
 mod manual;
 mod near;

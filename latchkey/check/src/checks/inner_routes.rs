@@ -1,0 +1,251 @@
+//! Whether an internal listener that the user has written does what the client's route does.
+
+use latchkey_core::config::{Host, PathMatch, Rule};
+use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
+use serde_json::{Value, json};
+
+use super::{Case, Findings, Lint, executing};
+use crate::execution::{Edit, HeaderChange, Role, Side, fields, header_changes, levels, messages};
+use crate::node::Node;
+use crate::read::{Filter, Manager, Overlap, Route, Traffic, is_generated, overlap};
+use crate::rules::execute_cluster;
+
+const GENERATE: &str = "Or remove the internal listener and its cluster, and let `latchkey envoy-config \
+                        --into` generate them";
+
+/// Something that a route does to a request.
+struct Effect<'a> {
+    node: Node<'a>,
+    /// The field, or the header.
+    name: String,
+    value: Value,
+    is_header: bool,
+}
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in case.config.rules.iter().filter(|it| execute_cluster(it).is_some()) {
+        // `into/` compares a generated listener with a new one.
+        for inner in executing(case, rule).into_iter().filter(|it| !is_generated(&it.listener)) {
+            if case.gateway.route_config(inner).is_none() {
+                continue;
+            }
+            for route in case.routes(rule).iter().filter(|it| it.forwards()) {
+                let Some(copy) = copy_of(case, inner, rule, route) else {
+                    let what = format!(
+                        "the listener `{}` has no route for these requests",
+                        inner.listener_name()
+                    );
+                    let instead = format!("a copy of this route there. {GENERATE}");
+                    found.add(
+                        Lint::InnerRouteDiffers,
+                        case.place(route.node.path()),
+                        what,
+                        instead,
+                    );
+                    continue;
+                };
+                requests(case, inner, route, &copy, found);
+                responses(case, inner, route, &copy, found);
+            }
+        }
+    }
+}
+
+/// The route of the internal listener that the requests of `route` take.
+fn copy_of<'a>(
+    case: &Case<'a>,
+    inner: &Manager<'a>,
+    rule: &Rule,
+    route: &Route<'a>,
+) -> Option<Route<'a>> {
+    let all = case.gateway.all_routes(inner)?;
+    if let Some(shared) = all.into_iter().find(|it| it.node.path() == route.node.path()) {
+        return Some(shared);
+    }
+    let example = example(rule, route);
+    let candidates = case.gateway.routes(inner, Traffic::beyond(&example, false));
+    let conditions = |it: &Route<'a>| it.node.get("match").map(|it| it.value());
+    let takes_all = |it: &&Route<'a>| {
+        overlap(&it.node, &example, example.matches.paths.first()) == Overlap::All
+    };
+    let same = candidates.iter().find(|it| conditions(it) == conditions(route));
+    same.or_else(|| candidates.iter().find(takes_all)).or(candidates.first()).cloned()
+}
+
+/// The rule, narrowed to one host and one path of the route.
+fn example(rule: &Rule, route: &Route<'_>) -> Rule {
+    let mut example = rule.clone();
+    if let (true, Some(domain)) =
+        (rule.matches.hosts.is_empty(), route.host.texts("domains").first())
+    {
+        let host = domain.split(':').next().unwrap_or_default().replace('*', "any");
+        example.matches.hosts = vec![Host::new(&host)];
+    }
+    let mut paths = rule.matches.paths.iter();
+    let of_rule = paths.find(|it| overlap(&route.node, rule, Some(it)) != Overlap::None);
+    let text = |field: &str| {
+        let text = route.node.text(&format!("match.{field}"))?;
+        Some(if rule.matches.ignore_case { text.to_ascii_lowercase() } else { text.to_owned() })
+    };
+    let of_route = text("prefix")
+        .or_else(|| Some(text("path_separated_prefix")? + "/"))
+        .map(PathMatch::Prefix)
+        .or_else(|| text("path").map(PathMatch::Exact));
+    let is_narrower = |own: &PathMatch| match (of_rule, own) {
+        (Some(PathMatch::Prefix(rule)), PathMatch::Prefix(own) | PathMatch::Exact(own)) => {
+            own.starts_with(rule)
+        }
+        (Some(_), _) => false,
+        (None, _) => true,
+    };
+    example.matches.paths =
+        of_route.filter(is_narrower).or_else(|| of_rule.cloned()).into_iter().collect();
+    example
+}
+
+fn requests(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    route: &Route<'_>,
+    copy: &Route<'_>,
+    found: &mut Findings,
+) {
+    let listener = inner.listener_name();
+    let (wanted, actual) = (effects(route), effects(copy));
+    let has = |all: &[Effect<'_>], one: &Effect<'_>| {
+        all.iter().any(|it| it.name == one.name && it.value == one.value)
+    };
+    for effect in wanted.iter().filter(|it| !has(&actual, it)) {
+        if effect.is_header && is_mutated(case, inner, &effect.name) {
+            continue;
+        }
+        let what = format!(
+            "the route of the listener `{listener}` does not do the same with `{}`",
+            effect.name
+        );
+        let instead = format!("the same setting there. {GENERATE}");
+        found.add(Lint::InnerRouteDiffers, case.place(effect.node.path()), what, instead);
+    }
+    let instead = "the same as in the client's route. No change if this is intended";
+    for effect in actual.iter().filter(|it| wanted.iter().all(|other| other.name != it.name)) {
+        let what = format!("only the route of the listener `{listener}` has `{}`", effect.name);
+        found.add(
+            Lint::InnerRouteDoesMore,
+            case.place_in(inner, effect.node.path()),
+            what,
+            instead,
+        );
+    }
+    if copy.forwards() && route.clusters() != copy.clusters() {
+        let (theirs, ours) = (route.clusters().join("`, `"), copy.clusters().join("`, `"));
+        let what =
+            format!("guarded requests go to `{ours}`, and the client's route leads to `{theirs}`");
+        found.add(
+            Lint::InnerRouteDoesMore,
+            case.place_in(inner, &copy.node.path_of("route")),
+            what,
+            instead,
+        );
+    }
+}
+
+fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
+    let mut all = Vec::new();
+    for (level, message) in messages(route) {
+        for (name, node) in fields(&message) {
+            // The first listener has redirected, and a client's own router counts no other attempts.
+            let is_done = matches!(name.as_str(), "require_tls" | "priority")
+                || name.contains("attempt_count");
+            if level.role(&name) == Role::Changes && !is_done && node.value() != false {
+                let value =
+                    if name == "prefix_rewrite" { rewrite(route) } else { node.value().clone() };
+                // Replacing a prefix by itself changes nothing.
+                if value != json!(["", ""]) {
+                    all.push(Effect { node, name, value, is_header: false });
+                }
+            }
+        }
+        for change in header_changes(&message, Side::Request) {
+            if !change.name.starts_with("x-latchkey-") && !change.name.starts_with("x-envoy-") {
+                let value = json!([change.edit as u8, change.value]);
+                all.push(Effect { node: change.node, name: change.name, value, is_header: true });
+            }
+        }
+    }
+    all
+}
+
+/// What `prefix_rewrite` replaces by what. `/v1/` to `/` is the same as `/v1/payments` to `/payments`.
+fn rewrite(route: &Route<'_>) -> Value {
+    let matched = ["match.prefix", "match.path", "match.path_separated_prefix"];
+    let mut from = matched.iter().find_map(|it| route.node.text(it)).unwrap_or_default().to_owned();
+    let mut to = route.node.text("route.prefix_rewrite").unwrap_or_default().to_owned();
+    while !from.is_empty() && from.chars().last() == to.chars().last() {
+        from.pop();
+        to.pop();
+    }
+    json!([from, to])
+}
+
+fn responses(
+    case: &Case<'_>,
+    inner: &Manager<'_>,
+    route: &Route<'_>,
+    copy: &Route<'_>,
+    found: &mut Findings,
+) {
+    let listener = inner.listener_name();
+    let of_copy = response_changes(copy);
+    for change in response_changes(route) {
+        let name = &change.name;
+        let inside: Vec<&HeaderChange<'_>> = of_copy.iter().filter(|it| it.name == *name).collect();
+        let added =
+            inside.iter().find(|it| it.edit != Edit::Remove).filter(|_| adds_to_replies(&change));
+        if let Some(added) = added {
+            let what = format!(
+                "the client's route and that of the listener `{listener}` both add `{name}`"
+            );
+            let instead =
+                "a `header_mutation` filter before Latchkey that sets it, and no route that does";
+            found.add(
+                Lint::ResponseChangedTwice,
+                case.place_in(inner, added.node.path()),
+                what,
+                instead,
+            );
+        } else if change.edit != Edit::Append && inside.is_empty() && !is_mutated(case, inner, name)
+        {
+            let what = format!("guarded responses keep the `{name}` of the service");
+            let instead = format!(
+                "`response_headers_to_remove: [{name}]` in the listener `{listener}`. {GENERATE}"
+            );
+            found.add(Lint::InnerRouteDiffers, case.place(change.node.path()), what, instead);
+        }
+    }
+}
+
+fn response_changes<'a>(route: &Route<'a>) -> Vec<HeaderChange<'a>> {
+    let mut all: Vec<_> =
+        levels(route).iter().flat_map(|it| header_changes(it, Side::Response)).collect();
+    // The filter takes care of these.
+    let is_mended = |name: &str| {
+        [ALLOW_ORIGIN, ALLOW_CREDENTIALS, "x-envoy-upstream-service-time"].contains(&name)
+            || name.starts_with("x-latchkey-")
+    };
+    all.retain(|it| !is_mended(&it.name));
+    all
+}
+
+/// Envoy applies the client's route to the filter's reply before that reply has any header.
+fn adds_to_replies(change: &HeaderChange<'_>) -> bool {
+    change.edit != Edit::Remove && change.node.text("append_action") != Some("OVERWRITE_IF_EXISTS")
+}
+
+/// Whether a filter that executions pass names this header, and so may do the route's work.
+fn is_mutated(case: &Case<'_>, inner: &Manager<'_>, header: &str) -> bool {
+    let names = |filter: &Filter<'_>| {
+        let text = filter.node.value().to_string().to_ascii_lowercase();
+        filter.mutates_headers() && text.contains(&format!("\"{header}\""))
+    };
+    case.guard.before().iter().any(names) || inner.filters.iter().any(names)
+}

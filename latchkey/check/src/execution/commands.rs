@@ -1,0 +1,164 @@
+//! Envoy's command operators, such as `%REQ(x-user)%`, and which listener knows their values.
+
+use serde_json::Value;
+
+use super::headers::is_forwarded;
+
+/// They read a request header, whose name is their argument.
+const REQUEST_HEADER: [&str; 3] = ["REQ", "REQUEST_HEADER", "REQ_WITHOUT_QUERY"];
+
+/// They read the request as the router has changed it so far.
+const REQUEST: [&str; 3] = ["PATH", "QUERY_PARAM", "QUERY_PARAMS"];
+
+/// They have the same value in every listener.
+const PROCESS: [&str; 2] = ["HOSTNAME", "ENVIRONMENT"];
+
+/// How the names begin of those that describe the call to the service.
+const EXECUTION: [&str; 6] =
+    ["UPSTREAM_", "RESP", "TRAILER", "GRPC_STATUS", "CLUSTER_METADATA", "ROUNDTRIP_DURATION"];
+
+/// The same for the attributes in an expression, and for the arguments of `%METADATA%`.
+const EXECUTION_ARGUMENTS: [&str; 6] =
+    ["upstream", "response.", "xds.cluster", "CLUSTER:", "UPSTREAM_HOST:", "UPSTREAM_"];
+
+/// One command operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Command<'a> {
+    /// All of it, with both `%`.
+    pub(crate) text: &'a str,
+    pub(crate) name: &'a str,
+    /// What stands between its brackets.
+    pub(crate) argument: &'a str,
+}
+
+/// Who knows the value of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// Every listener.
+    Process,
+    /// Every listener that has the request.
+    Request,
+    /// Only the listener that calls the service.
+    Execution,
+    /// Only the listener that the client is connected to.
+    FirstListener,
+    /// An expression that may need both of them.
+    Both,
+}
+
+impl Command<'_> {
+    /// A command that is not listed here counts as the first listener's, as nearly all are.
+    pub(crate) fn source(&self) -> Source {
+        let names_execution = || EXECUTION_ARGUMENTS.iter().any(|it| self.argument.contains(it));
+        match self.name {
+            name if REQUEST_HEADER.contains(&name) => {
+                // The router sets `x-envoy-original-path` when it rewrites the path.
+                let is_there = |it: &str| is_forwarded(it) || it.starts_with("x-envoy-original-");
+                let headers = self.argument.to_ascii_lowercase();
+                if headers.split('?').all(is_there) {
+                    Source::Request
+                } else {
+                    Source::FirstListener
+                }
+            }
+            name if REQUEST.contains(&name) => Source::Request,
+            name if PROCESS.contains(&name) => Source::Process,
+            name if EXECUTION.iter().any(|it| name.starts_with(it)) => Source::Execution,
+            "METADATA" if names_execution() => Source::Execution,
+            "CEL" | "TYPED_CEL" | "COALESCE" if names_execution() => Source::Both,
+            _ => Source::FirstListener,
+        }
+    }
+
+    /// Whether an internal listener would get another value.
+    pub(crate) fn needs_first_listener(&self) -> bool {
+        matches!(self.source(), Source::FirstListener | Source::Both)
+    }
+}
+
+/// The commands in a format string.
+pub(crate) fn commands(format: &str) -> Vec<Command<'_>> {
+    let mut all = Vec::new();
+    replace_commands(format, |command| {
+        all.push(command);
+        None
+    });
+    all
+}
+
+/// The commands in all strings of a value.
+pub(crate) fn commands_within(value: &Value) -> Vec<Command<'_>> {
+    match value {
+        Value::String(text) => commands(text),
+        Value::Array(items) => items.iter().flat_map(commands_within).collect(),
+        Value::Object(fields) => fields.values().flat_map(commands_within).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => Vec::new(),
+    }
+}
+
+/// Returns `format`, with each command replaced by what `with` returns for it.
+pub(crate) fn replace_commands<'a>(
+    format: &'a str,
+    mut with: impl FnMut(Command<'a>) -> Option<String>,
+) -> String {
+    let mut replaced = String::new();
+    let mut rest = format;
+    while let Some(at) = rest.find('%') {
+        replaced += &rest[..at];
+        rest = &rest[at..];
+        let length = if let Some(command) = first_command(rest) {
+            replaced += with(command).as_deref().unwrap_or(command.text);
+            command.text.len()
+        } else {
+            // `%%` is a percent sign.
+            let length = if rest.starts_with("%%") { 2 } else { 1 };
+            replaced += &rest[..length];
+            length
+        };
+        rest = &rest[length..];
+    }
+    replaced + rest
+}
+
+/// Reads `%NAME(argument):length%`. As in Envoy, the first bracket that can end the argument does.
+fn first_command(text: &str) -> Option<Command<'_>> {
+    let is_in_name = |it: char| it.is_ascii_uppercase() || it.is_ascii_digit() || it == '_';
+    let after_name = text.strip_prefix('%')?.trim_start_matches(is_in_name);
+    let name = &text[1..text.len() - after_name.len()];
+    let (argument, rest) = match after_name.strip_prefix('(') {
+        Some(inside) => inside
+            .match_indices(')')
+            .find_map(|(at, _)| Some((&inside[..at], after_end(&inside[at + 1..])?)))?,
+        None => ("", after_end(after_name)?),
+    };
+    (!name.is_empty()).then(|| Command { text: &text[..text.len() - rest.len()], name, argument })
+}
+
+/// What follows an optional `:length` and the closing `%`.
+fn after_end(text: &str) -> Option<&str> {
+    let digits = text.strip_prefix(':');
+    digits
+        .map_or(text, |it| it.trim_start_matches(|it: char| it.is_ascii_digit()))
+        .strip_prefix('%')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn finds_commands_between_text_and_percent_signs() {
+        let format = "100%% of %REQ(a):4%, %%NOT%% %START_TIME(%s.%3f)%%CEL(size(x) > 1)% 5%";
+        let found: Vec<_> = commands(format).iter().map(|it| (it.name, it.argument)).collect();
+        assert_eq!(found, [("REQ", "a"), ("START_TIME", "%s.%3f"), ("CEL", "size(x) > 1")]);
+        assert_eq!(replace_commands(format, |_| None), format);
+    }
+
+    #[test]
+    fn unknown_commands_and_removed_headers_need_the_first_listener() {
+        let format = "%NEW% %REQ(Idempotency-Key)% %REQ(x-a?:PATH)% %UPSTREAM_HOST%";
+        let sources: Vec<_> = commands(format).iter().map(Command::source).collect();
+        let first = Source::FirstListener;
+        assert_eq!(sources, [first, first, Source::Request, Source::Execution]);
+    }
+}

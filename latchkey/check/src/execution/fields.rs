@@ -1,0 +1,167 @@
+//! What each field of Envoy's routes means for an execution (`route_components.proto`).
+
+use crate::node::Node;
+use crate::read::Route;
+
+/// A message in a route configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Level {
+    Config,
+    Host,
+    Route,
+    Action,
+    WeightedCluster,
+}
+
+/// What a field does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It chooses or describes a route, and changes no request.
+    Describes,
+    /// It changes the request, or where the request goes.
+    Changes,
+    /// A list of headers to add or to remove.
+    Headers,
+    /// It holds the next level, or a route's match.
+    Nested,
+    /// Only the filters of the first listener read it.
+    ForFilters,
+    /// Retries, hedging, and their buffers. One claim is one request, so no execution has them.
+    Retries,
+    /// Only the rule's timeout ends an execution.
+    Timeout,
+    /// It copies the request to another cluster.
+    Mirrors,
+    /// It follows the service's redirects.
+    Redirects,
+    /// Latchkey does not know what it does.
+    Unknown,
+}
+
+impl Level {
+    /// `field` is in snake case.
+    pub(crate) fn role(self, field: &str) -> Role {
+        use Level::{Action, Config, Host, Route, WeightedCluster};
+        match (self, field) {
+            (_, "name")
+            | (
+                Config,
+                "ignore_port_in_host_matching"
+                | "ignore_path_parameters_in_path_matching"
+                | "most_specific_header_mutations_wins"
+                | "max_direct_response_body_size_bytes"
+                | "validate_clusters"
+                | "vhost_header",
+            )
+            | (Host, "domains")
+            | (Route, "decorator" | "tracing" | "stat_prefix")
+            | (Action, "cluster" | "cluster_not_found_response_code" | "early_data_policy")
+            | (WeightedCluster, "weight") => Role::Describes,
+            (
+                Host,
+                "require_tls"
+                | "include_request_attempt_count"
+                | "include_attempt_count_in_response",
+            )
+            | (Route, "redirect" | "direct_response")
+            | (
+                Action | WeightedCluster,
+                "cluster_header" | "metadata_match" | "host_rewrite_literal",
+            )
+            | (
+                Action,
+                "prefix_rewrite"
+                | "regex_rewrite"
+                | "path_rewrite_policy"
+                | "path_rewrite"
+                | "host_rewrite_header"
+                | "host_rewrite_path_regex"
+                | "host_rewrite"
+                | "auto_host_rewrite"
+                | "append_x_forwarded_host"
+                | "hash_policy"
+                | "priority",
+            ) => Role::Changes,
+            (
+                _,
+                "request_headers_to_add"
+                | "request_headers_to_remove"
+                | "response_headers_to_add"
+                | "response_headers_to_remove",
+            ) => Role::Headers,
+            (Config, "virtual_hosts")
+            | (Host, "routes")
+            | (Route, "match" | "route")
+            | (Action, "weighted_clusters") => Role::Nested,
+            // Each listener draws its own weighted cluster, so its filters would not fit the draw.
+            (Config | Host | Route, "metadata" | "typed_per_filter_config")
+            | (Config, "internal_only_headers" | "cluster_specifier_plugins")
+            | (Host | Action, "rate_limits" | "cors")
+            | (Host, "virtual_clusters")
+            | (Action, "include_vh_rate_limits" | "upgrade_configs") => Role::ForFilters,
+            (Host | Action, "retry_policy" | "retry_policy_typed_config" | "hedge_policy")
+            | (Host | Route, "per_request_buffer_limit_bytes" | "request_body_buffer_limit")
+            | (Host, "include_is_timeout_retry_header")
+            | (Action, "max_internal_redirects") => Role::Retries,
+            (
+                Action,
+                "timeout"
+                | "idle_timeout"
+                | "flush_timeout"
+                | "max_stream_duration"
+                | "max_grpc_timeout"
+                | "grpc_timeout_offset",
+            ) => Role::Timeout,
+            (_, "request_mirror_policies") => Role::Mirrors,
+            (Action, "internal_redirect_policy" | "internal_redirect_action") => Role::Redirects,
+            _ => Role::Unknown,
+        }
+    }
+}
+
+/// A route and all messages above and below it.
+pub(crate) fn messages<'a>(route: &Route<'a>) -> Vec<(Level, Node<'a>)> {
+    let mut all = vec![
+        (Level::Config, route.config.clone()),
+        (Level::Host, route.host.clone()),
+        (Level::Route, route.node.clone()),
+    ];
+    all.extend(route.node.get("route").map(|it| (Level::Action, it)));
+    let weighted = route.node.items("route.weighted_clusters.clusters");
+    all.extend(weighted.into_iter().map(|it| (Level::WeightedCluster, it)));
+    all
+}
+
+/// The fields of a message, with their names in snake case. Empty lists count as missing.
+pub(crate) fn fields<'a>(message: &Node<'a>) -> Vec<(String, Node<'a>)> {
+    let mut fields = Vec::new();
+    for name in message.value().as_object().into_iter().flat_map(|it| it.keys()) {
+        let Some(field) = message.get(name) else { continue };
+        if name != "@type" && !field.value().as_array().is_some_and(Vec::is_empty) {
+            fields.push((snake_case(name), field));
+        }
+    }
+    fields
+}
+
+fn snake_case(name: &str) -> String {
+    let mut snake = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
+}
+
+/// The conditions of a route that look at the client's connection or at what filters have found.
+pub(crate) fn first_listener_conditions<'a>(route: &Node<'a>) -> Vec<Node<'a>> {
+    let conditions = ["match.tls_context", "match.dynamic_metadata", "match.filter_state"];
+    conditions.iter().filter_map(|it| route.at(it)).collect()
+}
+
+/// Whether an item of a `hash_policy` chooses the host by the client's address.
+pub(crate) fn hashes_by_address(policy: &Node<'_>) -> bool {
+    policy.is_true("connection_properties.source_ip")
+}

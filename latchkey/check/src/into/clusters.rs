@@ -1,0 +1,108 @@
+//! What the clusters of the user's services need.
+
+use serde_json::{Value, json};
+
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use crate::edit::{Change, path_of_name};
+use crate::node::Node;
+use crate::read::{Route, http_options, protocol};
+
+const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
+const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
+
+/// Below the keep-alive timeout of Node.js and Apache, which is 5 s.
+const IDLE: &str = "4s";
+
+/// Envoy ignores these fields of a cluster once it has [`OPTIONS`].
+const OLDER_OPTIONS: [&str; 5] = [
+    "common_http_protocol_options",
+    "http_protocol_options",
+    "http2_protocol_options",
+    "protocol_selection",
+    "upstream_http_protocol_options",
+];
+
+pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
+    let cluster = |name| target.gateway.cluster(name);
+    for service in reach.routes.iter().flat_map(Route::clusters).filter_map(cluster) {
+        close_idle_connections(service, plan);
+        let follows_client =
+            http_options(service).and_then(|it| it.get("use_downstream_protocol_config"));
+        if let Some(setting) = follows_client {
+            plan.explain(format!(
+                "Detached requests use HTTP/1.1, although `use_downstream_protocol_config` in {} follows the client.",
+                target.line(setting.path())
+            ));
+        }
+    }
+    if is_direct {
+        for service in reach.all().flat_map(Route::clusters).filter_map(cluster) {
+            remove_internal_mark(service, plan);
+        }
+    }
+}
+
+fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
+    let has_older = OLDER_OPTIONS.iter().any(|it| cluster.get(it).is_some());
+    let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
+    let is_newer = protocol(cluster, 2).or_else(|| protocol(cluster, 3)).is_some();
+    if is_newer || options.as_ref().is_some_and(|it| it.at(IDLE_TIMEOUT).is_some()) {
+        return;
+    }
+    match options {
+        Some(options) => plan.change(Change::set(options.path_of(IDLE_TIMEOUT), IDLE)),
+        None => set_new_option(
+            cluster,
+            "common_http_protocol_options",
+            json!({ "idle_timeout": IDLE }),
+            plan,
+        ),
+    }
+    plan.explain(format!(
+        "The cluster `{}` now closes idle connections after {IDLE}. If your service closed one just as a \
+         payment is sent, its outcome would be unknown.",
+        cluster.text("name").unwrap_or_default()
+    ));
+}
+
+/// Envoy marks each direct call as internal, also that of a client from the internet.
+fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
+    let filters = json!([
+        {
+            "name": "not_internal",
+            "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
+                "mutations": { "request_mutations": [{ "remove": "x-envoy-internal" }] },
+            },
+        },
+        {
+            "name": "envoy.filters.http.upstream_codec",
+            "typed_config": {
+                "@type": "type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec",
+            },
+        },
+    ]);
+    match http_options(cluster) {
+        Some(options) if !options.items("http_filters").is_empty() => return,
+        Some(options) => plan.change(Change::set(options.path_of("http_filters"), filters)),
+        None => set_new_option(cluster, "http_filters", filters, plan),
+    }
+    plan.explain(format!(
+        "The cluster `{}` now removes `x-envoy-internal`, which Envoy adds to direct calls.",
+        cluster.text("name").unwrap_or_default()
+    ));
+}
+
+/// Sets an HTTP option of a cluster that has none in the file. The plan may already have given it some.
+fn set_new_option(cluster: &Node<'_>, field: &str, value: Value, plan: &mut Plan) {
+    let path = path_of_name(&cluster.path_of("typed_extension_protocol_options"), OPTIONS);
+    let mut options = plan.take(&path).unwrap_or_else(|| {
+        json!({
+            "@type": format!("type.googleapis.com/{OPTIONS}"),
+            "explicit_http_config": { "http_protocol_options": {} },
+        })
+    });
+    options[field] = value;
+    plan.change(Change::set(path, options));
+}

@@ -1,0 +1,63 @@
+//! Lets scripts in browsers send keys and recognise replays.
+
+use latchkey_core::config::Rule;
+use latchkey_core::request::headers::EXPOSE;
+
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use crate::edit::Change;
+use crate::node::Node;
+
+pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &mut Plan) {
+    let Some(filter) = target.manager.filters.iter().find(|it| it.kind == "Cors") else { return };
+    let keys: Vec<&str> =
+        rule.keys().filter_map(|it| it.headers.first()).map(String::as_str).collect();
+    let exposed: Vec<&str> = EXPOSE.1.split(',').map(str::trim).collect();
+    for route in &reach.routes {
+        // Envoy takes each field from the most specific policy that has it.
+        let levels = [&route.node, &route.host, &route.config].into_iter();
+        let configs = levels.flat_map(|it| it.entries("typed_per_filter_config"));
+        let mut policies: Vec<Node<'_>> =
+            configs.filter(|(name, _)| *name == filter.name()).map(|(_, it)| it).collect();
+        policies.retain(|it| it.kind() == Some("CorsPolicy"));
+        if policies.is_empty() {
+            policies.extend(
+                [route.node.at("route.cors"), route.host.get("cors")].into_iter().flatten(),
+            );
+        }
+        let with = |field: &str| {
+            policies.iter().find(|it| it.text(field).is_some_and(|it| !it.is_empty()))
+        };
+        if let Some(policy) = with("allow_headers").or(policies.first()) {
+            extend(target, policy, "allow_headers", &keys, plan);
+        }
+        // Without a list in the policy, the filter's own list counts.
+        if let Some(policy) = with("expose_headers") {
+            extend(target, policy, "expose_headers", &exposed, plan);
+        }
+    }
+}
+
+fn extend(target: &Target<'_>, policy: &Node<'_>, field: &str, headers: &[&str], plan: &mut Plan) {
+    let path = policy.path_of(field);
+    let planned = plan.take(&path).and_then(|it| it.as_str().map(str::to_owned));
+    let old = policy.text(field).unwrap_or_default();
+    let mut list = planned.unwrap_or_else(|| old.to_owned());
+    let separator = if list.contains(", ") { ", " } else { "," };
+    for header in headers {
+        if !list.split(',').map(str::trim).any(|it| it == "*" || it.eq_ignore_ascii_case(header)) {
+            list = if list.is_empty() {
+                (*header).to_owned()
+            } else {
+                format!("{list}{separator}{header}")
+            };
+        }
+    }
+    if list != old {
+        plan.change(Change::set(path, list));
+        let line = target.line(policy.path());
+        plan.explain(format!(
+            "The CORS policy in {line} now has Latchkey's headers, so that browsers can use them."
+        ));
+    }
+}

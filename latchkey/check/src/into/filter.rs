@@ -1,0 +1,188 @@
+//! The Latchkey filter and its place among the user's filters.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::Config;
+use serde_json::{Value, json};
+
+use super::inner::Carriers;
+use super::plan::{Plan, Target};
+use super::{IntoRequest, filters, rules};
+use crate::edit::Change;
+use crate::input::{Document, InputError};
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard};
+
+const FILE: &str = "latchkey_plugin.wasm";
+const FILE_FIELD: &str = "vm_config.code.local.filename";
+const VARIABLES_FIELD: &str = "vm_config.environment_variables.host_env_keys";
+
+const COMMENT: &str =
+    "Latchkey guards the requests that match its rules. Add other filters above it.";
+
+/// Puts the filter before the router, between its `carriers`.
+pub(super) fn place(
+    target: &Target<'_>,
+    rules: &Document,
+    request: &IntoRequest,
+    is_attached: bool,
+    carriers: &Carriers,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let all = &target.manager.filters;
+    let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
+    let translator = all.iter().position(filters::translates).filter(|_| is_attached);
+    let end = translator.unwrap_or(all.len().saturating_sub(1));
+    let existing = all.iter().position(|it| it.our_plugin().is_some());
+    // An attached filter works in any place, so one that the user has placed stays.
+    let is_last = |at: &usize| all[at + 1..].iter().all(|it| it.is_carrier() || it.is_router());
+    let stays = existing.filter(|at| is_attached || is_last(at));
+    let (before, after) = stays.map_or((end, end), |at| (at, at + 1));
+
+    let in_place = stays.and_then(|at| at.checked_sub(1));
+    carrier(list.path(), all, CARRIER_BEFORE, carriers.before.as_ref(), (before, in_place), plan);
+    match (target.guard, stays) {
+        (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
+        (Some(guard), None) => {
+            let moved = guard.filter().node.clone();
+            plan.change(Change::remove(moved.path()));
+            plan.explain(format!(
+                "Latchkey has moved from {} to the router, so that all your filters see guarded requests.",
+                target.line(moved.path())
+            ));
+            insert(list.path(), end, moved.value().clone(), rules, request, plan)?;
+        }
+        (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
+    }
+    let in_place = stays.map(|at| at + 1);
+    carrier(list.path(), all, CARRIER_AFTER, carriers.after.as_ref(), (after, in_place), plan);
+    Ok(())
+}
+
+/// Sets, moves or removes the carrier `name`. A new one goes `before` this index, and an old one stays
+/// if it is `in_place`.
+fn carrier(
+    list: &str,
+    all: &[Filter<'_>],
+    name: &str,
+    wanted: Option<&Value>,
+    (before, in_place): (usize, Option<usize>),
+    plan: &mut Plan,
+) {
+    let existing = all.iter().position(|it| it.name() == name);
+    if let Some(at) = existing {
+        let path = all[at].node.path();
+        match wanted.filter(|_| existing == in_place) {
+            Some(wanted) => return plan.change(Change::set(path, wanted.clone())),
+            None => plan.change(Change::remove(path)),
+        }
+    }
+    if let Some(wanted) = wanted {
+        let comment = match name {
+            CARRIER_BEFORE => {
+                "Latchkey generated this filter. It carries values to and from the internal listener."
+            }
+            _ => {
+                "Latchkey generated this filter. It removes the carried values from unguarded requests."
+            }
+        };
+        plan.change(Change::insert(list, before, wanted.clone()).with_comment(comment));
+    }
+}
+
+/// Gives a filter that stays in its place the new rules.
+pub(super) fn update(
+    guard: &Guard<'_>,
+    rules: &Document,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let plugin = &guard.plugin;
+    let config = rules.config()?;
+    let embedded = guard.embedded().and_then(|(_, text)| serde_json::from_str::<Value>(&text).ok());
+    if embedded != Some(rules::json(rules)) {
+        plan.change(Change::set(plugin.path_of("configuration"), configuration(rules)));
+    }
+    let passed = plugin.texts(VARIABLES_FIELD);
+    let set = plugin.entries("vm_config.environment_variables.key_values");
+    for name in variables(&config) {
+        if !passed.contains(&name) && set.iter().all(|(other, _)| *other != name) {
+            plan.change(Change::append(plugin.path_of(VARIABLES_FIELD), name.into()));
+        }
+    }
+    let old_file = plugin.text(FILE_FIELD);
+    if let (Some(file), Some(_)) = (&request.filter, old_file) {
+        plan.change(Change::set(plugin.path_of(FILE_FIELD), file.as_str()));
+    }
+    note(&config, rules, request.filter.as_deref().or(old_file), plan);
+    Ok(())
+}
+
+fn insert(
+    list: &str,
+    before: usize,
+    mut filter: Value,
+    rules: &Document,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let config = rules.config()?;
+    let mut file = None;
+    if let Some(plugin) = filter.pointer_mut("/typed_config/config").filter(|it| it.is_object()) {
+        plugin["configuration"] = configuration(rules);
+        if let Some(passed) = plugin.pointer_mut("/vm_config/environment_variables/host_env_keys") {
+            *passed = variables(&config).into_iter().collect();
+        }
+        if let Some(name) = plugin.pointer_mut("/vm_config/code/local/filename") {
+            if let Some(requested) = &request.filter {
+                *name = requested.as_str().into();
+            }
+            file = name.as_str().map(str::to_owned);
+        }
+    }
+    note(&config, rules, file.as_deref(), plan);
+    plan.change(Change::insert(list, before, filter).with_comment(COMMENT));
+    Ok(())
+}
+
+/// Records what the rest of the plan and the command need to know about a filter.
+fn note(config: &Config, rules: &Document, file: Option<&str>, plan: &mut Plan) {
+    plan.first_filter.get_or_insert_with(|| (rules.clone(), file.unwrap_or(FILE).to_owned()));
+    if !plan.state_clusters.contains(&config.state.cluster) {
+        plan.state_clusters.push(config.state.cluster.clone());
+    }
+}
+
+/// A filter without its rules. It has the same VM as the file's other Latchkey filters.
+fn new_filter(target: &Target<'_>) -> Value {
+    let guards = target.gateway.guards();
+    let file = guards.iter().find_map(|it| it.plugin.text(FILE_FIELD)).unwrap_or(FILE);
+    json!({
+        "name": "latchkey",
+        "typed_config": {
+            "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
+            "config": {
+                "name": "latchkey",
+                "root_id": "latchkey",
+                "allow_on_headers_stop_iteration": true,
+                "failure_policy": "FAIL_RELOAD",
+                "vm_config": {
+                    "vm_id": "latchkey",
+                    "runtime": "envoy.wasm.runtime.v8",
+                    "code": { "local": { "filename": file } },
+                    "environment_variables": { "host_env_keys": [] },
+                },
+            },
+        },
+    })
+}
+
+fn configuration(rules: &Document) -> Value {
+    let text = format!("{}\n", rules.text.trim());
+    json!({ "@type": "type.googleapis.com/google.protobuf.StringValue", "value": text })
+}
+
+/// The environment variables that the filter reads.
+fn variables(config: &Config) -> BTreeSet<&str> {
+    let secrets = config.secrets.iter().map(|it| it.env.as_str());
+    secrets.chain(config.state.token_env.as_deref()).collect()
+}

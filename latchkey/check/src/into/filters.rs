@@ -1,0 +1,147 @@
+//! What the user's filters do to a request, as far as their configuration tells.
+
+use crate::node::Node;
+use crate::read::{Filter, Manager};
+
+/// They change no header that a route could match, and leave nothing for the router.
+const PASSIVE: [&str; 17] = [
+    "AdaptiveConcurrency",
+    "AdmissionControl",
+    "BandwidthLimit",
+    "Buffer",
+    "CacheConfig",
+    "Compressor",
+    "Cors",
+    "CsrfPolicy",
+    "CustomResponse",
+    "GrpcWeb",
+    "HTTPFault",
+    "HealthCheck",
+    "LocalRateLimit",
+    "RBAC",
+    "RateLimit",
+    "Router",
+    "Tap",
+];
+
+/// They change only what their configuration names, and the headers in [`IMPLIED`].
+const DECLARATIVE: [&str; 5] =
+    ["ApiKeyAuth", "BasicAuth", "Decompressor", "HeaderMutation", "JwtAuthentication"];
+
+const IMPLIED: [&str; 3] = ["authorization", "content-encoding", "cookie"];
+
+/// The same for filters whose type is only called `Config`, by their packages.
+const DECLARATIVE_PACKAGES: [&str; 3] = ["header_to_metadata", "set_metadata", "set_filter_state"];
+
+/// They run the user's code, or ask the user's service.
+const PROGRAMS: [&str; 4] = ["ExtAuthz", "ExternalProcessor", "Lua", "Wasm"];
+
+/// Filters that work together with the router, by their packages, and what they do.
+const WITH_ROUTER: [(&str, &str); 9] = [
+    ("stateful_session", "chooses the host of each request"),
+    ("dynamic_forward_proxy", "chooses the host of each request"),
+    ("original_src", "gives the connection to the service the client's address"),
+    ("aws_request_signing", "signs headers that Latchkey changes afterwards"),
+    ("aws_lambda", "signs headers that Latchkey changes afterwards"),
+    ("grpc_json_transcoder", "turns requests into gRPC, which Latchkey cannot send"),
+    ("grpc_http1_reverse_bridge", "turns responses into gRPC, which Latchkey cannot send"),
+    ("connect_grpc_bridge", "turns requests into gRPC, which Latchkey cannot send"),
+    ("mcp_router", "calls services itself"),
+];
+
+/// How the keys begin of the filter state that Envoy's router and its connections read.
+const ROUTER_STATE: [&str; 3] = ["envoy.network.", "envoy.upstream.", "envoy.router."];
+
+/// The package of a filter's type, as `cors` in `envoy.extensions.filters.http.cors.v3.Cors`.
+fn package<'a>(filter: &Filter<'a>) -> &'a str {
+    let config = filter.node.get("typed_config");
+    let url = config.and_then(|it| it.text("type_url").or(it.value().get("@type")?.as_str()));
+    let name = url.unwrap_or(filter.name()).split_once("filters.http.");
+    name.and_then(|(_, rest)| rest.split('.').next()).unwrap_or_default()
+}
+
+/// The user's own filters.
+pub(super) fn of_user<'a>(manager: &'a Manager<'a>) -> impl Iterator<Item = &'a Filter<'a>> {
+    manager.filters.iter().filter(|it| it.our_plugin().is_none() && !it.is_carrier())
+}
+
+/// A filter's configuration with those of all routes for it, as text.
+pub(super) fn settings(manager: &Manager<'_>, filter: &Filter<'_>) -> String {
+    let mut levels: Vec<_> = manager.node.get("route_config").into_iter().collect();
+    for host in manager.node.items("route_config.virtual_hosts") {
+        levels.extend(host.items("routes"));
+        levels.push(host);
+    }
+    let mut text = filter.node.value().to_string();
+    for (name, config) in levels.iter().flat_map(|it| it.entries("typed_per_filter_config")) {
+        if name == filter.name() {
+            text += &config.value().to_string();
+        }
+    }
+    text
+}
+
+fn is_passive(filter: &Filter<'_>) -> bool {
+    PASSIVE.contains(&filter.kind) || package(filter) == "grpc_stats"
+}
+
+fn is_declarative(filter: &Filter<'_>) -> bool {
+    DECLARATIVE.contains(&filter.kind) || DECLARATIVE_PACKAGES.contains(&package(filter))
+}
+
+/// Whether this module knows a filter's type.
+pub(super) fn is_known(filter: &Filter<'_>) -> bool {
+    is_passive(filter) || is_declarative(filter) || PROGRAMS.contains(&filter.kind)
+}
+
+/// Whether a filter may change the header, or write the namespace of metadata, with this name in lower case.
+pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
+    of_user(manager).filter(|it| !is_passive(it)).any(|filter| {
+        !is_declarative(filter)
+            || IMPLIED.contains(&name)
+            || settings(manager, filter).to_ascii_lowercase().contains(name)
+    })
+}
+
+/// What a filter does that only works with the router of its own listener.
+pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option<&'static str> {
+    if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {
+        return Some(what);
+    }
+    let settings = settings(manager, filter);
+    let mut names = ROUTER_STATE.iter().chain(&["shared_with_upstream", "sharedWithUpstream"]);
+    let sets_state = !is_passive(filter) && names.any(|it| settings.contains(it));
+    sets_state.then_some("sets filter state for the connection to the service")
+}
+
+/// Whether an attached Latchkey has to come before this filter, to see the request as the client sent it.
+pub(super) fn translates(filter: &Filter<'_>) -> bool {
+    ["grpc_json_transcoder", "aws_request_signing", "aws_lambda"].contains(&package(filter))
+}
+
+/// Whether a script changes the path or the method. We cannot tell into what.
+pub(super) fn rewrites_path(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
+    let is_noise = |it: char| it.is_whitespace() || "\\\"'".contains(it);
+    let code = settings(manager, filter).replace(is_noise, "");
+    filter.kind == "Lua" && ["replace(:path", "replace(:method"].iter().any(|it| code.contains(it))
+}
+
+/// Whether the routes see other paths than clients send.
+pub(super) fn changes_paths(manager: &Manager<'_>) -> bool {
+    let changes =
+        |it: &Filter<'_>| package(it) == "grpc_json_transcoder" || rewrites_path(manager, it);
+    manager.filters.iter().any(changes)
+}
+
+/// Whether some routes are not in a list in this file.
+pub(super) fn has_unknown_routes(manager: &Manager<'_>) -> bool {
+    unknown_routes(manager).is_some()
+}
+
+/// The field that gives a manager routes which are not in a list in this file.
+pub(super) fn unknown_routes<'a>(manager: &Manager<'a>) -> Option<Node<'a>> {
+    let dynamic = ["rds", "scoped_routes", "route_config.vhds"];
+    let hosts = manager.node.items("route_config.virtual_hosts");
+    let tree = || hosts.iter().find_map(|it| it.get("matcher"));
+    dynamic.iter().find_map(|it| manager.node.at(it)).or_else(tree)
+}

@@ -1,0 +1,120 @@
+//! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
+
+use latchkey_core::config::{Execute, RuleMode};
+use serde_json::Value;
+
+use super::inner::{self, Listener};
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use super::{IntoError, IntoRequest, into, manager, obstacles};
+use crate::finding::{Finding, Findings};
+use crate::input::Document;
+use crate::lint::{Lint, Severity};
+use crate::node::Node;
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner};
+use crate::rules::execute_cluster;
+
+const RUN_AGAIN: &str =
+    "run `latchkey envoy-config --into` with this file again, and add `--write`";
+
+/// Adds the findings. `rules` is the filter's configuration, if it has a file of its own.
+pub(crate) fn check<'a>(
+    gateway: &'a Gateway<'a>,
+    envoy: &Document,
+    rules: Option<&Document>,
+    found: &mut Findings,
+) {
+    let guards = gateway.guards();
+    if guards.is_empty() && gateway.discovered().is_empty() && rules.is_some() {
+        let request = IntoRequest { rules: rules.cloned(), ..IntoRequest::default() };
+        if let Err(IntoError::Refused(refusals)) = into(envoy, &request) {
+            add(&refusals, false, found);
+        }
+    }
+    for guard in &guards {
+        let embedded =
+            guard.embedded().map(|(_, text)| Document { name: envoy.name.clone(), text });
+        let Some(rules) = rules.cloned().or(embedded) else { continue };
+        let Ok(config) = rules.config() else { continue };
+        let is_after_switch = config.rules.iter().all(|it| it.mode == RuleMode::Observe);
+        let mut plan = Plan::default();
+        existing(
+            &Target { gateway, manager: guard.manager, guard: Some(guard), rules, config },
+            &mut plan,
+        );
+        add(&plan.refusals, is_after_switch, found);
+    }
+}
+
+/// Adds the refusals for which no other check has an error at the same place.
+fn add(refusals: &Findings, is_after_switch: bool, found: &mut Findings) {
+    let errors = found.all().iter().filter(|it| it.lint.severity() == Severity::Error);
+    let known: Vec<String> =
+        errors.filter(|it| !it.place.path.is_empty()).map(|it| it.place.path.clone()).collect();
+    for refusal in refusals.all().iter().filter(|it| !known.contains(&it.place.path)) {
+        found.push(Finding { is_after_switch, ..refusal.clone() });
+    }
+}
+
+/// Finds the obstacles for the detached rules of a filter that is already in the file.
+fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+    if manager::is_hand_written(target)
+        || target.gateway.bootstrap.as_ref().is_none_or(|it| !it.path().is_empty())
+    {
+        return None;
+    }
+    let (mut name, mut reaches) = (None, Vec::new());
+    for rule in target.config.rules.iter().filter(|it| it.execute != Execute::Attached) {
+        let reach = Reach::of(target, rule);
+        obstacles::of_reach(target, &reach).into_iter().for_each(|it| it.refuse(target, plan));
+        if let Some((cluster, _)) = execute_cluster(rule) {
+            name = Some(cluster);
+            reaches.push(reach);
+        }
+    }
+    let mut wanted = Listener::generate(target, name?, &reaches.iter().collect::<Vec<_>>()).ok()?;
+    wanted.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
+    outdated(target, &wanted, plan)
+}
+
+/// Compares the generated parts with those that the user's routes would give now.
+fn outdated(target: &Target<'_>, wanted: &Listener, plan: &mut Plan) -> Option<()> {
+    let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
+    let actual = managers.first().filter(|it| inner::is_generated(&it.listener))?;
+    let routes = &wanted.value["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
+    let of_routes = difference(&actual.node.get("route_config")?, routes);
+    let carrier = |name: &str, wanted: &Option<Value>| {
+        let actual = target.manager.filters.iter().find(|it| it.name() == name);
+        let differs = actual.map(|it| it.node.value()) != wanted.as_ref();
+        differs.then(|| target.manager.node.path_of("http_filters"))
+    };
+    let path = of_routes
+        .or_else(|| wanted.changes.first().map(|it| it.path.clone()))
+        .or_else(|| carrier(CARRIER_BEFORE, &wanted.carriers.before))
+        .or_else(|| carrier(CARRIER_AFTER, &wanted.carriers.after))?;
+    let what = format!(
+        "the listener `{}` no longer follows the routes of {}",
+        wanted.name,
+        target.listener()
+    );
+    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, RUN_AGAIN);
+    Some(())
+}
+
+/// The path of the first difference.
+fn difference(actual: &Node<'_>, wanted: &Value) -> Option<String> {
+    if actual.value() == wanted {
+        return None;
+    }
+    let within = match wanted {
+        Value::Object(fields) => fields.iter().find_map(|(name, wanted)| match actual.get(name) {
+            Some(field) => difference(&field, wanted),
+            None => Some(actual.path_of(name)),
+        }),
+        Value::Array(items) => {
+            actual.list().iter().zip(items).find_map(|(it, wanted)| difference(it, wanted))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
+    };
+    within.or_else(|| Some(actual.path().to_owned()))
+}

@@ -1,0 +1,185 @@
+//! Carries what only the first listener knows to the internal listener.
+//!
+//! Suppose that a route sets `x-user` to `%DYNAMIC_METADATA(…:sub)%`. A filter before Latchkey removes
+//! the client's `latchkey-carried-1`, and writes the claim into that header. The internal listener
+//! moves the header into its filter state, which its copy of the route reads. A filter after Latchkey
+//! removes the header from all other requests. So no client can set it, and no service sees it.
+
+use serde_json::{Value, json};
+
+use super::responses::Responses;
+use crate::execution::{Source, replace_commands};
+use crate::into::obstacles::SUBSETS;
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE};
+
+const FILTERS: &str = "type.googleapis.com/envoy.extensions.filters.http";
+
+/// What the internal listener does with a carried value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// Format strings read it from the filter state.
+    Format,
+    /// Routes match its header.
+    Route,
+    /// It becomes the address of the client.
+    Address,
+    /// It becomes this request header.
+    Header(&'static str),
+    /// It becomes this key of the metadata that chooses a subset.
+    Subset(String),
+}
+
+/// The commands that the first listener evaluates, each with its purpose.
+#[derive(Default)]
+pub(super) struct Carried {
+    values: Vec<(String, Purpose)>,
+}
+
+/// The filters on both sides of Latchkey.
+#[derive(Clone, Default)]
+pub(in crate::into) struct Carriers {
+    pub(in crate::into) before: Option<Value>,
+    pub(in crate::into) after: Option<Value>,
+}
+
+impl Carried {
+    /// Returns a format string that gives the same text in the internal listener.
+    pub(super) fn format(&mut self, format: &str) -> String {
+        replace_commands(format, |command| {
+            (command.source() == Source::FirstListener).then(|| {
+                let header = self.add(command.text.to_owned(), Purpose::Format);
+                format!("%FILTER_STATE({header}:PLAIN)%")
+            })
+        })
+    }
+
+    /// Returns the header with the name of the route that the first listener chose.
+    pub(super) fn route(&mut self) -> String {
+        self.add("%ROUTE_NAME%".to_owned(), Purpose::Route)
+    }
+
+    pub(super) fn address(&mut self) {
+        self.add("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(), Purpose::Address);
+    }
+
+    /// Carries a header that the filter's call leaves out.
+    pub(super) fn header(&mut self, name: &'static str) {
+        self.add(format!("%REQ({name})%"), Purpose::Header(name));
+    }
+
+    pub(super) fn subset(&mut self, key: &str) {
+        self.add(format!("%DYNAMIC_METADATA({SUBSETS}:{key})%"), Purpose::Subset(key.to_owned()));
+    }
+
+    fn add(&mut self, command: String, purpose: Purpose) -> String {
+        let value = (command, purpose);
+        let at = self.values.iter().position(|it| *it == value).unwrap_or_else(|| {
+            self.values.push(value);
+            self.values.len() - 1
+        });
+        header_name(at)
+    }
+
+    fn removals(&self) -> Vec<Value> {
+        (0..self.values.len()).map(|at| json!({ "remove": header_name(at) })).collect()
+    }
+
+    /// Makes the internal listener's connection manager use the values, and remove their headers.
+    pub(super) fn restore(&self, manager: &mut Value) {
+        let (mut states, mut subsets, mut mutations) = (Vec::new(), Vec::new(), Vec::new());
+        for (at, (_, purpose)) in self.values.iter().enumerate() {
+            let header = header_name(at);
+            let value = format!("%REQ({header})%");
+            match purpose {
+                Purpose::Format => states.push(json!({
+                    "object_key": header,
+                    "factory_key": "envoy.string",
+                    "skip_if_empty": true,
+                    "format_string": { "omit_empty_values": true, "text_format_source": { "inline_string": value } },
+                })),
+                Purpose::Route => {}
+                Purpose::Address => manager["original_ip_detection_extensions"] = address_detection(&header),
+                Purpose::Header(name) => mutations.push(overwrite(name, &value)),
+                Purpose::Subset(key) => subsets.push(json!({
+                    "header": header,
+                    "on_header_present": { "metadata_namespace": SUBSETS, "key": key },
+                })),
+            }
+        }
+        mutations.extend(self.removals());
+        let mut filters = Vec::new();
+        if !states.is_empty() {
+            let config = json!({ "@type": format!("{FILTERS}.set_filter_state.v3.Config"), "on_request_headers": states });
+            filters.push(json!({ "name": "latchkey_carried_state", "typed_config": config }));
+        }
+        if !subsets.is_empty() {
+            let config = json!({ "@type": format!("{FILTERS}.header_to_metadata.v3.Config"), "request_rules": subsets });
+            filters.push(json!({ "name": "latchkey_carried_subsets", "typed_config": config }));
+        }
+        filters.extend(header_mutation("latchkey_carried_headers", mutations, Vec::new()));
+        if let Some(all) = manager["http_filters"].as_array_mut() {
+            all.splice(..0, filters);
+        }
+    }
+
+    pub(super) fn reason(&self) -> Option<String> {
+        let commands: Vec<String> = self.values.iter().map(|(it, _)| format!("`{it}`")).collect();
+        (!commands.is_empty()).then(|| {
+            format!(
+                "Only your own listener knows {}. The filter `{CARRIER_BEFORE}` passes that on in \
+                 headers, which clients cannot set and services do not see.",
+                commands.join(" and ")
+            )
+        })
+    }
+}
+
+impl Carriers {
+    pub(super) fn new(carried: &Carried, responses: &Responses) -> Self {
+        // Envoy skips an empty value, so an overwrite alone would leave the client's header.
+        let mut requests = carried.removals();
+        for (at, (command, _)) in carried.values.iter().enumerate() {
+            requests.push(overwrite(&header_name(at), command));
+        }
+        Self {
+            before: header_mutation(CARRIER_BEFORE, requests, responses.restorations()),
+            after: header_mutation(CARRIER_AFTER, carried.removals(), Vec::new()),
+        }
+    }
+}
+
+/// The filter's call drops all headers that begin with `x-latchkey-`.
+fn header_name(at: usize) -> String {
+    format!("latchkey-carried-{}", at + 1)
+}
+
+fn address_detection(header: &str) -> Value {
+    json!([{
+        "name": "envoy.http.original_ip_detection.custom_header",
+        "typed_config": {
+            "@type": "type.googleapis.com/envoy.extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig",
+            "header_name": header,
+        },
+    }])
+}
+
+/// A mutation that replaces a header, unless the value is empty.
+pub(super) fn overwrite(name: &str, value: &str) -> Value {
+    json!({ "append": { "header": { "key": name, "value": value }, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" } })
+}
+
+/// A filter with these mutations, if there are any.
+pub(super) fn header_mutation(
+    name: &str,
+    requests: Vec<Value>,
+    responses: Vec<Value>,
+) -> Option<Value> {
+    let lists = [("request_mutations", requests), ("response_mutations", responses)];
+    let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
+    let mutations: serde_json::Map<String, Value> =
+        lists.map(|(field, list)| (field.to_owned(), list.into())).collect();
+    (!mutations.is_empty()).then(|| {
+        let kind = format!("{FILTERS}.header_mutation.v3.HeaderMutation");
+        json!({ "name": name, "typed_config": { "@type": kind, "mutations": mutations } })
+    })
+}

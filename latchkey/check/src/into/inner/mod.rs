@@ -1,0 +1,217 @@
+//! The internal listener that does the work of the user's router for guarded requests.
+
+mod carried;
+mod responses;
+mod routes;
+
+use serde_json::{Value, json};
+
+use self::carried::Carried;
+pub(super) use self::carried::Carriers;
+use self::responses::Responses;
+use self::routes::Routes;
+use super::obstacles::{self, Obstacle, SUBSETS};
+use super::plan::{Plan, Target};
+use super::reach::{Reach, has};
+use super::{filters, rules};
+use crate::edit::Change;
+use crate::execution::{fields, hashes_by_address};
+use crate::input::InputError;
+use crate::node::Node;
+pub(super) use crate::read::is_generated;
+use crate::read::{Route, http_options};
+use crate::write::parts;
+
+const NAME: &str = "latchkey_execute";
+
+/// Settings of the user's connection manager that its router follows.
+const MANAGER: [&str; 2] = ["scheme_header_transformation", "tracing"];
+
+/// Settings of the user's router that would act on the headers of the filter's own call.
+const NOT_FOR_CALLS: [&str; 2] = ["respect_expected_rq_timeout", "strict_check_headers"];
+
+/// Limits of responses that a cluster can raise, and Envoy's defaults.
+const RESPONSE_LIMITS: [(&str, u64); 2] =
+    [("max_headers_count", 100), ("max_response_headers_kb", 80)];
+
+/// Envoy allows no larger limit for headers, in KiB.
+const HEADERS_MAX_KB: u64 = 8192;
+
+/// A generated listener, and what it needs elsewhere in the file.
+pub(super) struct Listener {
+    /// Its name, and that of its cluster.
+    pub(super) name: String,
+    pub(super) value: Value,
+    pub(super) cluster: Value,
+    pub(super) carriers: Carriers,
+    /// Changes to the user's routes.
+    pub(super) changes: Vec<Change>,
+    pub(super) reasons: Vec<String>,
+    pub(super) obstacles: Vec<Obstacle>,
+}
+
+/// The name for a manager's internal listener: the one that it has, or else the first free one.
+pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String {
+    let gateway = target.gateway;
+    let is_planned = |name: &str| {
+        kept.iter().any(|it| it == name) || plan.inner.iter().any(|it| it.name == name)
+    };
+    let mut own = target.guard.into_iter().flat_map(rules::execute_clusters);
+    if let Some(name) =
+        own.find(|it| !is_planned(it) && gateway.cluster(it).is_some_and(is_generated))
+    {
+        return name;
+    }
+    let listeners = gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.listeners"));
+    let listeners: Vec<&str> = listeners.filter_map(|it| it.text("name")).collect();
+    let (mut name, mut number) = (NAME.to_owned(), 1);
+    while is_planned(&name)
+        || gateway.cluster(&name).is_some()
+        || listeners.contains(&name.as_str())
+    {
+        number += 1;
+        name = format!("{NAME}_{number}");
+    }
+    name
+}
+
+impl Listener {
+    /// Generates the listener for the rules with these routes.
+    pub(super) fn generate(
+        target: &Target<'_>,
+        name: &str,
+        reaches: &[&Reach<'_>],
+    ) -> Result<Self, InputError> {
+        let certain: Vec<Route<'_>> = reaches.iter().flat_map(|it| it.routes.clone()).collect();
+        let fallbacks = reaches.iter().flat_map(|it| it.fallbacks.clone());
+        // An odd spelling of a path is no reason to refuse the file. Such a request gets an error.
+        let (usable, blocked): (Vec<_>, Vec<_>) =
+            fallbacks.filter(|it| !has(&certain, it)).partition(|it| {
+                obstacles::of_route(target, it).is_empty()
+                    && Responses::of([it], &[]).obstacles.is_empty()
+            });
+        let copied: Vec<Route<'_>> = [certain.clone(), usable].concat();
+        let responses = Responses::of(&copied, &certain);
+
+        let mut carried = Carried::default();
+        let mut routes = Routes::new(target, &responses, &mut carried);
+        let route_config = routes.copy(name, &copied, &blocked);
+        let Routes { changes, mut obstacles, .. } = routes;
+        let clusters: Vec<&Node<'_>> = copied
+            .iter()
+            .flat_map(Route::clusters)
+            .filter_map(|it| target.gateway.cluster(it))
+            .collect();
+        carry_for_clusters(target, &copied, &clusters, &mut carried);
+        if target.manager.node.get("internal_address_config").is_some() {
+            carried.header("x-envoy-internal");
+        }
+
+        let mut value = parts::execute_listener()?;
+        value["name"] = name.into();
+        value["metadata"] = generated();
+        let manager = &mut value["filter_chains"][0]["filters"][0]["typed_config"];
+        manager["stat_prefix"] = name.into();
+        manager["route_config"] = route_config;
+        follow_manager(target, manager);
+        responses.send_back(manager);
+        carried.restore(manager);
+
+        let mut cluster = parts::execute_cluster(name)?;
+        cluster["metadata"] = generated();
+        follow_limits(&clusters, &mut cluster);
+
+        let carriers = Carriers::new(&carried, &responses);
+        let reasons = carried.reason().into_iter().chain(responses.reason()).collect();
+        obstacles.extend(responses.obstacles);
+        Ok(Self { name: name.to_owned(), value, cluster, carriers, changes, reasons, obstacles })
+    }
+
+    /// Whether requests get headers before Latchkey that no service may see.
+    pub(super) const fn carries_requests(&self) -> bool {
+        self.carriers.after.is_some()
+    }
+}
+
+/// The metadata by which [`is_generated`] recognises a listener or a cluster.
+fn generated() -> Value {
+    json!({ "filter_metadata": { "latchkey": { "generated": true } } })
+}
+
+/// Carries what load balancers read.
+fn carry_for_clusters(
+    target: &Target<'_>,
+    routes: &[Route<'_>],
+    clusters: &[&Node<'_>],
+    carried: &mut Carried,
+) {
+    let of_routes = routes.iter().flat_map(|it| it.node.items("route.hash_policy"));
+    let of_clusters =
+        clusters.iter().filter_map(|it| http_options(it)).flat_map(|it| it.items("hash_policy"));
+    if of_routes.chain(of_clusters).any(|it| hashes_by_address(&it)) {
+        carried.address();
+    }
+    if filters::may_change(target.manager, SUBSETS) {
+        for cluster in clusters {
+            let policies = cluster.items("load_balancing_policy.policies");
+            let mut configs: Vec<_> = policies
+                .iter()
+                .filter_map(|it| it.get("typed_extension_config")?.typed_config())
+                .collect();
+            configs.extend(cluster.get("lb_subset_config"));
+            for selector in configs.iter().flat_map(|it| it.items("subset_selectors")) {
+                selector.texts("keys").into_iter().for_each(|key| carried.subset(key));
+            }
+        }
+    }
+}
+
+fn follow_manager(target: &Target<'_>, manager: &mut Value) {
+    let outer = &target.manager.node;
+    // The first listener has made one, if the user wants that.
+    manager["generate_request_id"] = false.into();
+    for field in MANAGER {
+        if let Some(setting) = outer.get(field) {
+            manager[field] = setting.value().clone();
+        }
+    }
+    if let Some(kb) = outer.number("max_request_headers_kb") {
+        raise(&mut manager["max_request_headers_kb"], kb.saturating_mul(2).min(HEADERS_MAX_KB));
+    }
+    if let Some(count) = outer.number("common_http_protocol_options.max_headers_count") {
+        raise(
+            &mut manager["common_http_protocol_options"]["max_headers_count"],
+            count.saturating_mul(2),
+        );
+    }
+    let outer_router = target.manager.filters.last().and_then(|it| it.config());
+    let router = manager["http_filters"].as_array_mut().and_then(|it| it.last_mut());
+    let (Some(outer_router), Some(router)) = (outer_router, router) else { return };
+    for (name, setting) in fields(&outer_router) {
+        if !NOT_FOR_CALLS.contains(&name.as_str()) {
+            router["typed_config"][name] = setting.value().clone();
+        }
+    }
+}
+
+/// Lets through every response that the services' clusters let through, with the listener's own headers.
+fn follow_limits(services: &[&Node<'_>], cluster: &mut Value) {
+    let options = cluster["typed_extension_protocol_options"].as_object_mut();
+    let Some(options) = options.and_then(|it| it.values_mut().next()) else { return };
+    for service in services {
+        let own = http_options(service).unwrap_or_else(|| (*service).clone());
+        for (field, default) in RESPONSE_LIMITS {
+            let limit =
+                own.number(&format!("common_http_protocol_options.{field}")).unwrap_or(default);
+            let most = if field.ends_with("_kb") { HEADERS_MAX_KB } else { u32::MAX.into() };
+            raise(
+                &mut options["common_http_protocol_options"][field],
+                limit.saturating_mul(2).min(most),
+            );
+        }
+    }
+}
+
+fn raise(limit: &mut Value, at_least: u64) {
+    *limit = limit.as_u64().unwrap_or_default().max(at_least).into();
+}

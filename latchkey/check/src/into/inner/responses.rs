@@ -1,0 +1,142 @@
+//! Which listener changes which header of a response.
+//!
+//! The filter answers with a local reply. Envoy applies the client's route to that reply while it is
+//! still empty, and the filter then adds the service's headers. So the client's route still adds its
+//! headers, but removes and overwrites nothing. The internal listener removes these headers instead.
+//!
+//! That is not enough where the result depends on the service, as with `ADD_IF_ABSENT`. The internal
+//! listener then decides the header, and sends a copy. A filter before Latchkey overwrites the header
+//! with that copy.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::request::headers::stored;
+use serde_json::{Value, json};
+
+use super::carried::{header_mutation, overwrite};
+use crate::execution::{Edit, HeaderChange, Side, Source, commands, header_changes, levels};
+use crate::into::obstacles::Obstacle;
+use crate::into::reach::has;
+use crate::node::Node;
+use crate::read::{CARRIER_BEFORE, Route};
+
+/// The headers that the internal listener decides.
+#[derive(Default)]
+pub(super) struct Responses {
+    decided: BTreeSet<String>,
+    pub(super) obstacles: Vec<Obstacle>,
+}
+
+impl Responses {
+    /// `certain` are those of the routes that requests take with the usual spelling of their path.
+    pub(super) fn of<'a: 'r, 'r>(
+        routes: impl IntoIterator<Item = &'r Route<'a>>,
+        certain: &[Route<'_>],
+    ) -> Self {
+        let mut responses = Self::default();
+        for route in routes {
+            let weighted = route.node.items("route.weighted_clusters.clusters");
+            for (at, level) in levels(route).iter().enumerate() {
+                for change in header_changes(level, Side::Response) {
+                    // Each listener draws its own weighted cluster. And Envoy applies no route to the
+                    // filter's reply if that route answers by itself.
+                    let is_drawn = at < weighted.len() && change.edit != Edit::Remove;
+                    let is_skipped = !route.forwards() && has(certain, route);
+                    if is_drawn && !weighted.iter().all(|it| adds(it, &change.name)) {
+                        let what = format!(
+                            "only some of the weighted clusters add `{}` to responses",
+                            change.name
+                        );
+                        responses.obstacles.push(Obstacle::new(&change.node, what));
+                    } else if is_drawn || is_skipped || depends_on_execution(route, &change) {
+                        responses.decide(&change);
+                    }
+                }
+            }
+        }
+        responses
+    }
+
+    fn decide(&mut self, change: &HeaderChange<'_>) {
+        if change.edit == Edit::Remove {
+            return;
+        }
+        // The copy joins all lines with commas, which cookies do not survive.
+        if change.name == "set-cookie" {
+            let what = "this `set-cookie` in `response_headers_to_add` depends on the service or its cluster";
+            self.obstacles.push(Obstacle::new(&change.node, what));
+        }
+        self.decided.insert(change.name.clone());
+    }
+
+    /// Whether the internal listener makes the changes to this header as they are written.
+    pub(super) fn decides(&self, header: &str) -> bool {
+        self.decided.contains(header)
+    }
+
+    /// Makes the internal listener's connection manager send the copies.
+    pub(super) fn send_back(&self, manager: &mut Value) {
+        let mut mutations = Vec::new();
+        for header in &self.decided {
+            mutations.push(json!({ "remove": copy_name(header) }));
+            mutations.push(overwrite(&copy_name(header), &format!("%RESP({header})%")));
+        }
+        if let Some(all) = manager["http_filters"].as_array_mut() {
+            all.splice(..0, header_mutation("latchkey_decided_headers", Vec::new(), mutations));
+        }
+    }
+
+    /// The mutations of the first listener that put the copies in place.
+    pub(super) fn restorations(&self) -> Vec<Value> {
+        let mut mutations = Vec::new();
+        for header in &self.decided {
+            mutations.push(overwrite(header, &format!("%RESP({})%", copy_name(header))));
+            mutations.push(json!({ "remove": copy_name(header) }));
+        }
+        mutations
+    }
+
+    pub(super) fn reason(&self) -> Option<String> {
+        let headers: Vec<String> = self.decided.iter().map(|it| format!("`{it}`")).collect();
+        (!headers.is_empty()).then(|| {
+            format!(
+                "In responses, your service has a say in {}. The filter `{CARRIER_BEFORE}` takes the \
+                 result from the internal listener.",
+                headers.join(" and ")
+            )
+        })
+    }
+}
+
+/// The copy is stored if the header is. The filter stores no header that begins with `x-envoy-`.
+fn copy_name(header: &str) -> String {
+    let prefix = if stored(header, false) { "" } else { "x-envoy-" };
+    format!("{prefix}latchkey-decided-{header}")
+}
+
+fn adds(level: &Node<'_>, header: &str) -> bool {
+    header_changes(level, Side::Response)
+        .iter()
+        .any(|it| it.name == header && it.edit != Edit::Remove)
+}
+
+fn depends_on_execution(route: &Route<'_>, change: &HeaderChange<'_>) -> bool {
+    // The client's route would read the request before the router has changed it.
+    let is_changed = |argument: &str| {
+        let argument = argument.to_ascii_lowercase();
+        let mut changes =
+            levels(route).into_iter().flat_map(|it| header_changes(&it, Side::Request));
+        argument.is_empty()
+            || argument.contains(':')
+            || argument.contains("x-envoy-original-")
+            || changes.any(|it| argument.split('?').any(|name| name == it.name))
+    };
+    // The filter restores the service's content type after the route has run.
+    change.edit == Edit::Conditional
+        || change.name == "content-type"
+        || commands(change.value).iter().any(|command| match command.source() {
+            Source::Execution | Source::Both => true,
+            Source::Request => !command.name.starts_with("REQ") || is_changed(command.argument),
+            Source::Process | Source::FirstListener => false,
+        })
+}

@@ -1,0 +1,275 @@
+//! Copies the user's routes for the internal listener, in their order and with their levels.
+
+use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
+use serde_json::{Map, Value, json};
+
+use super::carried::Carried;
+use super::responses::Responses;
+use crate::edit::{Action, Change};
+use crate::execution::{
+    Edit, HeaderChange, Level, Role, Side, fields, header_changes, is_forwarded,
+};
+use crate::into::filters;
+use crate::into::obstacles::Obstacle;
+use crate::into::plan::Target;
+use crate::into::reach::has;
+use crate::node::Node;
+use crate::read::{Route, http_options};
+
+/// The conditions on the request's path and query. The filter's call has the same ones.
+const BY_PATH: [&str; 8] = [
+    "case_sensitive",
+    "connect_matcher",
+    "path",
+    "path_match_policy",
+    "path_separated_prefix",
+    "prefix",
+    "query_parameters",
+    "safe_regex",
+];
+
+/// The fields of an action that are format strings.
+const FORMATS: [&str; 2] = ["host_rewrite", "path_rewrite"];
+
+/// A path with the segment `..`, also with encoded dots.
+const DOT_SEGMENT: &str = r".*(\.|%2[eE]){2}([/;%\\].*)?";
+
+pub(super) struct Routes<'r, 'a> {
+    target: &'r Target<'a>,
+    responses: &'r Responses,
+    carried: &'r mut Carried,
+    /// The filters of the router and of clusters, which run in the internal listener too.
+    upstream_filters: Vec<&'a str>,
+    /// The names that the user's routes get.
+    pub(super) changes: Vec<Change>,
+    pub(super) obstacles: Vec<Obstacle>,
+}
+
+impl<'r, 'a> Routes<'r, 'a> {
+    pub(super) fn new(
+        target: &'r Target<'a>,
+        responses: &'r Responses,
+        carried: &'r mut Carried,
+    ) -> Self {
+        let router = target.manager.filters.last().and_then(|it| it.config());
+        let mut filters = router.map(|it| it.items("upstream_http_filters")).unwrap_or_default();
+        let clusters =
+            target.gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.clusters"));
+        filters.extend(
+            clusters.filter_map(|it| http_options(&it)).flat_map(|it| it.items("http_filters")),
+        );
+        let upstream_filters = filters.iter().filter_map(|it| it.text("name")).collect();
+        Self {
+            target,
+            responses,
+            carried,
+            upstream_filters,
+            changes: Vec::new(),
+            obstacles: Vec::new(),
+        }
+    }
+
+    /// The route configuration with the `copied` routes. Requests for `blocked` ones get an error.
+    pub(super) fn copy(
+        &mut self,
+        name: &str,
+        copied: &[Route<'_>],
+        blocked: &[Route<'_>],
+    ) -> Value {
+        let Some(config) = self.target.gateway.route_config(self.target.manager) else {
+            return json!({});
+        };
+        let hosts = config.items("virtual_hosts");
+        let is_used = |host: &Node<'_>| copied.iter().any(|it| it.host.path() == host.path());
+        let has_wildcard =
+            |host: &Node<'_>| host.texts("domains").iter().any(|it| it.contains('*'));
+        // Without the other hosts, a wildcard would get their requests.
+        let keeps_others = hosts.iter().any(|it| is_used(it) && has_wildcard(it));
+        let mut copies = Vec::new();
+        for host in &hosts {
+            if is_used(host) {
+                let mut copy = self.message(Level::Host, host);
+                copy["routes"] = self.routes(&config, host, copied, blocked).into();
+                copies.push(copy);
+            } else if keeps_others {
+                copies.push(json!({ "name": host.text("name"), "domains": host.texts("domains") }));
+            }
+        }
+        let mut copy = self.message(Level::Config, &config);
+        copy["name"] = name.into();
+        copy["virtual_hosts"] = copies.into();
+        copy
+    }
+
+    fn routes(
+        &mut self,
+        config: &Node<'_>,
+        host: &Node<'_>,
+        copied: &[Route<'_>],
+        blocked: &[Route<'_>],
+    ) -> Vec<Value> {
+        let mut copies = Vec::new();
+        let (mut has_gap, mut follows_gap) = (false, false);
+        for node in host.items("routes") {
+            let route = Route { config: config.clone(), host: host.clone(), node };
+            let mut copy = if has(copied, &route) {
+                self.route(&route.node)
+            } else if has(blocked, &route) {
+                json!({ "direct_response": { "status": 404 } })
+            } else {
+                has_gap = true;
+                continue;
+            };
+            follows_gap |= has_gap;
+            copy["match"] = self.conditions(&route);
+            copies.push(copy);
+        }
+        // The filter guards `/public/../v1/payments`. The first listener has authorised it as `/public`,
+        // so it must not take a later route here, only because that of `/public` is left out.
+        if follows_gap {
+            let conditions = json!({ "safe_regex": { "regex": DOT_SEGMENT } });
+            let name = "latchkey_dot_segments";
+            copies.insert(
+                0,
+                json!({ "name": name, "match": conditions, "direct_response": { "status": 400 } }),
+            );
+        }
+        copies
+    }
+
+    fn route(&mut self, route: &Node<'_>) -> Value {
+        let mut copy = self.message(Level::Route, route);
+        // The first listener may give the route a name later on, which must not change its copy.
+        if route.text("name").is_some_and(|it| it.starts_with(GIVEN_NAME)) {
+            copy.as_object_mut().map(|it| it.remove("name"));
+        }
+        let Some(action) = route.get("route") else { return copy };
+        copy["route"] = self.message(Level::Action, &action);
+        if let Some(weighted) = action.get("weighted_clusters") {
+            let settings =
+                fields(&weighted).into_iter().map(|(name, it)| (name, it.value().clone()));
+            let mut settings: Map<String, Value> = settings.collect();
+            let clusters = weighted.items("clusters");
+            let clusters = clusters.iter().map(|it| self.message(Level::WeightedCluster, it));
+            settings.insert("clusters".to_owned(), clusters.collect());
+            copy["route"]["weighted_clusters"] = settings.into();
+        }
+        copy
+    }
+
+    /// The fields of one level that an execution needs, without the levels below.
+    fn message(&mut self, level: Level, message: &Node<'_>) -> Value {
+        let mut copy = Map::new();
+        for (name, field) in fields(message) {
+            if !matches!(level.role(&name), Role::Describes | Role::Changes) {
+                continue;
+            }
+            let value = match field.value().as_str().filter(|_| FORMATS.contains(&name.as_str())) {
+                Some(format) => self.carried.format(format).into(),
+                None => field.value().clone(),
+            };
+            copy.insert(name, value);
+        }
+        for side in [Side::Request, Side::Response] {
+            let (mut removed, mut added) = (Vec::new(), Vec::new());
+            for change in header_changes(message, side) {
+                let is_whole = side == Side::Request || self.responses.decides(&change.name);
+                match change.edit {
+                    _ if side == Side::Request && is_control(&change.name) => {}
+                    Edit::Remove => removed.push(change.name),
+                    _ if is_whole => added.push(self.addition(&change)),
+                    // The client's route adds the new value.
+                    Edit::Overwrite => removed.push(change.name),
+                    Edit::Append | Edit::Conditional => {}
+                }
+            }
+            if !removed.is_empty() {
+                copy.insert(side.to_remove().to_owned(), removed.into());
+            }
+            if !added.is_empty() {
+                copy.insert(side.to_add().to_owned(), added.into());
+            }
+        }
+        let configs = message.entries("typed_per_filter_config").into_iter();
+        let configs = configs.filter(|(name, _)| self.upstream_filters.contains(name));
+        let configs: Map<String, Value> =
+            configs.map(|(name, it)| (name.to_owned(), it.value().clone())).collect();
+        if !configs.is_empty() {
+            copy.insert("typed_per_filter_config".to_owned(), configs.into());
+        }
+        copy.into()
+    }
+
+    fn addition(&mut self, change: &HeaderChange<'_>) -> Value {
+        let mut copy = change.node.value().clone();
+        if let Some(value) = copy.pointer_mut("/header/value").filter(|it| it.is_string()) {
+            *value = self.carried.format(change.value).into();
+        }
+        copy
+    }
+
+    /// The route's match. If the internal listener could judge one of its conditions differently, it
+    /// asks instead whether the first listener has chosen this route.
+    fn conditions(&mut self, route: &Route<'_>) -> Value {
+        let Some(conditions) = route.node.get("match") else { return json!({}) };
+        let is_same = |header: &Node<'_>| {
+            let name = header.text("name").unwrap_or_default().to_ascii_lowercase();
+            let is_key = self.target.config.rules.iter().any(|it| it.key.headers.contains(&name));
+            name == ":method"
+                || is_forwarded(&name)
+                    && !is_key
+                    && !filters::may_change(self.target.manager, &name)
+        };
+        let (by_path, others): (Vec<_>, Vec<_>) =
+            fields(&conditions).into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
+        if others.iter().all(|(name, field)| name == "headers" && field.list().iter().all(is_same))
+        {
+            return conditions.value().clone();
+        }
+        let mut copy: Map<String, Value> =
+            by_path.into_iter().map(|(name, it)| (name, it.value().clone())).collect();
+        let chosen =
+            json!({ "name": self.carried.route(), "string_match": { "exact": self.name(route) } });
+        copy.insert("headers".to_owned(), json!([chosen]));
+        copy.into()
+    }
+
+    /// The name of a route. One without a name gets one.
+    fn name(&mut self, route: &Route<'_>) -> String {
+        let siblings = route.host.items("routes");
+        let count = |name: &str| siblings.iter().filter(|it| it.text("name") == Some(name)).count();
+        if let Some(name) = route.node.text("name").filter(|it| !it.is_empty()) {
+            if count(name) > 1 {
+                let what = format!(
+                    "several routes are named `{name}`, so the internal listener cannot tell which was chosen"
+                );
+                self.obstacles.push(
+                    Obstacle::new(&route.node, what).or_else("another `name` for this route"),
+                );
+            }
+            return name.to_owned();
+        }
+        let mut number = 1;
+        let is_given =
+            |name: &str| self.changes.iter().any(|it| it.action == Action::Set(name.into()));
+        while count(&given_name(number)) > 0 || is_given(&given_name(number)) {
+            number += 1;
+        }
+        self.changes.push(Change::set(route.node.path_of("name"), given_name(number)));
+        given_name(number)
+    }
+}
+
+/// How the names begin that we give to the user's routes.
+const GIVEN_NAME: &str = "latchkey_route_";
+
+fn given_name(number: usize) -> String {
+    format!("{GIVEN_NAME}{number}")
+}
+
+/// Whether a request header would make the router repeat an execution, or end it.
+fn is_control(header: &str) -> bool {
+    header == SENT_ONCE.0
+        || header == "x-envoy-upstream-rq-timeout-ms"
+        || RETRY_CONTROLS.contains(&header)
+}

@@ -1,0 +1,82 @@
+//! Raises the buffers and timeouts that would end a request while the filter holds it.
+
+use latchkey_core::config::{Config, Execute, Rule};
+
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use crate::edit::Change;
+use crate::node::Node;
+use crate::rules::client_wait_ms;
+
+const BUFFER: &str = "per_connection_buffer_limit_bytes";
+const WINDOW: &str = "http2_protocol_options.initial_stream_window_size";
+const STREAM_IDLE: &str = "stream_idle_timeout";
+
+/// Envoy's defaults.
+const BUFFER_DEFAULT_BYTES: u64 = 1024 * 1024;
+const STREAM_IDLE_DEFAULT_MS: u64 = 300_000;
+
+/// How much longer than a client's longest wait a raised timeout is.
+const MARGIN_MS: u64 = 30_000;
+
+/// `reaches` has the routes of each rule.
+pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {
+    let manager = target.manager;
+    let held_bytes = config.rules.iter().map(held_bytes).max().unwrap_or_default();
+    let buffers =
+        [(&manager.listener, BUFFER, Some(BUFFER_DEFAULT_BYTES)), (&manager.node, WINDOW, None)];
+    for (node, field, default) in buffers {
+        if node.number(field).or(default).is_some_and(|it| it <= held_bytes) {
+            plan.change(Change::set(node.path_of(field), 2 * held_bytes));
+            plan.explain(format!(
+                "In {}, `{field}` is now {}, because Envoy holds each guarded body until its key is claimed.",
+                target.listener(),
+                2 * held_bytes
+            ));
+        }
+    }
+
+    let wait_ms = config.rules.iter().map(client_wait_ms).max().unwrap_or_default();
+    for field in
+        ["request_timeout", STREAM_IDLE, "common_http_protocol_options.max_stream_duration"]
+    {
+        raise(target, &manager.node, field, wait_ms, plan);
+    }
+    for route in reaches.iter().flat_map(|it| &it.routes) {
+        for field in ["route.idle_timeout", "route.max_stream_duration.max_stream_duration"] {
+            raise(target, &route.node, field, wait_ms, plan);
+        }
+    }
+    // If the filter fails, only this timeout ends the requests that it holds. So we write the default down.
+    let is_bounded = manager.node.milliseconds("request_timeout").is_some_and(|it| it != 0);
+    if manager.node.get(STREAM_IDLE).is_none() && (!is_bounded || wait_ms >= STREAM_IDLE_DEFAULT_MS)
+    {
+        let timeout = seconds(STREAM_IDLE_DEFAULT_MS.max(wait_ms + MARGIN_MS));
+        plan.change(Change::set(manager.node.path_of(STREAM_IDLE), timeout));
+    }
+}
+
+/// The largest body that Envoy has to hold for a rule.
+fn held_bytes(rule: &Rule) -> u64 {
+    match rule.execute {
+        Execute::Attached => {
+            rule.request_body_max_bytes.max(rule.store.response_body_max_bytes).into()
+        }
+        Execute::Detached { .. } => rule.request_body_max_bytes.into(),
+    }
+}
+
+fn raise(target: &Target<'_>, node: &Node<'_>, field: &str, wait_ms: u64, plan: &mut Plan) {
+    if node.milliseconds(field).is_some_and(|it| it != 0 && it <= wait_ms) {
+        let (path, timeout) = (node.path_of(field), seconds(wait_ms + MARGIN_MS));
+        plan.explain(format!(
+            "`{field}` in {} is now {timeout}, because a client can wait {wait_ms} ms for a guarded request.",
+            target.line(&path)
+        ));
+        plan.change(Change::set(path, timeout));
+    }
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{}s", ms.div_ceil(1_000))
+}

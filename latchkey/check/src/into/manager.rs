@@ -1,0 +1,221 @@
+//! The changes to one connection manager: how each rule executes, and what follows from that.
+
+use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
+use serde_json::{Value, json};
+
+use super::inner::{self, Listener};
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use super::{IntoRequest, clusters, cors, direct, filter, filters, jwt, limits, obstacles, rules};
+use crate::edit::Change;
+use crate::input::InputError;
+use crate::rules::execute_cluster;
+
+/// How a rule executes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Mode {
+    Attached,
+    Direct,
+    /// Through the generated listener, for this reason.
+    Inner(String),
+}
+
+/// `kept` has the clusters of the filters that stay as they are.
+pub(super) fn plan(
+    target: &Target<'_>,
+    request: &IntoRequest,
+    kept: &[String],
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let written = rules::json(&target.rules);
+    let mut changes = if request.observe { rules::observing(&written) } else { Vec::new() };
+    if !request.attached && is_hand_written(target) {
+        return keep(target, changes, request, plan);
+    }
+    if !obstacles::knows_requests(target, plan) {
+        return Ok(());
+    }
+    let all = &target.config.rules;
+    let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
+    let mut modes: Vec<Mode> = all
+        .iter()
+        .zip(&reaches)
+        .map(|(rule, reach)| choose(target, rule, reach, request))
+        .collect();
+    let name = inner::name(target, kept, plan);
+    let mut listener = generate(target, &name, &modes, &reaches)?;
+    if modes.contains(&Mode::Direct) && listener.as_ref().is_some_and(Listener::carries_requests) {
+        let reason = "a direct call would show your service the headers that carry values there";
+        for mode in modes.iter_mut().filter(|it| **it == Mode::Direct) {
+            *mode = Mode::Inner(reason.to_owned());
+        }
+        listener = generate(target, &name, &modes, &reaches)?;
+    }
+
+    for (at, rule) in all.iter().enumerate() {
+        let (mode, reach) = (&modes[at], &reaches[at]);
+        let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
+        plan.explain(reason(target, rule, mode, &name));
+        if *mode != Mode::Attached {
+            obstacles::of_reach(target, reach).into_iter().for_each(|it| it.refuse(target, plan));
+            fit_timeout(target, rule, reach, &mut execute, plan);
+        }
+        changes.push(Change::set(format!("rules[{at}].execute"), execute));
+        if let Some(payload) = jwt::plan(target, rule, reach, &written["rules"][at], plan) {
+            changes.push(Change::set(format!("rules[{at}].client.jwt_payload"), payload));
+        }
+        cors::plan(target, rule, reach, plan);
+        clusters::plan(target, reach, *mode == Mode::Direct, plan);
+    }
+    for unknown in filters::of_user(target.manager).filter(|it| !filters::is_known(it)) {
+        plan.explain(format!(
+            "Latchkey does not know the filter `{}` in {}. It runs once for each request, as before. \
+             If it changes paths or chooses hosts, test a guarded request before you deploy.",
+            unknown.name(),
+            target.line(unknown.node.path())
+        ));
+    }
+
+    let rules = rules::changed(&target.rules, &changes)?;
+    let config = rules.config()?;
+    limits::plan(target, &config, &reaches, plan);
+    let is_attached = modes.iter().all(|it| *it == Mode::Attached);
+    let carriers = listener.as_ref().map(|it| it.carriers.clone()).unwrap_or_default();
+    filter::place(target, &rules, request, is_attached, &carriers, plan)?;
+    if let Some(mut listener) = listener {
+        listener.changes.drain(..).for_each(|it| plan.change(it));
+        listener.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
+        listener.reasons.drain(..).for_each(|it| plan.explain(it));
+        plan.inner.push(listener);
+    }
+    Ok(())
+}
+
+/// Whether the user has built something around the filter that we would not.
+pub(super) fn is_hand_written(target: &Target<'_>) -> bool {
+    let Some(guard) = target.guard else { return own_cluster(target).is_some() };
+    let ours = target.manager.filters.iter().filter(|it| it.our_plugin().is_some());
+    own_cluster(target).is_some()
+        || ours.count() > 1
+        || guard.filter().kind != "Wasm"
+        || guard.filter().needs_route()
+        || filters::has_unknown_routes(target.manager)
+}
+
+/// The user's own cluster for executions.
+fn own_cluster(target: &Target<'_>) -> Option<String> {
+    let requested = target.config.rules.iter().filter_map(execute_cluster);
+    let mut names: Vec<String> = requested.map(|(name, _)| name.to_owned()).collect();
+    names.extend(target.guard.into_iter().flat_map(rules::execute_clusters));
+    let is_own =
+        |name: &String| target.gateway.cluster(name).is_some_and(|it| !inner::is_generated(it));
+    names.into_iter().find(is_own)
+}
+
+/// Changes only the filter's configuration. `latchkey check` then judges the rest.
+fn keep(
+    target: &Target<'_>,
+    mut changes: Vec<Change>,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    for (at, _) in target.config.rules.iter().enumerate().filter(|(_, it)| it.has_default_execute) {
+        if let Some(cluster) = own_cluster(target) {
+            changes.push(Change::set(format!("rules[{at}].execute.cluster"), cluster));
+        } else if request.rules.is_some() && !obstacles::knows_requests(target, plan) {
+            return Ok(());
+        }
+    }
+    plan.explain(format!(
+        "You have set up Latchkey by hand in {}, so its filters and routes stay as they are.",
+        target.listener()
+    ));
+    let rules = rules::changed(&target.rules, &changes)?;
+    match target.guard {
+        Some(guard) => filter::update(guard, &rules, request, plan),
+        None => filter::place(target, &rules, request, false, &inner::Carriers::default(), plan),
+    }
+}
+
+fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoRequest) -> Mode {
+    if request.attached || rule.execute == Execute::Attached {
+        return Mode::Attached;
+    }
+    direct::hindrance(target, reach).map_or(Mode::Direct, Mode::Inner)
+}
+
+fn generate(
+    target: &Target<'_>,
+    name: &str,
+    modes: &[Mode],
+    reaches: &[Reach<'_>],
+) -> Result<Option<Listener>, InputError> {
+    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner(_)));
+    let reaches: Vec<&Reach<'_>> = inner.map(|(_, reach)| reach).collect();
+    if reaches.is_empty() {
+        return Ok(None);
+    }
+    Listener::generate(target, name, &reaches).map(Some)
+}
+
+/// The rule's `execute`, with the timeouts that the user has `written`.
+fn execute(mode: &Mode, listener: &str, written: &Value) -> Value {
+    let mut execute = match mode {
+        Mode::Attached => return json!({ "mode": "attached" }),
+        Mode::Direct => json!({ "direct": true }),
+        Mode::Inner(_) => json!({ "cluster": listener }),
+    };
+    for field in ["mode", "timeout_ms", "listen_ms"] {
+        if let Some(value) = written.get(field) {
+            execute[field] = value.clone();
+        }
+    }
+    execute
+}
+
+/// Gives a payment at least the time that its route gave it.
+fn fit_timeout(
+    target: &Target<'_>,
+    rule: &Rule,
+    reach: &Reach<'_>,
+    execute: &mut Value,
+    plan: &mut Plan,
+) {
+    let written_ms = execute["timeout_ms"].as_u64();
+    let rule_ms = written_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS.into());
+    let timeouts =
+        reach.routes.iter().filter_map(|it| Some((it.node.milliseconds("route.timeout")?, it)));
+    // A timeout of 0 is none.
+    let longest = timeouts.max_by_key(|(ms, _)| if *ms == 0 { rule_ms + 1 } else { *ms });
+    let Some((route_ms, route)) = longest.filter(|(ms, _)| *ms == 0 || *ms > rule_ms) else {
+        return;
+    };
+    let (name, line) = (&rule.name, target.line(&route.node.path_of("route.timeout")));
+    if written_ms.is_some() || route_ms == 0 {
+        plan.explain(format!(
+            "The rule `{name}` waits {rule_ms} ms for a response, and the route in {line} waits longer. \
+             If a payment can take that long, raise the rule's `execute.timeout_ms`."
+        ));
+        return;
+    }
+    let timeout_ms = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into());
+    execute["timeout_ms"] = timeout_ms.into();
+    plan.explain(format!(
+        "The rule `{name}` waits {timeout_ms} ms for a response, as the route in {line} does."
+    ));
+}
+
+fn reason(target: &Target<'_>, rule: &Rule, mode: &Mode, inner: &str) -> String {
+    let subject = format!("In {}, the rule `{}`", target.listener(), rule.name);
+    match mode {
+        Mode::Attached => format!(
+            "{subject} runs attached, as you asked. If a client hangs up during a payment, its key gets stuck."
+        ),
+        Mode::Direct => {
+            format!("{subject} calls your service directly, because its routes change nothing.")
+        }
+        Mode::Inner(why) => format!(
+            "{subject} calls your service through the internal listener `{inner}`, because {why}."
+        ),
+    }
+}

@@ -1,0 +1,232 @@
+//! What a detached execution cannot do as the client's route does it.
+
+use latchkey_core::config::Rule;
+use serde_json::Value;
+
+use super::filters;
+use super::plan::{DYNAMIC, Plan, Target};
+use super::reach::Reach;
+use crate::execution::{
+    Role, Side, Source, commands, commands_within, fields, header_changes, levels, messages,
+};
+use crate::lint::Lint;
+use crate::node::Node;
+use crate::read::{RULE, Route, http_options};
+
+/// The way out of most obstacles.
+pub(super) const ATTACHED: &str = "`--attached`, in which Envoy's own router sends each request. A client \
+                                   that hangs up then leaves a stuck key";
+
+const OWN_ROUTE: &str = "a separate route for guarded requests, without this setting";
+
+/// A reason to refuse.
+pub(super) struct Obstacle {
+    lint: Lint,
+    path: String,
+    what: String,
+    instead: String,
+}
+
+impl Obstacle {
+    /// A setting that needs the client's own stream.
+    pub(super) fn new(node: &Node<'_>, what: impl Into<String>) -> Self {
+        let (path, instead) = (node.path().to_owned(), ATTACHED.to_owned());
+        Self { lint: Lint::ExecutionDiffers, path, what: what.into(), instead }
+    }
+
+    fn on_route(node: &Node<'_>, what: impl Into<String>) -> Self {
+        Self::new(node, what).or_else(OWN_ROUTE)
+    }
+
+    /// Names a better way out first.
+    pub(super) fn or_else(self, way_out: &str) -> Self {
+        Self { instead: format!("{way_out}. Or {}", self.instead), ..self }
+    }
+
+    /// A setting that sends the request twice, in every mode.
+    fn repeats(lint: Lint, node: &Node<'_>, what: &str) -> Self {
+        Self { lint, instead: OWN_ROUTE.to_owned(), ..Self::new(node, what) }
+    }
+
+    pub(super) fn refuse(self, target: &Target<'_>, plan: &mut Plan) {
+        plan.refuse(self.lint, target.place(&self.path), &self.what, &self.instead);
+    }
+}
+
+/// Refuses to add Latchkey where we cannot tell which requests a rule gets. Returns whether we can.
+pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
+    let manager = target.manager;
+    if let Some(field) = filters::unknown_routes(manager) {
+        let name = field.path().rsplit('.').next().unwrap_or_default();
+        let what = format!("the routes come from `{name}`, and not from a list in this file");
+        plan.refuse(Lint::CannotBeAdded, target.place(field.path()), &what, DYNAMIC);
+        return false;
+    }
+    if !manager.filters.last().is_some_and(|it| it.is_router()) {
+        let place = target.place(&manager.node.path_of("http_filters"));
+        let instead = "`envoy.filters.http.router` as the last of `http_filters`";
+        plan.refuse(Lint::CannotBeAdded, place, "the last filter is not the router", instead);
+        return false;
+    }
+    // A user who already has Latchkey after such a script has seen that its rules match.
+    let script = manager.filters.iter().find(|it| filters::rewrites_path(manager, it));
+    let Some(script) = script.filter(|_| target.guard.is_none()) else { return true };
+    let is_named =
+        |rule: &Rule| Reach::of(target, rule).routes.iter().any(|it| it.node.text(RULE).is_some());
+    let Some(rule) = target.config.rules.iter().find(|it| !is_named(it)) else { return true };
+    let what = format!(
+        "the script of `{}` changes the path or the method, so the rule `{}` may never match",
+        script.name(),
+        rule.name
+    );
+    let instead = format!(
+        "`metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}` on each route that guarded \
+         requests take after the script",
+        rule.name
+    );
+    plan.refuse(Lint::CannotBeAdded, target.place(script.node.path()), &what, &instead);
+    false
+}
+
+/// The obstacles for all detached executions on these routes.
+pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> {
+    let manager = target.manager;
+    let mut all = Vec::new();
+    for filter in filters::of_user(manager) {
+        let runs = reach.routes.is_empty() || reach.routes.iter().any(|it| it.runs(filter));
+        if let Some(what) = filters::needs_router(manager, filter).filter(|_| runs) {
+            all.push(Obstacle::new(&filter.node, format!("the filter `{}` {what}", filter.name())));
+        }
+    }
+    if let Some(case) =
+        manager.node.at("http_protocol_options.header_key_format.stateful_formatter")
+    {
+        let what =
+            "`stateful_formatter` keeps the case of header names, which Latchkey's call loses";
+        all.push(Obstacle::new(&case, what));
+    }
+    let router = manager.filters.last().and_then(|it| it.config());
+    all.extend(router.and_then(|it| first_listener_command(&it.get("upstream_http_filters")?)));
+    all.extend(reach.routes.iter().flat_map(|route| of_route(target, route)));
+    all
+}
+
+/// The obstacles for a copy of this route in an internal listener.
+pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> {
+    let mut all = Vec::new();
+    for (level, message) in messages(route) {
+        for (name, field) in fields(&message) {
+            all.extend(of_field(route, level.role(&name), &name, &field));
+        }
+    }
+    for level in levels(route) {
+        for side in [Side::Request, Side::Response] {
+            for change in header_changes(&level, side) {
+                if commands(change.value).iter().any(|it| it.source() == Source::Both) {
+                    let what = format!("the expression for `{}` looks at the service", change.name);
+                    all.push(Obstacle::on_route(&change.node, what));
+                }
+            }
+        }
+    }
+    all.extend(route.node.get("direct_response").and_then(|it| first_listener_command(&it)));
+    all.extend(route.node.items("route.hash_policy").iter().filter_map(hash_by_state));
+    let trusts_some = target.manager.node.get("internal_address_config").is_some();
+    if trusts_some && route.host.text("require_tls") == Some("EXTERNAL_ONLY") {
+        let what = "`require_tls: EXTERNAL_ONLY` depends on the client's address";
+        all.extend(route.host.get("require_tls").map(|it| Obstacle::new(&it, what)));
+    }
+    for cluster in route.clusters().iter().filter_map(|it| target.gateway.cluster(it)) {
+        all.extend(of_cluster(target, cluster));
+    }
+    all
+}
+
+fn of_field(route: &Route<'_>, role: Role, name: &str, field: &Node<'_>) -> Option<Obstacle> {
+    match role {
+        Role::Mirrors if route.forwards() => {
+            let what = "Envoy mirrors guarded requests (`request_mirror_policies`)";
+            Some(Obstacle::repeats(Lint::RouteMirrors, field, what))
+        }
+        Role::Redirects if field.value() != "PASS_THROUGH_INTERNAL_REDIRECT" => {
+            let what = format!("Envoy follows redirects of guarded requests (`{name}`)");
+            Some(Obstacle::repeats(Lint::RouteRedirects, field, &what))
+        }
+        Role::Unknown => {
+            let what =
+                format!("Latchkey cannot tell whether `{name}` works in an internal listener");
+            Some(Obstacle::on_route(field, what))
+        }
+        Role::Describes
+        | Role::Changes
+        | Role::Headers
+        | Role::Nested
+        | Role::ForFilters
+        | Role::Retries
+        | Role::Timeout
+        | Role::Mirrors
+        | Role::Redirects => None,
+    }
+}
+
+fn of_cluster(target: &Target<'_>, cluster: &Node<'_>) -> Vec<Obstacle> {
+    let name = cluster.text("name").unwrap_or_default();
+    let mut all = Vec::new();
+    let mut add = |field: &str, what: &str| {
+        let what = format!("the cluster `{name}` {what}");
+        all.extend(cluster.get(field).map(|it| Obstacle::new(&it, what)));
+    };
+    let text =
+        |field: &str| cluster.get(field).map(|it| it.value().to_string()).unwrap_or_default();
+    if text("type").contains("ORIGINAL_DST") {
+        add(
+            "type",
+            "is of the type ORIGINAL_DST, and takes its address from the client's connection",
+        );
+    }
+    if text("cluster_type").contains("dynamic_forward_proxy") {
+        add("cluster_type", "gets its hosts from `dynamic_forward_proxy`");
+    }
+    for field in ["transport_socket", "transport_socket_matches"] {
+        if text(field).contains("ProxyProtocolUpstreamTransport") {
+            add(field, "sends the client's address with the PROXY protocol (`proxy_protocol`)");
+        }
+        if text(field).contains("InternalUpstreamTransport") {
+            add(field, "passes on the state of the client's stream (`internal_upstream`)");
+        }
+    }
+    if text("load_balancing_policy").contains("override_host") {
+        add("load_balancing_policy", "lets filters choose its host (`override_host`)");
+    }
+    if filters::may_change(target.manager, SUBSETS) && has_typed_subsets(cluster) {
+        add("lb_subset_config", "has subsets whose values are not strings (`lb_subset_config`)");
+    }
+    if let Some(options) = http_options(cluster) {
+        all.extend(options.get("http_filters").and_then(|it| first_listener_command(&it)));
+        all.extend(options.items("hash_policy").iter().filter_map(hash_by_state));
+    }
+    all
+}
+
+/// The namespace of metadata by which filters and routes choose a subset of a cluster.
+pub(super) const SUBSETS: &str = "envoy.lb";
+
+/// A header carries a subset's value as a string, which equals no number and no boolean.
+fn has_typed_subsets(cluster: &Node<'_>) -> bool {
+    let localities = cluster.items("load_assignment.endpoints");
+    let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
+    let namespaces = endpoints.filter_map(|it| it.at("metadata.filter_metadata"));
+    let mut values = namespaces.filter_map(|it| it.value().get(SUBSETS)?.as_object());
+    values.any(|it| !it.values().all(Value::is_string))
+}
+
+fn hash_by_state(policy: &Node<'_>) -> Option<Obstacle> {
+    let what = "`hash_policy` reads `filter_state`, which only the first listener has";
+    policy.get("filter_state").map(|it| Obstacle::on_route(&it, what))
+}
+
+fn first_listener_command(node: &Node<'_>) -> Option<Obstacle> {
+    let all = commands_within(node.value());
+    let command = all.iter().find(|it| it.needs_first_listener())?;
+    Some(Obstacle::new(node, format!("only the first listener knows `{}`", command.text)))
+}

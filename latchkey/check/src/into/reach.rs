@@ -1,0 +1,55 @@
+//! The routes that a rule's requests can take.
+
+use latchkey_core::config::Rule;
+
+use super::plan::Target;
+use crate::read::{Overlap, RULE, Route, Traffic, overlap};
+
+/// A client can send these with `X-HTTP-Method-Override: POST`, which the filter guards too.
+const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+
+/// The routes of a rule, each in the order of the file.
+#[derive(Default)]
+pub(super) struct Reach<'a> {
+    /// For requests that spell the path as the rule does.
+    pub(super) routes: Vec<Route<'a>>,
+    /// For other spellings. The filter guards `/V1/Payments` too, and Envoy may give it a later route.
+    pub(super) fallbacks: Vec<Route<'a>>,
+    /// The other routes of the same virtual hosts. `/public/../v1/payments` takes that of `/public`.
+    pub(super) others: Vec<Route<'a>>,
+}
+
+impl<'a> Reach<'a> {
+    pub(super) fn of(target: &Target<'a>, rule: &Rule) -> Self {
+        let (gateway, manager) = (target.gateway, target.manager);
+        let runs = |route: &Route<'_>| target.guard.is_none_or(|it| route.runs(it.filter()));
+        let mut routes = gateway.routes(manager, Traffic::before(rule));
+        routes.retain(runs);
+        let mut any_method = rule.clone();
+        any_method.matches.methods = METHODS.map(str::to_owned).to_vec();
+        let (mut fallbacks, mut others) = (Vec::new(), Vec::new());
+        for route in gateway.all_routes(manager).unwrap_or_default() {
+            let is_near = routes.iter().any(|it| it.host.path() == route.host.path());
+            let is_free = route.node.text(RULE).is_none() && runs(&route);
+            if !is_near || !is_free || rule.matches.paths.is_empty() || has(&routes, &route) {
+                continue;
+            }
+            let mut paths = rule.matches.paths.iter();
+            if paths.any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None) {
+                fallbacks.push(route);
+            } else {
+                others.push(route);
+            }
+        }
+        Self { routes, fallbacks, others }
+    }
+
+    /// Its routes and its fallbacks.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Route<'a>> + Clone {
+        self.routes.iter().chain(&self.fallbacks)
+    }
+}
+
+pub(super) fn has(routes: &[Route<'_>], route: &Route<'_>) -> bool {
+    routes.iter().any(|it| it.node.path() == route.node.path())
+}

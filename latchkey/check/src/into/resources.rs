@@ -1,0 +1,142 @@
+//! What all Latchkey filters of a file share: clusters, internal listeners and their extension.
+
+use serde_json::Value;
+
+use super::plan::Plan;
+use super::{IntoRequest, inner};
+use crate::edit::Change;
+use crate::endpoint::Endpoint;
+use crate::input::InputError;
+use crate::lint::Lint;
+use crate::node::Node;
+use crate::read::Gateway;
+use crate::write::parts;
+
+const LISTENERS: &str = "static_resources.listeners";
+const CLUSTERS: &str = "static_resources.clusters";
+const EXTENSIONS: &str = "bootstrap_extensions";
+
+/// Where `latchkey serve` listens for gateways by default.
+const STATE_PORT: u16 = 7070;
+
+const LISTENER_COMMENT: &str = "Latchkey generated this from your routes. If they change, run `latchkey envoy-config --into` again.";
+
+/// `kept` has the internal listeners of the filters that stay as they are.
+pub(super) fn plan(
+    gateway: &Gateway<'_>,
+    request: &IntoRequest,
+    kept: &[String],
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let Some(bootstrap) = &gateway.bootstrap else { return Ok(()) };
+    for name in plan.state_clusters.clone() {
+        state(gateway, &name, request, plan)?;
+    }
+    let listeners = std::mem::take(&mut plan.inner);
+    for listener in &listeners {
+        put(bootstrap, LISTENERS, &listener.value, LISTENER_COMMENT, plan);
+        let comment = "Latchkey generated this cluster. It leads to the internal listener.";
+        put(bootstrap, CLUSTERS, &listener.cluster, comment, plan);
+    }
+
+    let is_unused = |it: &Node<'_>| {
+        let name = it.text("name").unwrap_or_default();
+        let is_used =
+            listeners.iter().any(|it| it.name == name) || kept.iter().any(|it| it == name);
+        inner::is_generated(it) && !is_used
+    };
+    let (unused, others): (Vec<_>, Vec<_>) =
+        bootstrap.items(LISTENERS).into_iter().partition(is_unused);
+    for listener in &unused {
+        plan.change(Change::remove(listener.path()));
+        let name = listener.text("name").unwrap_or_default();
+        plan.explain(format!(
+            "No rule needs the internal listener `{name}` any more, so it is removed."
+        ));
+    }
+    for cluster in bootstrap.items(CLUSTERS).iter().filter(|it| is_unused(it)) {
+        plan.change(Change::remove(cluster.path()));
+    }
+
+    let extensions = bootstrap.items(EXTENSIONS);
+    let extension = extensions.iter().find(|it| it.typed_config_of("InternalListener").is_some());
+    let has_others =
+        gateway.may_have_more() || others.iter().any(|it| it.get("internal_listener").is_some());
+    match extension {
+        None if !listeners.is_empty() => {
+            plan.change(Change::append(EXTENSIONS, parts::execute_extension()?));
+        }
+        Some(extension) if listeners.is_empty() && !unused.is_empty() && !has_others => {
+            plan.change(Change::remove(if extensions.len() == 1 {
+                EXTENSIONS
+            } else {
+                extension.path()
+            }));
+        }
+        Some(_) | None => {}
+    }
+    Ok(())
+}
+
+/// Replaces the item of a list that has the same name, or appends it.
+fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut Plan) {
+    let all = bootstrap.items(list);
+    plan.change(match all.iter().find(|it| it.text("name") == item["name"].as_str()) {
+        Some(old) => Change::set(old.path(), item.clone()),
+        None => Change::append(list, item.clone()).with_comment(comment),
+    });
+}
+
+fn state(
+    gateway: &Gateway<'_>,
+    name: &str,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let usual = Endpoint { host: "127.0.0.1".to_owned(), port: STATE_PORT };
+    let tls = request.state_tls.as_deref();
+    let Some(old) = gateway.cluster(name) else {
+        if gateway.may_have_more() && !gateway.guards().is_empty() {
+            // The filter has worked so far, so its cluster comes from a control plane.
+            return Ok(());
+        }
+        let endpoint = request.state.as_ref().unwrap_or(&usual);
+        let cluster = parts::state_cluster(name, endpoint, tls)?;
+        plan.change(
+            Change::append(CLUSTERS, cluster).with_comment(
+                "Latchkey keeps its keys here: the state endpoint of `latchkey serve`.",
+            ),
+        );
+        let Endpoint { host, port } = endpoint;
+        plan.explain(format!(
+            "The new cluster `{name}` leads to `latchkey serve` at {host}:{port}."
+        ));
+        return Ok(());
+    };
+    let mut routes = gateway.managers.iter().filter_map(|it| gateway.all_routes(it)).flatten();
+    if gateway.guards().is_empty() && routes.any(|it| it.clusters().contains(&name)) {
+        let what = format!("your routes already use a cluster `{name}`");
+        let instead = "another name in `state.cluster` of a file for `--config`";
+        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        return Ok(());
+    }
+    let old_endpoint = first_endpoint(old);
+    let Some(endpoint) = request.state.as_ref().or(old_endpoint.as_ref()) else { return Ok(()) };
+    let new = parts::state_cluster(name, endpoint, tls)?;
+    if Some(endpoint) != old_endpoint.as_ref() {
+        for field in ["type", "load_assignment"] {
+            plan.change(Change::set(old.path_of(field), new[field].clone()));
+        }
+    }
+    if let Some(socket) = new.get("transport_socket") {
+        plan.change(Change::set(old.path_of("transport_socket"), socket.clone()));
+    }
+    Ok(())
+}
+
+fn first_endpoint(cluster: &Node<'_>) -> Option<Endpoint> {
+    let endpoints = cluster.items("load_assignment.endpoints").first()?.items("lb_endpoints");
+    let address = endpoints.first()?.at("endpoint.address.socket_address")?;
+    let port = address.number("port_value")?.try_into().ok()?;
+    Some(Endpoint { host: address.text("address")?.to_owned(), port })
+}

@@ -1,0 +1,57 @@
+//! The parts around the filter as values, for a configuration that we do not write as a whole.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::template;
+use super::tls::StateTls;
+use crate::endpoint::Endpoint;
+use crate::input::InputError;
+use crate::yaml::Yaml;
+
+/// The internal listener, without its name, and with an example of routes.
+pub(crate) fn execute_listener() -> Result<Value, InputError> {
+    part("execute-listener", &json!({}))
+}
+
+/// The cluster `name`, which leads to the internal listener of the same name.
+pub(crate) fn execute_cluster(name: &str) -> Result<Value, InputError> {
+    let mut cluster =
+        part("execute-cluster", &json!({ "surroundings": { "execute_cluster": name } }))?;
+    cluster["name"] = name.into();
+    let endpoint = &mut cluster["load_assignment"]["endpoints"][0]["lb_endpoints"][0]["endpoint"];
+    endpoint["address"]["envoy_internal_address"]["server_listener_name"] = name.into();
+    Ok(cluster)
+}
+
+/// The item of `bootstrap_extensions` that allows internal listeners.
+pub(crate) fn execute_extension() -> Result<Value, InputError> {
+    Ok(part("execute-extension", &json!({}))?["bootstrap_extensions"][0].take())
+}
+
+/// The cluster `name`, which leads to the state endpoint. `tls` is the directory with its certificates.
+pub(crate) fn state_cluster(
+    name: &str,
+    state: &Endpoint,
+    tls: Option<&str>,
+) -> Result<Value, InputError> {
+    let mut cluster = part("state-health", &json!({}))?;
+    cluster["name"] = name.into();
+    cluster["type"] = if state.is_name() { "STRICT_DNS" } else { "STATIC" }.into();
+    cluster["connect_timeout"] = "1s".into();
+    let address = json!({ "socket_address": { "address": state.host, "port_value": state.port } });
+    cluster["load_assignment"] = json!({
+        "cluster_name": name,
+        "endpoints": [{ "lb_endpoints": [{ "endpoint": { "address": address } }] }],
+    });
+    if let Some(directory) = tls {
+        let values = json!({ "tls": StateTls::new(state, directory) });
+        cluster["transport_socket"] = part("tls-socket", &values)?["transport_socket"].take();
+    }
+    Ok(cluster)
+}
+
+fn part(name: &str, values: &impl Serialize) -> Result<Value, InputError> {
+    let text = template::render(&format!("parts/{name}.yaml"), values)?;
+    Ok(Yaml::read(&text).map_err(|reason| InputError::whole(name, reason))?.value)
+}

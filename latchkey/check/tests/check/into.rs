@@ -1,0 +1,222 @@
+//! What `--into` makes of a file. `tests/tests/gateway/platforms/existing_envoy/` runs the results.
+
+use latchkey_check::{Fitted, IntoError, IntoRequest, check, into};
+use serde_json::{Value, json};
+
+use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
+
+const RULES: &str =
+    r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
+
+/// A user's Envoy without Latchkey: `jwt_authn`, one route and one cluster.
+fn envoy() -> Bootstrap {
+    let mut authentication = jwt("/", &json!({ "provider_name": "a" }));
+    authentication["typed_config"]["providers"]["a"] = json!({ "issuer": "login" });
+    let route = json!({ "match": { "prefix": "/" }, "route": { "cluster": "payments" } });
+    let manager = json!({
+        "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
+        "normalize_path": true, "merge_slashes": true, "path_with_escaped_slashes_action": "REJECT_REQUEST",
+        "http_filters": [authentication, filter("router", "router.v3.Router")],
+        "route_config": { "virtual_hosts": [{ "name": "api", "domains": ["*"], "routes": [route] }] },
+    });
+    let chain = json!({ "filters": [{ "name": "http", "typed_config": manager }] });
+    Bootstrap(json!({ "static_resources": {
+        "listeners": [{ "name": "edge", "filter_chains": [chain] }],
+        "clusters": [{ "name": "payments" }],
+    } }))
+}
+
+fn with_rules(rules: &str) -> IntoRequest {
+    IntoRequest { rules: Some(document("rules.json", rules)), ..IntoRequest::default() }
+}
+
+fn run(envoy: &Bootstrap, request: &IntoRequest) -> Result<Fitted, IntoError> {
+    into(&document("envoy.json", &format!("{:#}", envoy.0)), request)
+}
+
+/// The new file. It passes `check --strict`, and a second run changes nothing, with or without rules.
+fn fitted(envoy: &Bootstrap, request: &IntoRequest) -> Bootstrap {
+    let new = document("envoy.json", &run(envoy, request).unwrap().text);
+    let findings = check(None, Some(&new)).unwrap();
+    assert_eq!(findings.exit_code(true), 0, "{:#?}", findings.all());
+    for again in [request, &IntoRequest::default()] {
+        assert_eq!(into(&new, again).unwrap().text, new.text);
+    }
+    Bootstrap(serde_json::from_str(&new.text).unwrap())
+}
+
+fn rules(envoy: &mut Bootstrap) -> Value {
+    serde_json::from_str(envoy.plugin("configuration.value").as_str().unwrap()).unwrap()
+}
+
+fn filter_names(envoy: &mut Bootstrap) -> Vec<String> {
+    envoy.filters(0).iter().map(|it| it["name"].as_str().unwrap().to_owned()).collect()
+}
+
+fn header(name: &str, value: &str, action: &str) -> Value {
+    json!({ "header": { "key": name, "value": value }, "append_action": action })
+}
+
+fn overwrite(name: &str, value: &str) -> Value {
+    header(name, value, "OVERWRITE_IF_EXISTS_OR_ADD")
+}
+
+#[test]
+fn a_route_that_changes_nothing_gets_a_direct_call() {
+    let mut new = fitted(&envoy(), &with_rules(RULES));
+    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "direct": true }));
+    assert_eq!(filter_names(&mut new), ["jwt", "latchkey", "router"]);
+    assert_eq!(new.at("static_resources.listeners").as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_internal_listener_follows_the_routes_and_goes_when_they_no_longer_need_it() {
+    let mut new = fitted(&envoy(), &with_rules(RULES));
+    *new.route(0, "route.prefix_rewrite") = json!("/a/");
+    let mut new = fitted(&new, &IntoRequest::default());
+    assert_eq!(new.route(1, "route"), &json!({ "cluster": "payments", "prefix_rewrite": "/a/" }));
+
+    *new.route(0, "route.prefix_rewrite") = json!("/b/");
+    assert_eq!(new.ids(), ["inner-route-differs"]);
+    let mut new = fitted(&new, &IntoRequest::default());
+    assert_eq!(new.route(1, "route.prefix_rewrite"), "/b/");
+
+    *new.route(0, "route") = json!({ "cluster": "payments" });
+    let new = fitted(&new, &IntoRequest::default());
+    assert_eq!(new.0, fitted(&envoy(), &with_rules(RULES)).0);
+}
+
+#[test]
+fn an_execution_has_no_retries_and_at_least_the_time_of_its_route() {
+    let mut old = envoy();
+    *old.route(0, "route.timeout") = json!("90s");
+    *old.route(0, "route.retry_policy") = json!({ "retry_on": "5xx", "per_try_timeout": "1s" });
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(new.route(1, "route"), &json!({ "cluster": "payments" }));
+    assert_eq!(rules(&mut new)["rules"][0]["execute"]["timeout_ms"], 90_000);
+}
+
+#[test]
+fn a_carried_value_replaces_the_clients_and_reaches_no_service() {
+    let claim = "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:jwt_payload:sub)%";
+    let mut old = envoy();
+    *old.route(0, "request_headers_to_add") = json!([overwrite("x-user", claim)]);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(
+        filter_names(&mut new),
+        ["jwt", "latchkey_carry", "latchkey", "latchkey_carry_end", "router"]
+    );
+    let removal = json!({ "remove": "latchkey-carried-1" });
+    let mut mutations = |listener: usize, at: usize| {
+        new.filters(listener)[at]["typed_config"]["mutations"]["request_mutations"].clone()
+    };
+    assert_eq!(
+        mutations(0, 1),
+        json!([removal, { "append": overwrite("latchkey-carried-1", claim) }])
+    );
+    assert_eq!([mutations(0, 3), mutations(1, 1)], [json!([removal]), json!([removal])]);
+}
+
+#[test]
+fn the_internal_route_removes_what_the_clients_route_overwrites_and_adds_nothing_again() {
+    let mut old = envoy();
+    let added =
+        [overwrite("cache-control", "no-store"), header("x-a", "1", "APPEND_IF_EXISTS_OR_ADD")];
+    *old.route(0, "response_headers_to_add") = json!(added);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(new.route(1, "response_headers_to_remove"), &json!(["cache-control"]));
+    assert_eq!(new.route(1, "response_headers_to_add"), &Value::Null);
+}
+
+#[test]
+fn latchkey_moves_behind_a_filter_that_is_added_later() {
+    let mut new = fitted(&envoy(), &with_rules(RULES));
+    new.filters(0).insert(2, filter("limit", "local_ratelimit.v3.LocalRateLimit"));
+    let mut new = fitted(&new, &IntoRequest::default());
+    assert_eq!(filter_names(&mut new), ["jwt", "limit", "latchkey", "router"]);
+}
+
+#[test]
+fn observing_differs_from_enforcing_by_one_word() {
+    let mut old = envoy();
+    *old.route(0, "route.prefix_rewrite") = json!("/a/");
+    let mut observing = fitted(&old, &IntoRequest { observe: true, ..with_rules(RULES) });
+    assert_eq!(rules(&mut observing)["mode"], "observe");
+    assert_eq!(fitted(&observing, &with_rules(RULES)).0, fitted(&old, &with_rules(RULES)).0);
+}
+
+#[test]
+fn new_rules_keep_the_namespace_and_cannot_lose_stored_keys() {
+    let named = RULES.replacen('{', r#"{ "namespace": "shop","#, 1);
+    let new = fitted(&envoy(), &with_rules(&named));
+    let more = RULES.replace(r#""/v1/payments""#, r#""/v1/payments", "/v1/refunds""#);
+    assert_eq!(rules(&mut fitted(&new, &with_rules(&more)))["namespace"], "shop");
+    let other_client = with_rules(&RULES.replace("sub", "email"));
+    let Err(IntoError::Refused(refusals)) = run(&new, &other_client) else { panic!("accepted") };
+    assert_eq!(ids(&refusals), ["keys-forgotten"]);
+}
+
+#[test]
+fn a_hand_written_internal_listener_stays_as_it_is() {
+    let old = Bootstrap::new();
+    assert_eq!(fitted(&old, &IntoRequest::default()).0, old.0);
+}
+
+#[test]
+fn a_listener_that_only_redirects_gets_no_filter() {
+    let mut old = envoy();
+    let copy = old.listener(0).clone();
+    old.at("static_resources.listeners").as_array_mut().unwrap().push(copy);
+    *old.manager(1, "route_config.virtual_hosts.0.routes.0") =
+        json!({ "match": { "prefix": "/" }, "redirect": { "https_redirect": true } });
+    assert_eq!(fitted(&old, &with_rules(RULES)).listener(1), old.listener(1));
+}
+
+/// A word of the cause, and a change that makes `--into` refuse.
+type Refusal = (&'static str, fn(&mut Bootstrap));
+
+#[rustfmt::skip]
+const REFUSALS: &[Refusal] = &[
+    ("request_mirror_policies", |it| *it.route(0, "route.request_mirror_policies") = json!([{ "cluster": "payments" }])),
+    ("internal_redirect_policy", |it| *it.route(0, "route.internal_redirect_policy") = json!({})),
+    ("a_future_field", |it| *it.route(0, "route.a_future_field") = json!(true)),
+    ("filter_state", |it| *it.route(0, "route.hash_policy") = json!([{ "filter_state": { "key": "a" } }])),
+    ("set-cookie", |it| *it.route(0, "response_headers_to_add") = json!([header("set-cookie", "a=1", "ADD_IF_ABSENT")])),
+    ("ORIGINAL_DST", |it| *it.at("static_resources.clusters.0.type") = json!("ORIGINAL_DST")),
+    ("sticky", |it| it.filters(0).insert(1, filter("sticky", "stateful_session.v3.StatefulSession"))),
+    ("100-continue", |it| *it.manager(0, "proxy_100_continue") = json!(true)),
+    ("jwt_authn", |it| { it.filters(0).remove(0); }),
+    ("/v1/payments", |it| *it.route(0, "match.prefix") = json!("/v2/")),
+    ("rds", |it| *it.manager(0, "rds.route_config_name") = json!("routes")),
+    ("LDS", |it| it.0 = json!({ "dynamic_resources": { "lds_config": {} } })),
+    ("each other's responses", |it| {
+        let config = &mut it.filters(0)[0]["typed_config"];
+        config["providers"]["b"] = json!({ "issuer": "partner" });
+        let any = json!([{ "provider_name": "a" }, { "provider_name": "b" }]);
+        config["rules"][0]["requires"] = json!({ "requires_any": { "requirements": any } });
+    }),
+    ("changes the path", |it| {
+        let mut script = filter("script", "lua.v3.Lua");
+        script["typed_config"]["inline_code"] = json!(r#"it:headers():replace(":path", "/pay")"#);
+        it.filters(0).insert(1, script);
+    }),
+];
+
+#[test]
+fn a_refusal_names_its_cause_and_line_and_check_has_the_same_error() {
+    for (cause, change) in REFUSALS {
+        let mut old = envoy();
+        change(&mut old);
+        let result = run(&old, &with_rules(RULES));
+        let Err(IntoError::Refused(refusals)) = result else { panic!("{cause}: {result:?}") };
+        let refusal = refusals.all().iter().find(|it| it.what.contains(cause));
+        let refusal = refusal.unwrap_or_else(|| panic!("{cause}: {:#?}", refusals.all()));
+        assert!(refusal.place.line.is_some(), "{cause}");
+        let found = old.findings_with_file(Some(RULES));
+        assert!(
+            found.all().iter().any(|it| it.what == refusal.what),
+            "{cause}: {:#?}",
+            found.all()
+        );
+    }
+}
