@@ -5,6 +5,7 @@ A JSON file has these comments in a `.txt` file next to it.
     into: FLAGS            what follows `latchkey envoy-config --into FILE`
     rules: JSON            the content of `rules.json`, for `--config`
     expect: accepted       or `refused WORD`, where the reason must contain WORD
+    written out: *ALIAS    an alias that cannot stay, because only its anchor changes
 
 Each other line is a request, as a path or URL with options of curl:
 
@@ -60,11 +61,12 @@ class Case:
         comments = file.with_suffix(".txt") if file.suffix == ".json" else file
         lines = re.findall(r"^# ([a-z ]+): (.*)$", comments.read_text(), re.MULTILINE)
         settings = {name: value for name, value in lines if name not in KINDS}
-        assert set(settings) <= {"into", "rules", "expect"}, f"{self.name} has an unknown line: {settings}"
+        assert set(settings) <= {"into", "rules", "expect", "written out"}, f"unknown line in {file}: {settings}"
         self.flags = shlex.split(settings["into"])
         self.rules = settings.get("rules") or rules_of(self.flags)
         result, _, self.cause = settings["expect"].partition(" ")
         self.is_accepted = {"accepted": True, "refused": False}[result]
+        self.written_out = settings.get("written out")
         self.requests = []
         for kind, line in lines:
             if kind in KINDS:

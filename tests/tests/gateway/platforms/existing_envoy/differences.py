@@ -66,8 +66,10 @@ def of_exchanges(before, after, ignored_in_requests=frozenset(), ignored_in_resp
     found = of_messages("response", before.response, after.response, ignored_in_responses)
     if before.services != after.services:
         return [*found, f"services: {before.services} became {after.services}"]
-    for old, new in zip(before.received, after.received, strict=True):
-        found += of_messages("request", old, new, ignored_in_requests)
+    for attempt, (old, new) in enumerate(zip(before.received, after.received, strict=True)):
+        # Envoy's own retries tell the service how much time is left.
+        time_left = {"x-envoy-expected-rq-timeout-ms"} if attempt else set()
+        found += of_messages("request", old, new, ignored_in_requests | time_left)
     return found
 
 
@@ -84,6 +86,9 @@ def of_request(kind, before, after):
         allows_key = "idempotency-key" in items(after.response, "access-control-allow-headers")
         return of_exchanges(before, after) + ([] if allows_key else ["browsers may not send the key"])
     if kind in ("pay", "pay at random"):
+        # If a route and the service both send a header, the route's line can come first.
+        for response in (before.response, after.response, after.retry):
+            response.headers.sort()
         found = of_exchanges(before, after, MAY_DIFFER_IN_PAYMENTS, MAY_DIFFER_IN_THEIR_RESPONSES)
         return found + of_replay(after.response, after.retry)
 
@@ -110,10 +115,12 @@ def of_case(requests, before, after):
     return list(dict.fromkeys(found))
 
 
-def of_texts(before, after):
+def of_texts(before, after, written_out):
     """The user's comments and anchors must stay, in their order."""
     rest = after
     for kept in re.findall(r"(?:^|(?<= ))(?:#.*|[&*][a-z_]+)", before, re.MULTILINE):
+        if kept == written_out:
+            continue
         _, is_there, rest = rest.partition(kept)
         if not is_there:
             return [f"the file has lost `{kept}`"]

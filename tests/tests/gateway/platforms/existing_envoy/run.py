@@ -130,7 +130,7 @@ def judge(options, stage):
     (stage.folder / new_file).write_bytes(result.stdout)
 
     found = [] if case.is_accepted else ["accepted, but the case expects a refusal"]
-    found += differences.of_texts(stage.original, result.stdout.decode())
+    found += differences.of_texts(stage.original, result.stdout.decode(), case.written_out)
     if case.file.suffix == ".json":
         json.loads(result.stdout)
     for how, repeated_flags in [("the same flags", flags), ("no flags", [])]:

@@ -2,6 +2,7 @@
 #
 # into: --path /v1/payments --client-jwt-claim sub --path /v1/charges
 # expect: accepted
+# written out: *filters
 # pay: /v1/payments
 # pay: /v1/charges
 # fail: /v1/charges
