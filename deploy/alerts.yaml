@@ -244,9 +244,9 @@ groups:
         emptied, restored, replaced or damaged, or it failed over to a replica that lagged behind.
         What to do: the server's log and `latchkey store check` name the missing time. Restore your
         latest backup, and tell the owners of the upstreams. Then run `latchkey store acknowledge`.
-      runbook: docs/stores.md#if-the-store-has-lost-data
+      runbook: docs/backups.md#if-the-store-has-lost-data
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stores.md#if-the-store-has-lost-data
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/backups.md#if-the-store-has-lost-data
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyStoreLostData'}" }}{{ end }}
   # Any increase: a store that keeps its data never causes this.
   - alert: LatchkeyRecordsRestored
@@ -295,9 +295,9 @@ groups:
         first, because every new request may add a key. Do not set the rule to `reexecute` to get
         rid of the keys: payments may run twice. Then continue with LatchkeyKeysHeld, which names
         the rules.
-      runbook: docs/dashboard.md#held-keys
+      runbook: docs/stuck-keys.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stuck-keys.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyManyKeysHeld'}" }}{{ end }}
   # Any key: each needs a decision. The alert ends when all keys of the rule have one, or expired. It
   # stays while no server reports the number. Route or silence it by `rule`. All rules have the same
@@ -325,9 +325,9 @@ groups:
         request went through. Then resolve or release its key with `latchkey keys` or in the
         dashboard. Keys without a decision expire after `held_ttl_s`. If you need more time, run
         `latchkey keys keep`.
-      runbook: docs/dashboard.md#held-keys
+      runbook: docs/stuck-keys.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stuck-keys.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyKeysHeld'}" }}{{ end }}
   # Like LatchkeyKeysHeld, for keys that have used all their attempts. It looks at latchkey_held_keys to
   # see whether servers count, so that it also ends after a rollback to servers without the new gauge.
@@ -350,9 +350,9 @@ groups:
         `latchkey keys list --stuck`. Check in the upstream, by the derived Idempotency-Key, whether
         each request went through. Then resolve or release its key. Keys without a decision expire
         after `held_ttl_s`. If you need more time, run `latchkey keys keep`.
-      runbook: docs/dashboard.md#held-keys
+      runbook: docs/stuck-keys.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#held-keys
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stuck-keys.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyKeysOutOfAttempts'}" }}{{ end }}
   # Any event, for 4 days, also while no server can be scraped.
   - alert: LatchkeyEventsRefused
@@ -390,9 +390,9 @@ groups:
         upstream keys. Find the requests in the upstream, and tell the clients the results. Then
         look for warnings in `latchkey keys list --stuck`, and give those keys more time with
         `latchkey keys keep`. A higher `held_ttl_s` helps only new keys. Then silence this alert.
-      runbook: docs/dashboard.md#when-a-stuck-key-expires
+      runbook: docs/stuck-keys.md#when-a-stuck-key-expires
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/dashboard.md#when-a-stuck-key-expires
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stuck-keys.md#when-a-stuck-key-expires
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyExpiredUnresolved'}" }}{{ end }}
 
 # The servers. A dead server has no metrics, so these alerts look for missing ones.
@@ -509,9 +509,9 @@ groups:
         `maxmemory` left. When it is full, all new requests get 503. Why: more requests, larger
         responses, a longer `ttl_s`, or other files on the disk. What to do: run `latchkey store size`.
         Add disk space, or raise `maxmemory`. A SQLite file reuses space, but does not shrink.
-      runbook: docs/stores.md#how-large
+      runbook: docs/data.md#how-large
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stores.md#how-large
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/data.md#how-large
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyStoreNearlyFull'}" }}{{ end }}
   # Other servers reach the store. Load balancing by `/readyz` has time to skip this one.
   - alert: LatchkeyServerNotReady

@@ -1,6 +1,7 @@
-//! The blocks of `docs/cli.md`, pasted into one terminal.
+//! An operator's commands, pasted into a terminal. Unlike a page's test, this one answers a prompt.
 
 use anyhow::{Context as _, ensure};
+use latchkey_tests::manual::commands;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem, check_status, pay, play};
 use latchkey_tests::stage::SECRET;
 use latchkey_tests::tools::{Tools, output, program};
@@ -9,10 +10,20 @@ use latchkey_tests::tools::{Tools, output, program};
 const TERMINAL: &str =
     "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
 
+const DECISIONS: &str = r#"
+set -a; . ./latchkey.env; set +a
+export LATCHKEY_ADMIN_TOKEN="$(latchkey token create --name anna --role operator)"
+latchkey keys release order-7012 --reason "not charged" --yes
+echo '{"status": "paid"}' > payment.json
+latchkey keys resolve order-7013 --status 201 --body-file payment.json --reason "charged" --yes
+latchkey token create --name report --role viewer --expires 30d --json > report.json
+latchkey token revoke "$(python3 -c 'import json; print(json.load(open("report.json"))["id"])')"
+"#;
+
 #[tokio::test(flavor = "multi_thread")]
-async fn every_line_of_the_page_works_in_one_go() {
-    let blocks = include_str!("../../../docs/cli.md").split("```sh\n").skip(1);
-    let lines: String = blocks.filter_map(|it| it.split("```").next()).collect();
+async fn an_operator_decides_keys_in_a_terminal() {
+    let page = include_str!("../../../docs/stuck-keys.md");
+    let lines = format!("{DECISIONS}{}", commands(page, "Decide many keys").unwrap()[0]);
     play(
         |_| Ok(()),
         async |act| {
@@ -27,7 +38,7 @@ async fn every_line_of_the_page_works_in_one_go() {
                 home.path().join("latchkey.env"),
                 format!("LATCHKEY_SECRET={SECRET}\n"),
             )?;
-            // Only the last line of the first block asks.
+            // Only the page's command asks.
             std::fs::write(home.path().join("typed"), "the provider has none of them\ny\n")?;
             let folder = latchkey.parent().context("no folder")?.display();
             let mut shell = program("python3".as_ref());

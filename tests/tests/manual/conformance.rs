@@ -87,8 +87,12 @@ fn every_threat_names_an_existing_test() {
     let page = include_str!("../../../docs/security.md");
     let table =
         page.split("\n## ").find(|it| it.starts_with("Who can do what")).expect("a section");
+    let tests = PAGE.split("\n## ").find(|it| it.starts_with("Threats")).expect("a section");
     let files = files();
-    for row in table.lines().filter(|it| it.starts_with("| ") && !it.starts_with("| who")) {
+    for threat in table.lines().filter(|it| it.starts_with("| ") && !it.starts_with("| who")) {
+        let who = threat.split('|').nth(1).expect("a first cell");
+        let row = tests.lines().find(|row| row.split('|').nth(1) == Some(who));
+        let row = row.unwrap_or_else(|| panic!("tests/README.md has no row for{who}"));
         assert!(matches!(named(row)[..], [(file, test)] if exists(&files, file, test)), "{row}");
     }
 }
