@@ -12,7 +12,7 @@ use super::shared::arguments::{SERVER_HELP, ServerArguments, named};
 use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::table::Table;
-use super::shared::{address, terminal};
+use super::shared::terminal;
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 
@@ -89,7 +89,7 @@ pub(crate) fn report(arguments: &ReportArguments) -> Result<(), Failure> {
     if server.json {
         print_json(&json!(link).to_string());
     } else {
-        print(&format!("{}{}\n", address::base(&server.server)?, link.path));
+        print(&format!("{}{}\n", api.base(), link.path));
         print_aside(&format!(
             "The link needs no account. It ends at {}.\n",
             text::time(link.expires_at_us)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_api::questions::{Answer, AnsweredQuestion};
+use latchkey_api::questions::AnsweredQuestion;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::questions::PATIENCE_US;
 use latchkey_state::StoreError;

@@ -13,11 +13,10 @@ use serde_json::Value;
 use ureq::http::Response;
 use ureq::{Agent, Body};
 
-use super::address;
 use super::arguments::ServerArguments;
 use super::certificates::{tls, why_untrusted};
 use super::failure::{EXIT_USAGE, Failure, of_status};
-use super::find_up;
+use super::{address, find_up};
 use crate::output::print_json;
 use crate::text;
 
@@ -66,6 +65,11 @@ impl Client {
             .build();
         let (agent, bearer) = (config.new_agent(), format!("Bearer {token}"));
         Ok(Self { agent, base, bearer, json: arguments.json })
+    }
+
+    /// The server's address, without a final slash.
+    pub(crate) fn base(&self) -> &str {
+        &self.base
     }
 
     /// Prints what is at `path`: with `--json` as it is, otherwise with `print`.
