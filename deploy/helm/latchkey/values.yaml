@@ -32,7 +32,7 @@ restartOnNewStore: false
 # The name of a Secret with `tls.crt` and `tls.key`, as cert-manager creates it. It turns on TLS, also for /metrics.
 tlsSecret: ""
 
-# Other settings of docs/server.md. Unknown names are errors.
+# Other settings of docs/settings.md. Unknown names are errors.
 settings:
   log_format: json
   secret_file: /run/latchkey/secret # With null, operators cannot read and resolve keys.
