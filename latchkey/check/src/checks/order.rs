@@ -77,6 +77,14 @@ fn direct(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         let what = format!("the rule `{}` skips `{}`", rule.name, filter.name());
         found.add(Lint::DirectSkipsFilters, case.place(filter.node.path()), what, instead);
     }
+    let router = case.guard.after().last().and_then(Filter::config);
+    for filter in router.iter().flat_map(|it| it.items("upstream_http_filters")) {
+        if filter.typed_config_of("UpstreamCodec").is_none() {
+            let name = filter.text("name").unwrap_or_default();
+            let what = format!("the rule `{}` skips `{name}`", rule.name);
+            found.add(Lint::DirectSkipsFilters, case.place(filter.path()), what, instead);
+        }
+    }
     for route in case.routes(rule) {
         let mut clusters = route.clusters().into_iter().filter_map(|it| case.gateway.cluster(it));
         if let Some(cluster) = clusters.find(|it| it.text("type") == Some("ORIGINAL_DST")) {

@@ -6,10 +6,13 @@ use super::plan::{Plan, Target};
 use super::reach::Reach;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
-use crate::read::{Route, http_options, protocol};
+use crate::read::{Gateway, Route, http_options, protocol};
 
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
+
+/// The filter that removes `x-envoy-internal` in a cluster.
+const NOT_INTERNAL: &str = "latchkey_not_internal";
 
 /// Below the keep-alive timeout of Node.js and Apache, which is 5 s.
 const IDLE: &str = "4s";
@@ -68,9 +71,10 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
 
 /// Envoy marks each direct call as internal, also that of a client from the internet.
 fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
+    plan.direct_clusters.extend(cluster.text("name").map(str::to_owned));
     let filters = json!([
         {
-            "name": "not_internal",
+            "name": NOT_INTERNAL,
             "typed_config": {
                 "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation",
                 "mutations": { "request_mutations": [{ "remove": "x-envoy-internal" }] },
@@ -92,6 +96,26 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
         "The cluster `{}` now removes `x-envoy-internal`, which Envoy adds to direct calls.",
         cluster.text("name").unwrap_or_default()
     ));
+}
+
+/// Takes [`NOT_INTERNAL`] out of the clusters that no rule calls directly any more.
+pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
+    let Some(bootstrap) = gateway.bootstrap.as_ref().filter(|_| !plan.has_other_filters) else {
+        return;
+    };
+    for cluster in bootstrap.items("static_resources.clusters") {
+        let is_direct = plan.direct_clusters.iter().any(|it| cluster.text("name") == Some(it));
+        let Some(list) = http_options(&cluster).and_then(|it| it.get("http_filters")) else {
+            continue;
+        };
+        let filters = list.list();
+        if let Some(ours) =
+            filters.iter().find(|it| it.text("name") == Some(NOT_INTERNAL) && !is_direct)
+        {
+            // Without other filters, Envoy needs no `upstream_codec` either.
+            plan.change(Change::remove(if filters.len() == 2 { list.path() } else { ours.path() }));
+        }
+    }
 }
 
 /// Sets an HTTP option of a cluster that has none in the file. The plan may already have given it some.

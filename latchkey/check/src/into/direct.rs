@@ -1,10 +1,11 @@
 //! Whether the filter can call a rule's cluster itself, and the service gets the same request.
 
+use super::filters;
 use super::plan::Target;
 use super::reach::Reach;
 use crate::execution::{Role, Side, fields, header_changes, levels, messages};
 use crate::node::Node;
-use crate::read::{Route, http_options};
+use crate::read::{Filter, Route, http_options};
 
 /// Settings of the router that change no request and no response.
 const ROUTER: [&str; 2] = ["dynamic_stats", "start_child_span"];
@@ -71,6 +72,13 @@ pub(super) fn hindrance(target: &Target<'_>, reach: &Reach<'_>) -> Option<String
             "a direct call could not tell the internal clients of {line} from others"
         ));
     }
+    let mut filters = target.gateway.managers.iter().flat_map(filters::of_user);
+    if let Some(caller) = filters.find(|it| clusters.iter().any(|name| calls(it, name))) {
+        let name = caller.name();
+        return Some(format!(
+            "the filter `{name}` calls the same cluster, and its calls must stay internal"
+        ));
+    }
     let is_exposed = |route: &&Route<'_>| {
         let changes = |level: &Node<'_>| !header_changes(level, Side::Request).is_empty();
         let has_other_cluster = route.clusters().iter().any(|it| !clusters.contains(it));
@@ -80,6 +88,14 @@ pub(super) fn hindrance(target: &Target<'_>, reach: &Reach<'_>) -> Option<String
     Some(format!(
         "a guarded path with `..` in it can take the route in {line}, which a direct call would skip"
     ))
+}
+
+/// Whether a filter names the cluster, in its settings or in a script.
+fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
+    let settings = filter.node.value().to_string().replace('\\', "").replace('\'', "\"");
+    ["cluster\":", "cluster_name\":", "clusterName\":", "httpCall("]
+        .iter()
+        .any(|it| settings.contains(&format!("{it}\"{cluster}\"")))
 }
 
 fn skipped(target: &Target<'_>, setting: &Node<'_>) -> String {

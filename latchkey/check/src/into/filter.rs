@@ -10,9 +10,10 @@ use super::plan::{Plan, Target};
 use super::{IntoRequest, filters, rules};
 use crate::edit::Change;
 use crate::input::{Document, InputError};
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard};
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
 
 const FILE: &str = "latchkey_plugin.wasm";
+const PLUGIN: &str = "/typed_config/config";
 const FILE_FIELD: &str = "vm_config.code.local.filename";
 const VARIABLES_FIELD: &str = "vm_config.environment_variables.host_env_keys";
 
@@ -35,11 +36,18 @@ pub(super) fn place(
     let existing = all.iter().position(|it| it.our_plugin().is_some());
     // An attached filter works in any place, so one that the user has placed stays.
     let is_last = |at: &usize| all[at + 1..].iter().all(|it| it.is_carrier() || it.is_router());
-    let stays = existing.filter(|at| is_attached || is_last(at));
+    // We only move a filter whose fields are spelled as ours are.
+    let is_foreign = |at: &usize| all[*at].node.value().pointer(PLUGIN).is_none();
+    let stays = existing.filter(|at| is_attached || is_last(at) || is_foreign(at));
     let (before, after) = stays.map_or((end, end), |at| (at, at + 1));
 
-    let in_place = stays.and_then(|at| at.checked_sub(1));
-    carrier(list.path(), all, CARRIER_BEFORE, carriers.before.as_ref(), (before, in_place), plan);
+    let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
+    helpers.extend(carriers.before.clone());
+    let old: Vec<usize> = (0..all.len())
+        .filter(|at| [ROUTE_REFRESHER, CARRIER_BEFORE].contains(&all[*at].name()))
+        .collect();
+    let first = stays.and_then(|at| at.checked_sub(helpers.len()));
+    put_helpers(list.path(), all, &old, &helpers, (before, first), plan);
     match (target.guard, stays) {
         (Some(guard), Some(_)) => update(guard, rules, request, plan)?,
         (Some(guard), None) => {
@@ -53,39 +61,53 @@ pub(super) fn place(
         }
         (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
     }
-    let in_place = stays.map(|at| at + 1);
-    carrier(list.path(), all, CARRIER_AFTER, carriers.after.as_ref(), (after, in_place), plan);
+    let old: Vec<usize> = (0..all.len()).filter(|at| all[*at].name() == CARRIER_AFTER).collect();
+    let first = stays.map(|at| at + 1);
+    put_helpers(list.path(), all, &old, carriers.after.as_slice(), (after, first), plan);
     Ok(())
 }
 
-/// Sets, moves or removes the carrier `name`. A new one goes `before` this index, and an old one stays
-/// if it is `in_place`.
-fn carrier(
+/// A filter that only makes Envoy choose the route again, if one of the user's may have discarded it.
+///
+/// Envoy does so when a filter asks for its route's configuration. Latchkey cannot ask, and would read
+/// the old route and call the old cluster. `header_mutation` asks after it has set its headers, so the
+/// carrier cannot do this for itself.
+fn route_refresher(manager: &Manager<'_>) -> Option<Value> {
+    let kind =
+        "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation";
+    let is_needed = filters::of_user(manager).any(|it| filters::may_discard_route(manager, it));
+    is_needed.then(|| json!({ "name": ROUTE_REFRESHER, "typed_config": { "@type": kind } }))
+}
+
+/// Replaces our filters at the indexes `old` by the `wanted` ones. If they already begin at the index
+/// `first`, they stay there. Otherwise they go `before` that index.
+fn put_helpers(
     list: &str,
     all: &[Filter<'_>],
-    name: &str,
-    wanted: Option<&Value>,
-    (before, in_place): (usize, Option<usize>),
+    old: &[usize],
+    wanted: &[Value],
+    (before, first): (usize, Option<usize>),
     plan: &mut Plan,
 ) {
-    let existing = all.iter().position(|it| it.name() == name);
-    if let Some(at) = existing {
-        let path = all[at].node.path();
-        match wanted.filter(|_| existing == in_place) {
-            Some(wanted) => return plan.change(Change::set(path, wanted.clone())),
-            None => plan.change(Change::remove(path)),
+    let is_in_place =
+        first.is_some_and(|first| old.iter().copied().eq(first..first + wanted.len()));
+    if is_in_place {
+        for (at, filter) in old.iter().zip(wanted) {
+            plan.change(Change::set(all[*at].node.path(), filter.clone()));
         }
+        return;
     }
-    if let Some(wanted) = wanted {
-        let comment = match name {
-            CARRIER_BEFORE => {
-                "Latchkey generated this filter. It carries values to and from the internal listener."
-            }
-            _ => {
-                "Latchkey generated this filter. It removes the carried values from unguarded requests."
-            }
+    for at in old {
+        plan.change(Change::remove(all[*at].node.path()));
+    }
+    for filter in wanted {
+        let purpose = match filter["name"].as_str() {
+            Some(ROUTE_REFRESHER) => "makes Envoy choose the route again after your filters",
+            Some(CARRIER_BEFORE) => "carries values to and from the internal listener",
+            _ => "removes the carried values from unguarded requests",
         };
-        plan.change(Change::insert(list, before, wanted.clone()).with_comment(comment));
+        let comment = format!("Latchkey generated this filter. It {purpose}.");
+        plan.change(Change::insert(list, before, filter.clone()).with_comment(comment));
     }
 }
 
@@ -127,7 +149,7 @@ fn insert(
 ) -> Result<(), InputError> {
     let config = rules.config()?;
     let mut file = None;
-    if let Some(plugin) = filter.pointer_mut("/typed_config/config").filter(|it| it.is_object()) {
+    if let Some(plugin) = filter.pointer_mut(PLUGIN).filter(|it| it.is_object()) {
         plugin["configuration"] = configuration(rules);
         if let Some(passed) = plugin.pointer_mut("/vm_config/environment_variables/host_env_keys") {
             *passed = variables(&config).into_iter().collect();

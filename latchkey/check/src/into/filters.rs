@@ -103,6 +103,13 @@ pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
     })
 }
 
+/// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every change of a header.
+pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
+    let settings = settings(manager, filter).replace('_', "").to_ascii_lowercase();
+    let only_if_told = is_passive(filter) || is_declarative(filter) || filter.kind == "ExtAuthz";
+    !only_if_told || settings.contains("\"clearroutecache\":true")
+}
+
 /// What a filter does that only works with the router of its own listener.
 pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option<&'static str> {
     if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {

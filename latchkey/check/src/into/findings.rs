@@ -1,17 +1,18 @@
 //! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
 
-use latchkey_core::config::{Execute, RuleMode};
+use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 use serde_json::Value;
 
 use super::inner::{self, Listener};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
-use super::{IntoError, IntoRequest, into, manager, obstacles};
+use super::{IntoError, IntoRequest, filters, into, manager, obstacles};
+use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner};
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner, Route};
 use crate::rules::execute_cluster;
 
 const RUN_AGAIN: &str =
@@ -63,6 +64,7 @@ fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     {
         return None;
     }
+    stale_route(target, plan);
     let (mut name, mut reaches) = (None, Vec::new());
     for rule in target.config.rules.iter().filter(|it| it.execute != Execute::Attached) {
         let reach = Reach::of(target, rule);
@@ -75,6 +77,33 @@ fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     let mut wanted = Listener::generate(target, name?, &reaches.iter().collect::<Vec<_>>()).ok()?;
     wanted.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
     outdated(target, &wanted, plan)
+}
+
+/// Finds a filter after which Envoy may choose another route than the one that Latchkey reads.
+fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+    let (manager, guard) = (target.manager, target.guard?);
+    // Nearly every later filter makes Envoy choose again.
+    let last = guard.before().iter().rfind(|it| it.name() != CARRIER_BEFORE)?;
+    let routes = target.gateway.all_routes(manager)?;
+    let has_conditions = |route: &Route<'_>| {
+        let mut headers = route.node.items("match.headers").into_iter();
+        headers.any(|it| it.text("name") != Some(":method"))
+            || !first_listener_conditions(&route.node).is_empty()
+    };
+    let can_change = routes.len() > 1
+        && (routes.iter().any(has_conditions) || filters::rewrites_path(manager, last));
+    let is_direct =
+        |rule: &Rule| matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
+    let reads_route = target.config.rules.iter().any(is_direct)
+        || guard.before().iter().any(|it| it.name() == CARRIER_BEFORE);
+    if can_change && reads_route && filters::may_discard_route(manager, last) {
+        let what = format!(
+            "`{}` can change the route, and Latchkey would still use the earlier one",
+            last.name()
+        );
+        plan.refuse(Lint::ExecutionDiffers, target.place(last.node.path()), &what, RUN_AGAIN);
+    }
+    Some(())
 }
 
 /// Compares the generated parts with those that the user's routes would give now.

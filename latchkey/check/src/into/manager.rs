@@ -37,25 +37,16 @@ pub(super) fn plan(
     }
     let all = &target.config.rules;
     let reaches: Vec<Reach<'_>> = all.iter().map(|rule| Reach::of(target, rule)).collect();
-    let mut modes: Vec<Mode> = all
-        .iter()
-        .zip(&reaches)
-        .map(|(rule, reach)| choose(target, rule, reach, request))
-        .collect();
-    let name = inner::name(target, kept, plan);
-    let mut listener = generate(target, &name, &modes, &reaches)?;
-    if modes.contains(&Mode::Direct) && listener.as_ref().is_some_and(Listener::carries_requests) {
-        let reason = "a direct call would show your service the headers that carry values there";
-        for mode in modes.iter_mut().filter(|it| **it == Mode::Direct) {
-            *mode = Mode::Inner(reason.to_owned());
-        }
-        listener = generate(target, &name, &modes, &reaches)?;
-    }
+    let modes = choose_all(target, &reaches, request)?;
+    let listener = listener(target, &modes, &reaches, kept, plan)?;
+    let name = listener.as_ref().map(|it| it.name.clone()).unwrap_or_default();
 
     for (at, rule) in all.iter().enumerate() {
         let (mode, reach) = (&modes[at], &reaches[at]);
         let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
-        plan.explain(reason(target, rule, mode, &name));
+        if *mode == Mode::Attached || !reach.routes.is_empty() {
+            plan.explain(reason(target, rule, mode, &name));
+        }
         if *mode != Mode::Attached {
             obstacles::of_reach(target, reach).into_iter().for_each(|it| it.refuse(target, plan));
             fit_timeout(target, rule, reach, &mut execute, plan);
@@ -86,7 +77,9 @@ pub(super) fn plan(
         listener.changes.drain(..).for_each(|it| plan.change(it));
         listener.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
         listener.reasons.drain(..).for_each(|it| plan.explain(it));
-        plan.inner.push(listener);
+        if plan.inner.iter().all(|it| it.name != name) {
+            plan.inner.push(listener);
+        }
     }
     Ok(())
 }
@@ -130,6 +123,7 @@ fn keep(
         "You have set up Latchkey by hand in {}, so its filters and routes stay as they are.",
         target.listener()
     ));
+    plan.has_other_filters = true;
     let rules = rules::changed(&target.rules, &changes)?;
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),
@@ -137,11 +131,50 @@ fn keep(
     }
 }
 
+/// The mode of each rule.
+fn choose_all(
+    target: &Target<'_>,
+    reaches: &[Reach<'_>],
+    request: &IntoRequest,
+) -> Result<Vec<Mode>, InputError> {
+    let rules = target.config.rules.iter().zip(reaches);
+    let mut modes: Vec<Mode> =
+        rules.map(|(rule, reach)| choose(target, rule, reach, request)).collect();
+    if generate(target, "", &modes, reaches)?.is_some_and(|it| it.carries_requests()) {
+        let reason = "a direct call would show your service the headers that carry values there";
+        for mode in modes.iter_mut().filter(|it| **it == Mode::Direct) {
+            *mode = Mode::Inner(reason.to_owned());
+        }
+    }
+    Ok(modes)
+}
+
 fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoRequest) -> Mode {
     if request.attached || rule.execute == Execute::Attached {
         return Mode::Attached;
     }
     direct::hindrance(target, reach).map_or(Mode::Direct, Mode::Inner)
+}
+
+/// The manager's internal listener, if a rule needs one. Managers with the same routes share one, so
+/// that they can also go on sharing their filters through an anchor.
+fn listener(
+    target: &Target<'_>,
+    modes: &[Mode],
+    reaches: &[Reach<'_>],
+    kept: &[String],
+    plan: &Plan,
+) -> Result<Option<Listener>, InputError> {
+    for other in &plan.inner {
+        let listener = generate(target, &other.name, modes, reaches)?;
+        if listener
+            .as_ref()
+            .is_some_and(|it| it.value == other.value && it.cluster == other.cluster)
+        {
+            return Ok(listener);
+        }
+    }
+    generate(target, &inner::name(target, kept, plan), modes, reaches)
 }
 
 fn generate(

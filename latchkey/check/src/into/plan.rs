@@ -4,7 +4,7 @@ use latchkey_core::config::Config;
 use serde_json::Value;
 
 use super::reach::Reach;
-use super::{IntoRequest, filters, inner, manager, resources, rules};
+use super::{IntoRequest, clusters, filters, inner, manager, resources, rules};
 use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -25,6 +25,10 @@ pub(super) struct Plan {
     pub(super) inner: Vec<inner::Listener>,
     /// The clusters of the state endpoint in the new file.
     pub(super) state_clusters: Vec<String>,
+    /// The clusters that the planned filters call directly.
+    pub(super) direct_clusters: Vec<String>,
+    /// Whether the file has Latchkey filters whose executions are not planned here.
+    pub(super) has_other_filters: bool,
 }
 
 /// A connection manager that gets Latchkey, or has it.
@@ -78,10 +82,12 @@ impl Plan {
         let is_target =
             |it: &Guard<'_>| targets.iter().any(|to| std::ptr::eq(to.manager, it.manager));
         let others = guards.iter().filter(|it| !is_target(it));
+        plan.has_other_filters = others.clone().next().is_some();
         let kept: Vec<String> = others.flat_map(rules::execute_clusters).collect();
         for target in &targets {
             manager::plan(target, request, &kept, &mut plan)?;
         }
+        clusters::remove_unused_filters(gateway, &mut plan);
         resources::plan(gateway, request, &kept, &mut plan)?;
         Ok(plan)
     }

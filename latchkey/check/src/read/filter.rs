@@ -11,7 +11,10 @@ const OURS: &str = "latchkey";
 pub(crate) const CARRIER_BEFORE: &str = "latchkey_carry";
 pub(crate) const CARRIER_AFTER: &str = "latchkey_carry_end";
 
-/// The same in the manifests.
+/// The filter before these, which makes Envoy choose the route again.
+pub(crate) const ROUTE_REFRESHER: &str = "latchkey_route";
+
+/// The carriers in the manifests.
 const CARRIERS_OF_MANIFESTS: [&str; 2] = ["latchkey_context_save", "latchkey_context_remove"];
 
 /// An HTTP filter.
@@ -68,9 +71,9 @@ impl<'a> Filter<'a> {
         self.kind == "HeaderMutation"
     }
 
-    /// Whether it is one of our filters that only carry values to an internal listener.
+    /// Whether it is one of our filters that only prepare a request for Latchkey, or clean up after it.
     pub(crate) fn is_carrier(&self) -> bool {
-        [CARRIER_BEFORE, CARRIER_AFTER].contains(&self.name())
+        [CARRIER_BEFORE, CARRIER_AFTER, ROUTE_REFRESHER].contains(&self.name())
             || CARRIERS_OF_MANIFESTS.contains(&self.name())
     }
 

@@ -15,7 +15,7 @@ use crate::node::Node;
 use crate::yaml::Yaml;
 
 pub(crate) use case::Case;
-pub(crate) use filter::{CARRIER_AFTER, CARRIER_BEFORE, Filter};
+pub(crate) use filter::{CARRIER_AFTER, CARRIER_BEFORE, Filter, ROUTE_REFRESHER};
 pub(crate) use guard::Guard;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use overlap::{Overlap, overlap};

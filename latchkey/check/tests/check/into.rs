@@ -15,7 +15,6 @@ fn envoy() -> Bootstrap {
     let route = json!({ "match": { "prefix": "/" }, "route": { "cluster": "payments" } });
     let manager = json!({
         "@type": "type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager",
-        "normalize_path": true, "merge_slashes": true, "path_with_escaped_slashes_action": "REJECT_REQUEST",
         "http_filters": [authentication, filter("router", "router.v3.Router")],
         "route_config": { "virtual_hosts": [{ "name": "api", "domains": ["*"], "routes": [route] }] },
     });
@@ -75,6 +74,8 @@ fn the_internal_listener_follows_the_routes_and_goes_when_they_no_longer_need_it
     *new.route(0, "route.prefix_rewrite") = json!("/a/");
     let mut new = fitted(&new, &IntoRequest::default());
     assert_eq!(new.route(1, "route"), &json!({ "cluster": "payments", "prefix_rewrite": "/a/" }));
+
+    assert!(!new.0.to_string().contains("not_internal"));
 
     *new.route(0, "route.prefix_rewrite") = json!("/b/");
     assert_eq!(new.ids(), ["inner-route-differs"]);
@@ -170,6 +171,55 @@ fn a_listener_that_only_redirects_gets_no_filter() {
     *old.manager(1, "route_config.virtual_hosts.0.routes.0") =
         json!({ "match": { "prefix": "/" }, "redirect": { "https_redirect": true } });
     assert_eq!(fitted(&old, &with_rules(RULES)).listener(1), old.listener(1));
+}
+
+#[test]
+fn listeners_with_the_same_routes_share_an_internal_listener() {
+    let mut old = envoy();
+    *old.route(0, "route.prefix_rewrite") = json!("/a/");
+    for name in ["same", "other"] {
+        let mut copy = old.listener(0).clone();
+        copy["name"] = json!(name);
+        old.at("static_resources.listeners").as_array_mut().unwrap().push(copy);
+    }
+    *old.route(2, "route.prefix_rewrite") = json!("/b/");
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(new.filters(0).clone(), *new.filters(1));
+    assert_eq!(new.route(3, "route.prefix_rewrite"), "/a/");
+    assert_eq!(new.route(4, "route.prefix_rewrite"), "/b/");
+    assert_eq!(new.at("static_resources.listeners").as_array().unwrap().len(), 5);
+}
+
+#[test]
+fn a_path_with_dots_cannot_leave_the_route_that_authorised_it() {
+    let mut old = envoy();
+    let public = json!({ "match": { "prefix": "/public" }, "route": { "cluster": "web" } });
+    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, public);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(new.route(1, "direct_response.status"), 400);
+    let pattern = new.route(1, "match.safe_regex.regex").as_str().unwrap().to_owned();
+    let dots = regex_lite::Regex::new(&format!("^(?:{pattern})$")).unwrap();
+    for path in
+        ["/public/../v1/payments", "/public/..;a/v1/payments", "/public/%2E%2e%2Fv1/payments"]
+    {
+        assert!(dots.is_match(path), "{path}");
+    }
+    for path in ["/v1/payments/a..b", "/v1/payments/wait...", "/v1/payments/a../b"] {
+        assert!(!dots.is_match(path), "{path}");
+    }
+}
+
+#[test]
+fn envoy_chooses_the_route_again_after_a_script() {
+    let mut old = envoy();
+    old.filters(0).insert(1, filter("script", "lua.v3.Lua"));
+    let conditions = json!({ "prefix": "/", "headers": [{ "name": "x-plan" }] });
+    let gold = json!({ "match": conditions, "route": { "cluster": "payments" } });
+    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, gold);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(filter_names(&mut new), ["jwt", "script", "latchkey_route", "latchkey", "router"]);
+    new.filters(0).remove(2);
+    assert_eq!(new.ids(), ["execution-differs"]);
 }
 
 /// A word of the cause, and a change that makes `--into` refuse.

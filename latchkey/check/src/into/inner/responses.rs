@@ -79,7 +79,9 @@ impl Responses {
         let mut mutations = Vec::new();
         for header in &self.decided {
             mutations.push(json!({ "remove": copy_name(header) }));
-            mutations.push(overwrite(&copy_name(header), &format!("%RESP({header})%")));
+            // `%RESP%` would only give the first line.
+            let lines = format!("%CEL(response.headers[\"{header}\"])%");
+            mutations.push(overwrite(&copy_name(header), &lines));
         }
         if let Some(all) = manager["http_filters"].as_array_mut() {
             all.splice(..0, header_mutation("latchkey_decided_headers", Vec::new(), mutations));

@@ -32,7 +32,7 @@ const BY_PATH: [&str; 8] = [
 const FORMATS: [&str; 2] = ["host_rewrite", "path_rewrite"];
 
 /// A path with the segment `..`, also with encoded dots.
-const DOT_SEGMENT: &str = r".*(\.|%2[eE]){2}([/;%\\].*)?";
+const DOT_SEGMENT: &str = r".*([/\\]|%2[fF]|%5[cC])(\.|%2[eE]){2}([/;%\\].*)?";
 
 pub(super) struct Routes<'r, 'a> {
     target: &'r Target<'a>,

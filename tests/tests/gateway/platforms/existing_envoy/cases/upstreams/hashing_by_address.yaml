@@ -1,0 +1,53 @@
+# Each client's address stays with one of three hosts.
+#
+# into: --path /v1/payments --client-jwt-claim sub
+# expect: accepted
+# pay: /v1/payments --interface 127.0.0.2
+# pay: /v1/payments --interface 127.0.0.3
+# pay: /v1/payments --interface 127.0.0.4
+# pay: /v1/payments --interface 127.0.0.5
+# pay: /v1/payments --interface 127.0.0.6
+# pay: /v1/payments --interface 127.0.0.7
+# pay: /v1/payments --interface 127.0.0.8
+# pay: /v1/payments --interface 127.0.0.9
+static_resources:
+  listeners:
+  - name: edge
+    address: { socket_address: { address: 127.0.0.1, port_value: 10000 } }
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: edge
+          route_config:
+            virtual_hosts:
+            - name: api
+              domains: ["*"]
+              routes:
+              - match: { prefix: / }
+                route:
+                  cluster: payments
+                  hash_policy: [{ connection_properties: { source_ip: true } }]
+          http_filters:
+          - name: envoy.filters.http.jwt_authn
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication
+              providers:
+                login:
+                  local_jwks: { filename: jwks.json }
+              rules:
+              - { match: { prefix: / }, requires: { provider_name: login } }
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+  - name: payments
+    lb_policy: RING_HASH
+    load_assignment:
+      cluster_name: payments
+      endpoints:
+      - lb_endpoints:
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8081 } } }
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8082 } } }
+        - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 8083 } } }
