@@ -161,8 +161,12 @@ pub enum Doubt {
 #[must_use]
 pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if !case.record.unresolved() {
-        // Nothing can be decided about a completed key.
-        return Vec::new();
+        // Nothing can be decided about a completed key. But to delete it would let a retry run, and
+        // whoever has resolved it as failed may not have known the service's answer.
+        let hides_success =
+            case.record.is_said_done && Standing::of(case.record) != Standing::Succeeded;
+        let is_doubted = hides_success && case.decision == Decision::Release;
+        return Vec::from_iter(is_doubted.then_some(Doubt::ServiceSaidDone));
     }
     match case.decision {
         Decision::Release if next_retry_runs(case.record) => Vec::new(),
@@ -189,11 +193,12 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     doubts
 }
 
-/// Whether one of the `others` has paid the order of the key with this `record`.
+/// Whether one of the `others` has paid the order of the key with this `record`, or is paying it now.
 #[must_use]
 pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
-    let has_paid = |other: &OtherKey| other.standing == Standing::Succeeded;
+    let has_paid =
+        |other: &OtherKey| matches!(other.standing, Standing::Succeeded | Standing::Running);
     others.keys.iter().any(|other| has_paid(other) && is_same_order(&case, other))
 }
 

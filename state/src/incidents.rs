@@ -41,7 +41,9 @@ pub enum IncidentKind {
 }
 
 impl Incident {
-    pub(crate) fn new(identity: Identity, subject: &Subject, kind: IncidentKind) -> Self {
+    /// An incident of the key with this `subject`.
+    #[must_use]
+    pub fn new(identity: Identity, subject: &Subject, kind: IncidentKind) -> Self {
         Self {
             identity,
             namespace: subject.namespace.clone(),
@@ -68,7 +70,7 @@ impl Incident {
     }
 
     /// With the request's id, by which operators find it in the logs of gateway and service.
-    pub(crate) fn log(&self) {
+    pub fn log(&self) {
         let Self { rule, request_id, kind, .. } = self;
         match kind {
             IncidentKind::UnknownResult => {

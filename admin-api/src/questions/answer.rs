@@ -23,6 +23,8 @@ const DETAIL_MAX: usize = 300;
 const HEADER_LINES_MAX: usize = 64;
 const HEADER_NAME_MAX: usize = 256;
 
+const RESPONSE_MEMBERS: [&str; 4] = ["status", "headers", "body", "body_base64"];
+
 /// What a question has brought.
 pub(crate) struct ServiceReply {
     pub(crate) statement: Statement,
@@ -33,15 +35,29 @@ pub(crate) struct ServiceReply {
 /// An [`Answer`] with its content.
 pub(crate) enum Statement {
     /// With the result for retries, or with the reason why that is invalid. The request is done either way.
-    Done(Result<DoneResult, String>),
+    Done(Result<DoneResult, InvalidResult>),
     NotDone,
     StillWorking,
     NoAnswer,
 }
 
-/// Whether a "done" with this `result` may mean that money has moved. An invalid result may.
-pub(crate) fn may_be_success(result: &Result<DoneResult, String>) -> bool {
-    result.as_ref().map_or(true, |result| is_success(result.status))
+/// A "done" whose result retries cannot get.
+pub(crate) struct InvalidResult {
+    pub(crate) why: String,
+    /// The status that the service seems to mean, if it has named exactly one.
+    status: Option<u16>,
+}
+
+/// Whether a "done" with this `result` may mean that money has moved. Only a final rejection, such as 402, does not.
+pub(crate) fn may_be_success(result: &Result<DoneResult, InvalidResult>) -> bool {
+    status_of(result).is_none_or(|status| is_success(status) || !is_status_of_result(status))
+}
+
+const fn status_of(result: &Result<DoneResult, InvalidResult>) -> Option<u16> {
+    match result {
+        Ok(result) => Some(result.status),
+        Err(invalid) => invalid.status,
+    }
 }
 
 /// What retries get after "done".
@@ -66,7 +82,7 @@ struct RawAnswer {
     response: Option<Value>,
     detail: Option<Value>,
     #[serde(flatten)]
-    unknown: BTreeMap<String, IgnoredAny>,
+    unknown: BTreeMap<String, Value>,
 }
 
 #[derive(Deserialize)]
@@ -108,8 +124,7 @@ impl ServiceReply {
             );
         }
         let statement = match (raw.answer.as_str(), raw.response) {
-            ("done", None) => Statement::Done(without_response(&raw.unknown)),
-            ("done", Some(response)) => Statement::Done(read_response(response)),
+            ("done", response) => Statement::Done(read_done(response, &raw.unknown)),
             ("not_done", None) => Statement::NotDone,
             ("not_done", Some(_)) => {
                 return Self::none(
@@ -137,9 +152,9 @@ impl ServiceReply {
         }
     }
 
-    /// The status for retries, if the answer is "done" and has a valid one.
+    /// The status for retries, if the answer is "done" and names one.
     pub(crate) const fn status(&self) -> Option<u16> {
-        if let Statement::Done(Ok(result)) = &self.statement { Some(result.status) } else { None }
+        if let Statement::Done(result) = &self.statement { status_of(result) } else { None }
     }
 }
 
@@ -149,15 +164,25 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
 
-/// An unknown member may be a misspelt `response`, or a `status` in the wrong place. To ignore it would tell
-/// the client of a declined card that it has paid.
-fn without_response(unknown: &BTreeMap<String, IgnoredAny>) -> Result<DoneResult, String> {
-    match unknown.keys().next() {
-        Some(name) => {
-            Err(format!("`{name}`: is unknown. Status, headers and body belong in `response`."))
-        }
-        None => Ok(DoneResult { status: 200, content: None }),
-    }
+/// `unknown` has the answer's other members. One of them may be a misspelt `response`, or a `status` in the
+/// wrong place. To ignore that member would tell the client of a declined card that it has paid.
+fn read_done(
+    response: Option<Value>,
+    unknown: &BTreeMap<String, Value>,
+) -> Result<DoneResult, InvalidResult> {
+    let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
+    let inside = response.as_ref().and_then(|response| number(response.get("status")?));
+    let outside = unknown.get("status").and_then(number);
+    let status = if inside == outside { inside } else { inside.xor(outside) };
+
+    let is_misplaced =
+        |name: &&String| response.is_none() || RESPONSE_MEMBERS.contains(&name.as_str());
+    let result = if let Some(name) = unknown.keys().find(is_misplaced) {
+        Err(format!("`{name}`: is unknown here. Status, headers and body belong in `response`."))
+    } else {
+        response.map_or(Ok(DoneResult { status: 200, content: None }), read_response)
+    };
+    result.map_err(|why| InvalidResult { why, status })
 }
 
 fn read_response(response: Value) -> Result<DoneResult, String> {

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use latchkey_check::{Document, Endpoint, Values, human, local, needs_api_key, variables};
+use latchkey_core::config::Config;
 
 use super::addresses::{chosen, free, reachable, service};
 use super::arguments::UpArguments;
 use super::child::log;
-use super::sample;
+use super::{questions, sample};
 use crate::embedded::{FILTER, FILTER_FILE};
 use crate::{api_keys, environment};
 
@@ -36,6 +37,9 @@ impl Gateway {
     pub(super) async fn prepare(arguments: &UpArguments, folder: PathBuf) -> Result<Self> {
         let rules = rules(arguments)?;
         let names = variables(Some(&rules))?;
+        if let Ok(config) = Config::from_json(rules.text.as_bytes()) {
+            questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
+        }
         let upstream = match &arguments.upstream {
             Some(upstream) => service(upstream)?,
             None => sample::start().await?,

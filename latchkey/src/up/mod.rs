@@ -5,6 +5,7 @@ mod arguments;
 mod child;
 mod envoy;
 mod gateway;
+mod questions;
 mod sample;
 mod server;
 
@@ -113,6 +114,11 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
     let api_key =
         gateway.api_key.iter().map(|key| format!(" -H 'x-api-key: {key}'")).collect::<String>();
     let folder = gateway.folder.display();
+    let unknown_outcome = if arguments.ask.is_empty() {
+        "a key waits there for your decision, and retries get 409"
+    } else {
+        "Latchkey asks your service. The key's page shows the answers"
+    };
     // Keys are kept, so each start needs its own.
     let key = format!("order-{}", getrandom::u32().unwrap_or_default());
     format!(
@@ -126,7 +132,7 @@ Send this twice. The second response is a replay.
 {hint}
 
 Dashboard  {dashboard}
-           After a 500 or a timeout, a key waits there for your decision, and retries get 409.
+           After a 500 or a timeout, {unknown_outcome}.
 Data       {folder}
 Own rules  Copy example-rules.json from there, and pass it with --config.
 Token      {token}

@@ -32,8 +32,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::StillWorking, fact, None)
         }
         doubt::Doubt::ServiceSaidDone => {
-            let fact =
-                "The service has answered that this request is done. Resolve the key as paid.";
+            let fact = "The service has answered that this request is done, so it may have paid. Its answer is in the key's history.";
             (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
         }
         doubt::Doubt::OtherKeySucceeded(other) => {

@@ -51,7 +51,7 @@ impl What {
     }
 
     /// What it records.
-    pub(super) const fn outcome(&self) -> Option<&Outcome> {
+    pub(crate) const fn outcome(&self) -> Option<&Outcome> {
         match self {
             Self::Resolve { outcome, .. } => Some(outcome),
             Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey, SuppliedResponse};
 use latchkey_api::problem::Code;
+use latchkey_core::label::{Standing, is_success};
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
 use latchkey_core::record::{Outcome, Record};
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::Instant;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::find::AskedKey;
 use super::success;
@@ -20,8 +21,10 @@ use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
 use crate::keys::operations::{
     Grounds, Requester, Target, What, commit, prepare, proposal, supplied,
 };
-use crate::questions::answer::{Content, DoneResult, may_be_success, printable};
+use crate::questions::answer::{Content, DoneResult, InvalidResult, may_be_success, printable};
 use crate::webhooks::host_of;
+
+const CHANGED: &str = "The key has changed meanwhile, so the answer has not decided it.";
 
 const TRIAL: &str = "Trial mode: the answer has changed nothing.";
 
@@ -46,7 +49,7 @@ pub(super) async fn done(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
     question_id: &str,
-    result: Result<DoneResult, String>,
+    result: Result<DoneResult, InvalidResult>,
 ) -> Next {
     if key.attempt.is_trial || !may_be_success(&result) {
         return resolve(admin, key, question_id, result).await;
@@ -65,10 +68,14 @@ async fn resolve(
     admin: &Arc<Admin>,
     key: &AskedKey<'_>,
     question_id: &str,
-    result: Result<DoneResult, String>,
+    result: Result<DoneResult, InvalidResult>,
 ) -> Next {
+    let result = result.map_err(|invalid| invalid.why);
     let outcome = match result.and_then(|result| outcome(result, key.attempt.record)) {
         Ok(outcome) => outcome,
+        Err(_) if matches!(current_record(admin, key).await, Ok(None)) => {
+            return Next::Nothing(CHANGED.to_owned());
+        }
         Err(why) => {
             return Next::LeaveToPerson(format!(
                 "The request is done, so do not release the key. Resolve it, because the service's response \
@@ -146,8 +153,7 @@ async fn change_key(
     let identity = key.attempt.identity;
     let is_done = matches!(what, What::Resolve { .. });
     let Some(record) = current_record(admin, key).await? else {
-        let why = "The key has changed meanwhile, so the answer has not decided it.";
-        return Ok(Next::Nothing(why.to_owned()));
+        return Ok(Next::Nothing(too_late(admin, key, what).await?.to_owned()));
     };
     // A service neither approves nor replaces what a person has proposed.
     if let Some(waiting) = proposal::read(admin, identity, &record).await?
@@ -167,6 +173,26 @@ async fn change_key(
     let change = prepare(admin, requester, target, what, Instant::now() + STORE_TIMEOUT).await?;
     let mut results = commit(Arc::clone(admin), &actor, &reason, vec![change], false).await?;
     Ok(results.pop().map_or(Next::AskAgain(String::new()), |operated| next_after(&operated)))
+}
+
+/// What the history says about an answer that came after somebody else's decision.
+async fn too_late(
+    admin: &Admin,
+    key: &AskedKey<'_>,
+    what: &What,
+) -> Result<&'static str, StoreError> {
+    let identity = key.attempt.identity;
+    let is_paid_by_service = what.outcome().is_some_and(|outcome| is_success(outcome.status()));
+    let is_paid_by_person = admin.driver.get(identity).await?.is_some_and(|record| {
+        record.fence == key.attempt.record.fence && Standing::of(&record) == Standing::Succeeded
+    });
+    if is_paid_by_person && !is_paid_by_service {
+        error!(identity = %identity.to_hex(), "a key was resolved as paid, but its service says that it was not paid");
+        return Ok(
+            "This answer contradicts the key's result. Retries hear of a success that may not have happened.",
+        );
+    }
+    Ok(CHANGED)
 }
 
 fn next_after(operated: &Operated) -> Next {

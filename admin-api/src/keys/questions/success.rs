@@ -4,18 +4,19 @@
 //! the record raises a doubt against a release.
 
 use latchkey_core::doubt::has_other_key_paid;
-use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
-use latchkey_state::{IncidentKind, StoreError};
+use latchkey_core::operation::{Event, Operation, OperatorEvent, OperatorReply, Reply, Seen};
+use latchkey_state::{Incident, IncidentKind, StoreError};
 
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::keys::doubts::{Search, other_keys};
 use crate::questions::history::Attempt;
 
-const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released or \
+const DECIDED_OTHERWISE: &str = "The request may have run twice, because the key was released, deleted or \
     resolved as failed before this answer came.";
 
-const PAID_TWICE: &str = "The order may have been paid twice, because another key has paid it too.";
+const PAID_TWICE: &str =
+    "The order may have been paid twice, because another key has paid it too, or is running.";
 
 /// Returns a warning for the key's history if the success now counts as a suspected duplicate.
 pub(super) async fn note(
@@ -46,9 +47,15 @@ async fn apply(
     let event = OperatorEvent::NoteDone { execution: record.execution, is_order_paid_twice };
     let operation =
         Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
-    let applied = admin.driver.apply(vec![operation]).await?;
+    let mut applied = admin.driver.apply(vec![operation]).await?;
     for result in applied.results {
-        result?;
+        if result? != Reply::Operator(OperatorReply::NotedDone) {
+            // The key was deleted during the question, so its next retry runs.
+            let kind = IncidentKind::SuspectedDuplicate;
+            let incident = Incident::new(attempt.identity, &record.subject, kind);
+            incident.log();
+            applied.incidents.push(incident);
+        }
     }
     admin.endpoint.note_incidents(applied.now, &applied.incidents);
     Ok(applied.incidents.iter().any(|incident| incident.kind == IncidentKind::SuspectedDuplicate))

@@ -193,6 +193,8 @@ async fn done_with_a_response_that_cannot_be_stored_is_left_to_a_person() {
 async fn done_with_a_misplaced_status_is_not_taken_for_a_success() {
     for members in [
         json!({ "answer": "done", "status": 402 }),
+        json!({ "answer": "done", "status": 402, "response": { "status": 201 } }),
+        json!({ "answer": "done", "body": "paid", "response": { "status": 201 } }),
         json!({ "answer": "done", "respons": { "status": 402 } }),
     ] {
         let (world, mut asker, _) = start(members).await;

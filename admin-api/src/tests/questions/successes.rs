@@ -4,14 +4,19 @@ use latchkey_core::record::{OnAmbiguous, State};
 use serde_json::{Value, json};
 
 use super::{
-    ask, begin_asking, finish_asking, hold, hold_claim, is_held, questions, record, says, start,
+    ask, begin_asking, finish_asking, hold, hold_claim, is_held, pass, questions, record, run,
+    says, start,
 };
 use crate::tests::keys::approvals::{change, key};
 use crate::tests::world::{World, claim};
 
 /// The service says "done" just after a person's `action`.
 async fn overtaken_by(action: &str, body: Value) -> World {
-    let (world, mut asker, service) = start(says("done")).await;
+    answer_overtaken_by(says("done"), action, body).await
+}
+
+async fn answer_overtaken_by(answer: Value, action: &str, body: Value) -> World {
+    let (world, mut asker, service) = start(answer).await;
     hold(&world, "a").await;
     service.hangs.send_replace(true);
     begin_asking(&mut asker).await;
@@ -39,6 +44,8 @@ async fn done_after_a_person_has_recorded_a_failure_counts_as_a_suspected_duplic
     let world = overtaken_by("resolve", json!({ "status": 402 })).await;
     assert_eq!(duplicates(&world).await, 1);
     assert!(questions(&world, "a").await.answers[0].result.contains("may have run twice"));
+    pass(&world, 6).await;
+    assert_eq!(change(&world, "forget", json!({})).await, "refused");
 
     let world = overtaken_by("resolve", json!({ "status": 201 })).await;
     assert_eq!(duplicates(&world).await, 0);
@@ -86,5 +93,38 @@ async fn two_held_keys_of_one_order_that_are_both_done_count_as_a_suspected_dupl
         ask(&mut asker).await;
         assert_eq!(world.get("/keys").await["total"], 0);
         assert_eq!(duplicates(&world).await > 0, !labels_repeat);
+    }
+}
+
+#[tokio::test]
+async fn done_while_another_key_pays_the_order_counts_as_a_suspected_duplicate() {
+    let (world, mut asker, _) = start(says("done")).await;
+    hold(&world, "a").await;
+    let mut second = claim("b", OnAmbiguous::Ask, 1);
+    "label-of-a".clone_into(&mut second.subject.label);
+    run(&world, second).await;
+    ask(&mut asker).await;
+    assert_eq!(duplicates(&world).await, 1);
+}
+
+#[tokio::test]
+async fn a_rejection_with_an_invalid_response_is_not_taken_for_a_success() {
+    for declined in [
+        json!({ "answer": "done", "response": { "status": 402, "body": { "error": "declined" } } }),
+        json!({ "answer": "done", "status": 402 }),
+    ] {
+        let (world, mut asker, _) = start(declined).await;
+        hold(&world, "a").await;
+        ask(&mut asker).await;
+        assert_eq!(questions(&world, "a").await.answers[0].status, Some(402));
+        assert_eq!(change(&world, "resolve", json!({ "status": 402 })).await, "resolved");
+    }
+}
+
+#[tokio::test]
+async fn the_history_says_when_an_answer_contradicts_a_success_that_a_person_has_recorded() {
+    for answer in [says("not_done"), json!({ "answer": "done", "response": { "status": 402 } })] {
+        let world = answer_overtaken_by(answer, "resolve", json!({ "status": 201 })).await;
+        assert!(questions(&world, "a").await.answers[0].result.contains("contradicts"));
     }
 }
