@@ -38,12 +38,14 @@ tested_pages! {
     asking: "docs/asking.md",
     backups: "docs/backups.md",
     changes: "docs/changes.md",
+    check: "docs/check.md",
     cli: "docs/cli.md",
     clients: "docs/clients.md",
     data: "docs/data.md",
     deploying: "docs/deploying.md",
     envoy: "docs/envoy.md",
     events: "docs/events.md",
+    filter: "docs/filter.md",
     identify: "docs/identify.md",
     install: "docs/install.md",
     introduction: "docs/introduction.md",
@@ -107,12 +109,11 @@ fn in_docs(name: &str) -> PathBuf {
 
 #[test]
 fn every_page_is_in_the_contents_once() -> anyhow::Result<()> {
-    let mut contents: Vec<_> = listed(SUMMARY).into_iter().map(in_docs).collect();
-    let mut files: Vec<_> = pages()?.into_iter().map(|(file, _)| file).collect();
-    files.retain(|file| file.starts_with(in_docs("")) && !file.ends_with("SUMMARY.md"));
-    contents.sort();
-    files.sort();
-    assert_eq!(contents, files, "docs/SUMMARY.md must list each page once");
+    let contents: Vec<_> = listed(SUMMARY).into_iter().map(in_docs).collect();
+    let mut wrong: Vec<_> = pages()?.into_iter().map(|(file, _)| file).collect();
+    wrong.retain(|file| file.starts_with(in_docs("")) && !file.ends_with("SUMMARY.md"));
+    wrong.retain(|file| contents.iter().filter(|it| *it == file).count() != 1);
+    assert!(wrong.is_empty(), "docs/SUMMARY.md must list these once: {wrong:#?}");
     Ok(())
 }
 
