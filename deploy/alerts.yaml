@@ -147,9 +147,9 @@ groups:
         names the client. Or it says `on_state_failure: pass`, and the state is down. What to do: if
         LatchkeyStateFailures is firing, start there. Otherwise undo the latest change of the
         authentication. Then check the upstream for duplicates.
-      runbook: docs/filter.md#who-the-client-is
+      runbook: docs/identify.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/filter.md#who-the-client-is
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/identify.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRequestsBypassed'}" }}{{ end }}
   # An Envoy without the filter's metrics, in a job that has had them. 5 minutes: longer than a
   # gateway takes to start. CHANGE: if the job also has Envoys that need no filter, exclude them here.
