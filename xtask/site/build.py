@@ -23,6 +23,7 @@ LINK = re.compile(rf'{CODE}|(?P<start>\]\(|\b(?:src|srcset|href)=")(?P<path>[^\s
 # The tests of the pages read these. They should not be in the search index.
 COMMENT = re.compile(rf"(?P<code>{CODE})|(?s:<!--.*?-->)")
 INLINE_SCRIPT = re.compile(r"<script>(.*?)</script>", re.DOTALL)
+LANGUAGE = re.compile(r'<code class="language-(\w+)"')
 STYLE_ATTRIBUTE = re.compile(r'(<\w+(?: [\w-]+="[^"]*")*) style="')
 
 
@@ -93,6 +94,17 @@ def remove_inline_code(site: Path) -> None:
         script.write_text(script.read_text().replace(".setAttribute('style', ", ".style.cssText = ("))
 
 
+def unmark_unknown_languages(site: Path) -> None:
+    """The highlighter warns in the browser's console about a language that it lacks, such as CSV."""
+    highlighter = next(site.glob("highlight-*.js")).read_text()
+
+    def if_known(found: re.Match[str]) -> str:
+        return found[0] if f'"{found[1]}"' in highlighter else '<code class="language-plaintext"'
+
+    for page in site.glob("*.html"):
+        page.write_text(LANGUAGE.sub(if_known, page.read_text()))
+
+
 def main(mdbook: Path, site: Path) -> None:
     with tempfile.TemporaryDirectory() as temporary:
         book = Path(temporary)
@@ -111,6 +123,7 @@ def main(mdbook: Path, site: Path) -> None:
     if built.returncode != 0:
         sys.exit(built.returncode)
     remove_inline_code(site)
+    unmark_unknown_languages(site)
 
 
 if __name__ == "__main__":
