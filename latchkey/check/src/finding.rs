@@ -111,6 +111,13 @@ impl Findings {
         self.all.retain(|it| it.lint != lint);
     }
 
+    /// Removes the findings that match, and returns them.
+    pub(crate) fn take(&mut self, matches: impl Fn(&Finding) -> bool) -> Vec<Finding> {
+        let (taken, kept) = std::mem::take(&mut self.all).into_iter().partition(matches);
+        self.all = kept;
+        taken
+    }
+
     /// Puts errors first.
     pub(crate) fn sort(&mut self) {
         self.all.sort_by_key(Finding::severity);

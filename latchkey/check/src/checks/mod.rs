@@ -22,6 +22,7 @@ mod timeouts;
 
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
+pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;

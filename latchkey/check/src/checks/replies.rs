@@ -3,6 +3,9 @@
 use super::{Case, Findings, Lint};
 use crate::node::Node;
 
+/// An expression that matches the filter's responses and replays, and no others.
+pub(crate) const OWN_REPLIES: &str = "response.code_details.startsWith('latchkey_')";
+
 /// The parts of a response that a mapper can replace.
 const REPLACED: [&str; 3] = ["status_code", "body", "body_format_override"];
 
@@ -22,7 +25,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         let what = "body_format replaces the body of every local reply";
         found.add(Lint::RepliesRewritten, case.place(format.path()), what, instead);
     }
-    for mapper in config.items("mappers") {
+    for mapper in mappers_for_our_replies(&case.guard.manager.node) {
         let replaced: Vec<&str> =
             REPLACED.into_iter().filter(|field| mapper.get(field).is_some()).collect();
         if replaced.is_empty() {
@@ -43,6 +46,23 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             }
         }
     }
+}
+
+/// The mappers of a connection manager that may get the filter's responses.
+pub(crate) fn mappers_for_our_replies<'a>(manager: &Node<'a>) -> Vec<Node<'a>> {
+    let mut mappers = Vec::new();
+    for mapper in manager.items("local_reply_config.mappers") {
+        let takes_all =
+            mapper.text("filter.extension_filter.typed_config.expression") == Some(OWN_REPLIES);
+        let changes = REPLACED.iter().chain(&["headers_to_add"]).any(|it| mapper.get(it).is_some());
+        if changes && mapper.get("filter").is_none_or(|it| fit(&it) != Fit::Never) {
+            mappers.push(mapper);
+        }
+        if takes_all {
+            break;
+        }
+    }
+    mappers
 }
 
 /// Whether the filter's responses match. An `and_filter` matches at most as its weakest part.

@@ -12,7 +12,7 @@ use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner, Route};
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner, RULE, Route};
 use crate::rules::execute_cluster;
 
 const RUN_AGAIN: &str =
@@ -59,12 +59,12 @@ fn add(refusals: &Findings, is_after_switch: bool, found: &mut Findings) {
 
 /// Finds the obstacles for the detached rules of a filter that is already in the file.
 fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
+    stale_route(target, plan);
     if manager::is_hand_written(target)
         || target.gateway.bootstrap.as_ref().is_none_or(|it| !it.path().is_empty())
     {
         return None;
     }
-    stale_route(target, plan);
     let (mut name, mut reaches) = (None, Vec::new());
     for rule in target.config.rules.iter().filter(|it| it.execute != Execute::Attached) {
         let reach = Reach::of(target, rule);
@@ -95,6 +95,7 @@ fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     let is_direct =
         |rule: &Rule| matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
     let reads_route = target.config.rules.iter().any(is_direct)
+        || routes.iter().any(|it| it.node.text(RULE).is_some())
         || guard.before().iter().any(|it| it.name() == CARRIER_BEFORE);
     if can_change && reads_route && filters::may_discard_route(manager, last) {
         let what = format!(

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use super::inner::{self, Listener};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
-use super::{IntoRequest, clusters, cors, direct, filter, filters, jwt, limits, obstacles, rules};
+use super::{
+    IntoRequest, clusters, cors, direct, filter, filters, jwt, limits, obstacles, replies, rules,
+};
 use crate::edit::Change;
 use crate::input::InputError;
 use crate::rules::execute_cluster;
@@ -70,6 +72,7 @@ pub(super) fn plan(
     let rules = rules::changed(&target.rules, &changes)?;
     let config = rules.config()?;
     limits::plan(target, &config, &reaches, plan);
+    replies::plan(target, plan);
     let is_attached = modes.iter().all(|it| *it == Mode::Attached);
     let carriers = listener.as_ref().map(|it| it.carriers.clone()).unwrap_or_default();
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;

@@ -20,6 +20,7 @@ mod manager;
 mod obstacles;
 mod plan;
 mod reach;
+mod replies;
 mod resources;
 mod rules;
 
@@ -110,6 +111,13 @@ pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError
             findings.remove(Lint::UnguardedNow);
         }
     }
+    // Going back to observing is the user's own decision.
+    let mut reasons = plan.reasons;
+    for switch in
+        findings.take(|it| it.lint == Lint::KeysForgotten && it.place.path.ends_with(".mode"))
+    {
+        reasons.push(format!("Be aware that {}.", switch.what));
+    }
     findings.sort();
 
     // The errors of a rule that only observes count too, because it is meant to enforce one day.
@@ -122,7 +130,7 @@ pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError
     if !refusals.all().is_empty() {
         return Err(IntoError::Refused(refusals));
     }
-    Ok(Fitted { text: new.text, reasons: plan.reasons, rules, filter, findings })
+    Ok(Fitted { text: new.text, reasons, rules, filter, findings })
 }
 
 /// The place in the user's files for one in the new file. New items follow the old ones in their

@@ -222,6 +222,23 @@ fn envoy_chooses_the_route_again_after_a_script() {
     assert_eq!(new.ids(), ["execution-differs"]);
 }
 
+#[test]
+fn a_gateway_that_enforces_can_go_back_to_observing() {
+    let enforcing = fitted(&envoy(), &with_rules(RULES));
+    let back = run(&enforcing, &IntoRequest { observe: true, ..with_rules(RULES) }).unwrap();
+    assert!(back.reasons.iter().any(|it| it.contains("retries run again")), "{:?}", back.reasons);
+    assert_eq!(back.findings.exit_code(false), 0);
+}
+
+#[test]
+fn mappers_of_local_replies_do_not_get_the_responses_of_the_service() {
+    let mut old = envoy();
+    let own = json!({ "filter": { "status_code_filter": {} }, "status_code": 503 });
+    *old.manager(0, "local_reply_config.mappers") = json!([own]);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(new.manager(0, "local_reply_config.mappers.1"), &own);
+}
+
 /// A word of the cause, and a change that makes `--into` refuse.
 type Refusal = (&'static str, fn(&mut Bootstrap));
 

@@ -42,13 +42,21 @@ impl Responses {
                     // filter's reply if that route answers by itself.
                     let is_drawn = at < weighted.len() && change.edit != Edit::Remove;
                     let is_skipped = !route.forwards() && has(certain, route);
+                    // A replay draws its route again.
+                    let is_by_chance = at == weighted.len()
+                        && change.name != "set-cookie"
+                        && has_fraction(&route.host);
                     if is_drawn && !weighted.iter().all(|it| adds(it, &change.name)) {
                         let what = format!(
                             "only some of the weighted clusters add `{}` to responses",
                             change.name
                         );
                         responses.obstacles.push(Obstacle::new(&change.node, what));
-                    } else if is_drawn || is_skipped || depends_on_execution(route, &change) {
+                    } else if is_drawn
+                        || is_skipped
+                        || is_by_chance
+                        || depends_on_execution(route, &change)
+                    {
                         responses.decide(&change);
                     }
                 }
@@ -114,6 +122,10 @@ impl Responses {
 fn copy_name(header: &str) -> String {
     let prefix = if stored(header, false) { "" } else { "x-envoy-" };
     format!("{prefix}latchkey-decided-{header}")
+}
+
+fn has_fraction(host: &Node<'_>) -> bool {
+    host.items("routes").iter().any(|it| it.at("match.runtime_fraction").is_some())
 }
 
 fn adds(level: &Node<'_>, header: &str) -> bool {

@@ -1,0 +1,30 @@
+//! Keeps the user's mappers of local replies away from Latchkey's responses.
+
+use serde_json::json;
+
+use super::plan::{Plan, Target};
+use crate::checks::{OWN_REPLIES, mappers_for_our_replies};
+use crate::edit::Change;
+
+const COMMENT: &str =
+    "Latchkey generated this mapper. It leaves responses and replays as they are.";
+
+/// Envoy applies only the first mapper that matches, so ours comes first and changes nothing.
+pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
+    let manager = &target.manager.node;
+    let Some(list) = manager.at("local_reply_config.mappers") else { return };
+    let Some(mapper) = mappers_for_our_replies(manager).into_iter().next() else { return };
+    let filter = json!({
+        "name": "latchkey_replies",
+        "typed_config": {
+            "@type": "type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter",
+            "expression": OWN_REPLIES,
+        },
+    });
+    let first = json!({ "filter": { "extension_filter": filter } });
+    plan.change(Change::insert(list.path(), 0, first).with_comment(COMMENT));
+    plan.explain(format!(
+        "A new mapper comes before the one in {}, which would change your service's own responses.",
+        target.line(mapper.path())
+    ));
+}
