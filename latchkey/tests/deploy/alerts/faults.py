@@ -39,14 +39,14 @@ FAULTS = {
     ],
     "A jump of its clock": [Fault("StoreClockJumped", "the store's clock jumps")],
     "If the clock jumps by more than an hour": [Fault("StoreClockJumped", "the store's clock jumps")],
-    "If it jumps back": [Fault("StoreClockJumped", "the store's clock jumps back")],
+    "If the clock jumps back": [Fault("StoreClockJumped", "the store's clock jumps back")],
     "Servers never use a replica": [Fault("StateFailures", "the store is a replica")],
     "If its disk is full": [Fault("StoreDown", "the disk of Redis is full")],
     "Failovers": [Fault("StoreLostData", "Sentinel fails over")],
     "Postgres, all hosts in the URL": [Fault("StoreLostData", "Postgres fails over")],
     "Redis with Sentinel": [Fault("StoreLostData", "Sentinel fails over")],
     "Redis Cluster": [Fault("StoreLostData", "Redis Cluster fails over")],
-    "one name that moves": [Fault("StoreLostData", "a proxy switches to another store")],
+    "one host name that moves to the new primary": [Fault("StoreLostData", "a proxy switches to another store")],
 }
 
 
