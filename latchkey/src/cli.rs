@@ -85,7 +85,7 @@ pub enum OperatorCommand {
     ///
     /// FIRST and AGAIN ran. REFUSED are retries that were held, too early, out of attempts or over budget:
     /// `latchkey conflicts` has each reason. FAILURES ended without a final result. UNKEYED had no key, and
-    /// STATE could not reach Latchkey. These three count under no rule.
+    /// STATE could not reach Latchkey. FAILURES, UNKEYED and STATE are not counted by rule.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 

@@ -235,8 +235,8 @@ lints! {
          Envoy skips an empty value, so a header that a client has forged reaches your service."
         => "Let `latchkey envoy-config --into` generate the listener, or set the header before Latchkey.";
     ResponseChangedTwice = ("response-changed-twice", Warning):
-        "Latchkey's responses and replays pass all filters and the route of the first listener. What \
-         has changed the stored response changes it again."
+        "Latchkey's responses and replays pass all filters and the route of the first listener. A \
+         change that the stored response already has is applied again."
         => "Make the change in one filter, before Latchkey.";
     ListenerNotNeeded = ("listener-not-needed", Note):
         "Envoy spends about a third more CPU time on an execution through an internal listener."
@@ -459,7 +459,7 @@ lints! {
          that still observes."
         => "Switch all gateways soon after each other. See [Observe, then enforce](observe.md).";
     NotJudged = ("not-judged", Note):
-        "It is not in this document, or this check does not support it. Check it yourself."
+        "This part is not in the document, or the check does not support it. Check it yourself."
         => "Check the running Envoy, which has the whole configuration: `latchkey check --envoy \
          http://127.0.0.1:9901`.";
 }

@@ -155,7 +155,7 @@ pub(in crate::config) struct Rule {
     #[serde(default = "Rule::on_ambiguous")]
     pub(in crate::config) on_ambiguous: OnAmbiguous,
     /// Whether a second operator has to approve each release, resolve and delete of the rule's keys. If you
-    /// turn this on, it applies to an older key without a result from that key's next retry on.
+    /// turn this on, existing keys without a result get the setting with their next retry.
     #[serde(default)]
     pub(in crate::config) second_person: bool,
     /// What happens to a request while the Latchkey server or its store is unavailable.

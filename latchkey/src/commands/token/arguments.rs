@@ -27,8 +27,8 @@ pub enum TokenCommand {
 
     /// Accept the listed tokens again, after the store has lost data
     ///
-    /// The store may also have lost that you revoked a token. Check `latchkey token list`, and revoke
-    /// it again first.
+    /// A token that you revoked may be back after the loss. Check `latchkey token list`, and revoke
+    /// such tokens again first.
     #[command(after_long_help = HELP)]
     Confirm(StoreArguments),
 }
