@@ -296,6 +296,8 @@ mod tests {
     fn the_documentation_has_a_row_for_every_kind_and_for_no_other() {
         let documented: BTreeSet<_> = include_str!("../../../docs/problems.md")
             .lines()
+            .skip_while(|line| !line.starts_with("| `code` |"))
+            .take_while(|line| line.starts_with('|'))
             .filter_map(|line| line.strip_prefix("| `idempotency-")?.split_once('`'))
             .map(|(rest, row)| (format!("idempotency-{rest}"), row.split('|').nth(2)))
             .map(|(slug, retryable)| (slug, retryable.unwrap().trim() == "yes"))

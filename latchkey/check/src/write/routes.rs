@@ -1,17 +1,15 @@
 //! The routes before the last one, which takes all other requests.
 //!
-//! A sender of events gets a route without authentication, and an attached rule a route with a timeout.
+//! A sender of events gets a route without authentication. Other rules share the last route, so that
+//! what a user adds to that route applies to payments too.
 
 use std::collections::BTreeSet;
 
-use latchkey_core::config::{Config, Execute, ExecuteTo, Host, KeyRule, PathMatch, Rule};
+use latchkey_core::config::{Config, Host, KeyRule, PathMatch, Rule};
 use serde::Serialize;
 
 use super::authentication::{client_headers, is_open};
 use super::template::{quoted, yaml_string};
-
-/// How long an attached execution may take. Detached ones have the same default.
-const ATTACHED_TIMEOUT_S: u32 = 30;
 
 /// What the template knows as `routing`.
 #[derive(Serialize)]
@@ -38,8 +36,6 @@ struct Purpose<'a> {
     is_open: bool,
     /// The rule that it names in its metadata.
     rule: Option<&'a str>,
-    /// 0 for no timeout.
-    timeout_s: u32,
 }
 
 impl<'a> Routing<'a> {
@@ -47,28 +43,16 @@ impl<'a> Routing<'a> {
     pub(super) fn new(config: &'a Config, authenticates: bool) -> Self {
         // Earlier rules need routes too, or a later route could take their requests.
         let last_open = config.rules.iter().rposition(is_open).filter(|_| authenticates);
-        let last_attached = config.rules.iter().rposition(is_attached);
         let mut routing = Self {
             routes: Vec::new(),
             needs_plain_paths: false,
             has_optional_key_in_body: config.rules.iter().any(has_optional_key_in_body),
         };
         for (at, rule) in config.rules.iter().enumerate() {
-            let timeout_s = if is_attached(rule) { ATTACHED_TIMEOUT_S } else { 0 };
             if authenticates && is_open(rule) {
-                let purpose = Purpose { is_open: true, rule: Some(&rule.name), timeout_s };
+                let purpose = Purpose { is_open: true, rule: Some(&rule.name) };
                 routing.add(rule, &sender_conditions(rule, config), purpose);
-                continue;
-            }
-            let keeps_authentication = Some(at) < last_open;
-            if is_attached(rule) || (Some(at) < last_attached && !keeps_authentication) {
-                // With the rule's name, `latchkey check` sees that no direct execution skips the timeout.
-                let is_named = is_attached(rule) && may_share_paths_with_direct(rule, config);
-                let name = is_named.then_some(rule.name.as_str());
-                let purpose = Purpose { is_open: false, rule: name, timeout_s };
-                routing.add(rule, &guarded_conditions(rule), purpose);
-            }
-            if keeps_authentication {
+            } else if Some(at) < last_open {
                 routing.add(rule, &[], Purpose::default());
             }
         }
@@ -90,29 +74,8 @@ impl<'a> Routing<'a> {
     }
 }
 
-fn is_attached(rule: &Rule) -> bool {
-    rule.execute == Execute::Attached
-}
-
 fn has_optional_key_in_body(rule: &Rule) -> bool {
     !rule.key.required && rule.keys().any(KeyRule::reads_body)
-}
-
-fn may_share_paths_with_direct(rule: &Rule, config: &Config) -> bool {
-    let is_direct =
-        |other: &&Rule| matches!(other.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
-    let mut direct_paths =
-        config.rules.iter().filter(is_direct).flat_map(|other| &other.matches.paths);
-    direct_paths.any(|direct| rule.matches.paths.iter().any(|own| may_overlap(own, direct)))
-}
-
-fn may_overlap(one: &PathMatch, other: &PathMatch) -> bool {
-    let text = |path: &PathMatch| match path {
-        PathMatch::Prefix(text) | PathMatch::Exact(text) => text.to_ascii_lowercase(),
-        PathMatch::Regex(_) => String::new(),
-    };
-    let (one, other) = (text(one), text(other));
-    one.starts_with(&other) || other.starts_with(&one)
 }
 
 /// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes that
@@ -150,18 +113,6 @@ fn host_condition(rule: &Rule) -> Option<String> {
     });
     let hosts = hosts.collect::<Vec<_>>().join("|");
     (!hosts.is_empty()).then(|| fits(":authority", &format!(r"(?i)({hosts})\.?(:\d+)?")))
-}
-
-/// What tells the requests that a rule guards from others on its paths, as far as a route can.
-fn guarded_conditions(rule: &Rule) -> Vec<String> {
-    let mut conditions = vec![fits(":method", &rule.matches.methods.join("|"))];
-    if let [header] = rule.key.headers.as_slice()
-        && !rule.key.required
-        && !rule.key.reads_body()
-    {
-        conditions.push(format!("{{ name: {}, present_match: true }}", yaml_string(header)));
-    }
-    conditions
 }
 
 /// What a sender's route asks of a request. Other requests take a route with authentication.

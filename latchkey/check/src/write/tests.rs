@@ -322,18 +322,17 @@ fn tokens_replace_api_keys_and_have_no_issuer_until_the_user_names_it() {
 }
 
 #[test]
-fn only_the_requests_of_an_attached_rule_have_a_route_timeout() {
+fn an_attached_rule_takes_the_same_route_as_other_requests_and_has_no_timeout_of_15_s() {
     let client = json!({ "header": "x-tenant" });
     let mut attached = rule("streams", &client);
     attached["execute"] = json!({ "mode": "attached" });
     let everything = json!({ "name": "all", "paths": ["/"], "client": client });
-    for (direct, is_normalised) in [(rule("payments", &client), false), (everything, true)] {
+    for direct in [rule("payments", &client), everything] {
         let (text, manager) = with_rules(&json!([attached, direct]));
         assert_eq!(checked(text).unwrap().1.exit_code(false), 0);
         let routes = manager["route_config"]["virtual_hosts"][0]["routes"].as_array().unwrap();
         let timeouts: Vec<_> = routes.iter().map(|route| &route["route"]["timeout"]).collect();
-        assert_eq!(timeouts, ["30s", "0s"]);
-        assert_eq!(manager["merge_slashes"] == true, is_normalised);
+        assert_eq!(timeouts, ["0s"]);
     }
 }
 
