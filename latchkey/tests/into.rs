@@ -115,8 +115,9 @@ fn printing_and_the_diff_write_nothing() {
 #[test]
 fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
     let folder = Folder::new();
-    let rules = r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] }"#;
-    fs::write(folder.path("rules.json"), rules).unwrap();
+    let rules = serde_json::json!({ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] });
+    // The new file keeps the layout of the rules, so they need the layout that flags get.
+    fs::write(folder.path("rules.json"), format!("{rules:#}")).unwrap();
     let input = File::open(folder.path("envoy.yaml")).unwrap();
     let piped = run(folder.command("--into - --config rules.json").stdin(input));
     assert_eq!(piped.stdout, folder.succeed(ADD).stdout, "{}", piped.stderr);

@@ -67,7 +67,8 @@ impl Check<'_> {
             }
         }
         let own = matchers.iter().filter(|it| name != "ALERTS" && !it.value.starts_with('$'));
-        for value in own.flat_map(|it| it.value.split('|')) {
+        // The empty value stands for a missing label, and every label can be missing.
+        for value in own.flat_map(|it| it.value.split('|')).filter(|value| !value.is_empty()) {
             if !PAGE.contains(&format!("`{value}`")) {
                 return Err(format!("{name} has no {value}"));
             }

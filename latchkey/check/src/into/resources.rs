@@ -32,6 +32,9 @@ pub(super) fn plan(
     for name in plan.state_clusters.clone() {
         state(gateway, &name, request, plan)?;
     }
+    if request.state_tls.is_some() {
+        name_node(bootstrap, plan);
+    }
     let listeners = std::mem::take(&mut plan.inner);
     for listener in &listeners {
         put(bootstrap, LISTENERS, &listener.value, LISTENER_COMMENT, plan);
@@ -76,6 +79,18 @@ pub(super) fn plan(
         Some(_) | None => {}
     }
     Ok(())
+}
+
+/// Envoy does not start if it has to watch certificates, and does not know its own name.
+fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
+    for (field, name) in [("node.id", "gateway-1"), ("node.cluster", "gateways")] {
+        if bootstrap.at(field).is_none() {
+            plan.change(Change::set(field, name));
+            plan.explain(format!(
+                "`{field}` is now `{name}`, because Envoy needs it to reload certificates. Change it as you like."
+            ));
+        }
+    }
 }
 
 /// Replaces the item of a list that has the same name, or appends it.

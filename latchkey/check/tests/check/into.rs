@@ -287,3 +287,15 @@ fn a_refusal_names_its_cause_and_line_and_check_has_the_same_error() {
         );
     }
 }
+
+#[test]
+fn tls_to_the_server_gives_envoy_the_node_that_it_then_needs() {
+    let request = IntoRequest { state_tls: Some("/etc/envoy/tls".to_owned()), ..with_rules(RULES) };
+    let mut envoy = envoy();
+    assert_eq!(
+        fitted(&envoy, &request).0["node"],
+        json!({ "id": "gateway-1", "cluster": "gateways" })
+    );
+    envoy.0["node"] = json!({ "id": "mine" });
+    assert_eq!(fitted(&envoy, &request).0["node"], json!({ "id": "mine", "cluster": "gateways" }));
+}
