@@ -30,7 +30,7 @@
 - change: "`ttl_s`, `held_ttl_s`, `retry.attempts_max`, `on_ambiguous`, `key.upstream`"
   keys: kept
   check: [keys-keep-old-terms]
-  advice: Stored keys keep their expiry and their upstream key. The lower `attempts_max` counts, and `hold` wins over `reexecute`.
+  advice: "Stored keys keep their expiry and their upstream key. The lower `attempts_max` counts, and so does the stricter `on_ambiguous`: `hold` wins over `ask`, and `ask` over `reexecute`. Give the servers their [address](asking.md) before a rule asks."
   rows:
     ttl_s up: { new: { ttl_s: 172800 } }
     ttl_s down: { new: { ttl_s: 3600 } }
@@ -231,7 +231,7 @@
   advice: Change both together.
   rows:
     rule of a route renamed:
-      both: { envoy: { replace: { "route: { timeout": "metadata: { filter_metadata: { latchkey: { rule: payments } } }\n                route: { timeout" } } }
+      both: { envoy: { replace: { "route: { cluster": "metadata: { filter_metadata: { latchkey: { rule: payments } } }\n                route: { cluster" } } }
       new: { name: cards }
       error: rule-unknown
 
