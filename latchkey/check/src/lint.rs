@@ -154,6 +154,23 @@ lints! {
          unguarded, so their retries run again."
         => "Add the route's path or host to the rule, or add the filter to the route's listener. If the \
          route should be unguarded, set its `metadata.filter_metadata.latchkey.rule` to `off`.";
+    RouteChanges = ("route-changes", Error):
+        "Envoy chooses the route again when Latchkey changes a header, which any client can cause. The \
+         request can then take another route than the one for which your filters have authorised it."
+        => "Let no filter change what your routes match. Change such a header in the route, with \
+         `request_headers_to_add` or `request_headers_to_remove`. If routes should see the change, set \
+         the filter's `clear_route_cache`.";
+    RouteMayChange = ("route-may-change", Warning):
+        "Envoy chooses the route again when Latchkey changes a header. If a filter has changed what \
+         routes match, the request can take another route than the one for which it was authorised."
+        => "If routes should see the change, set the filter's `clear_route_cache`. You can ignore this \
+         finding if the filter never changes what the finding names, or if a later filter always \
+         clears the route.";
+    UpgradeSkipsFilter = ("upgrade-skips-filter", Error):
+        "An upgrade with its own `filters` does not pass `http_filters`. A payment with an `Upgrade` \
+         header is unguarded, so its retries run again."
+        => "Remove `filters` from the item of `upgrade_configs`. Or set `enabled: false` there, and \
+         enable the upgrade only in the `upgrade_configs` of unguarded routes.";
     UpstreamFilter = ("upstream-filter", Error):
         "Latchkey does not work as an upstream filter. Its own call to the cluster can enter the \
          filter again, which crashes its VM."
@@ -338,6 +355,11 @@ lints! {
          timeout of a route is 15 s."
         => "Set this timeout of the internal route to `0s`. The rule's `execute.timeout_ms` ends the \
          execution.";
+    RuleTimeoutBelowRoute = ("rule-timeout-below-route", Warning):
+        "The rule's timeout replaces that of the route. A payment that takes longer gets an error, \
+         although its route would have waited."
+        => "Raise the rule's `execute.timeout_ms`. Or remove that field, and run `latchkey envoy-config \
+         --into` again, which takes the route's `timeout`.";
     AttachedTimeoutDefault = ("attached-timeout-default", Warning):
         "An attached execution ends with its route's timeout, which is 15 s by default. A slower \
          payment has an unknown outcome."

@@ -17,6 +17,7 @@ mod plugin;
 mod protocols;
 mod repeats;
 mod replies;
+mod rerouting;
 mod responses;
 mod timeouts;
 
@@ -101,6 +102,7 @@ pub(crate) fn check(
         identity::check(&case, found);
         access::check(&case, found);
         paths::check(&case, found);
+        rerouting::check(&case, found);
         clusters::check(&case, found);
         network.check_cluster(&case, found);
         repeats::check_observed(&case, found);

@@ -1,9 +1,10 @@
-//! Settings that change how a client and the service talk: `100 Continue`, and translations to gRPC.
+//! Settings that change how a client and the service talk: `100 Continue`, upgrades, and translations to gRPC.
 
 use latchkey_core::config::{Match, OnUnmatched, PathMatch, Rule, Target};
 
 use super::{Case, Findings, Lint, executing};
-use crate::read::Filter;
+use crate::node::Node;
+use crate::read::{Filter, Route};
 
 const TRANSCODER: &str = "GrpcJsonTranscoder";
 
@@ -22,6 +23,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         found.add(Lint::ProxyContinue, case.place(field.path()), what, "proxy_100_continue: false");
     }
     for rule in &case.config.rules {
+        upgrades(case, rule, found);
         before(case, rule, found);
         let inner =
             executing(case, rule).into_iter().filter(|it| !std::ptr::eq(*it, case.guard.manager));
@@ -29,6 +31,39 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         let outside = case.after(rule).find(|it| it.kind == TRANSCODER);
         if let Some(transcoder) = outside.or(inside) {
             transcoder_after(case, rule, transcoder, found);
+        }
+    }
+}
+
+/// Finds upgrades whose own filters lack this Latchkey filter. Envoy upgrades requests of any method.
+fn upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let rules = case.guard.plugin.get("configuration").map(|it| it.value());
+    for upgrade in &case.guard.manager.upgrades {
+        let mut plugins = upgrade.filters.iter().filter_map(Filter::our_plugin);
+        if plugins.any(|it| it.get("configuration").map(|it| it.value()) == rules) {
+            continue;
+        }
+        let kind = upgrade.node.text("upgrade_type").unwrap_or_default();
+        let is_enabled = |it: &Node<'_>| it.get("enabled").is_none() || it.is_true("enabled");
+        let is_allowed = |route: &Route<'_>| {
+            let own = route.node.items("route.upgrade_configs");
+            let own = own.iter().find(|it| {
+                it.text("upgrade_type").is_some_and(|other| other.eq_ignore_ascii_case(kind))
+            });
+            route.forwards() && is_enabled(own.unwrap_or(&upgrade.node))
+        };
+        let routes = case.routes(rule);
+        if routes.iter().any(is_allowed) || (routes.is_empty() && is_enabled(&upgrade.node)) {
+            let what = format!(
+                "requests with `Upgrade: {kind}` take the filters in `upgrade_configs`, and skip the rule `{}`",
+                rule.name
+            );
+            let instead = format!(
+                "remove these `filters`, or add `upgrade_configs: [{{ upgrade_type: {kind}, enabled: false }}]` \
+                 to the `route` of each guarded route"
+            );
+            let place = case.place(&upgrade.node.path_of("filters"));
+            found.add(Lint::UpgradeSkipsFilter, place, what, instead);
         }
     }
 }

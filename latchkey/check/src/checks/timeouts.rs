@@ -1,10 +1,10 @@
 //! Whether Envoy's timeouts fit the rules.
 
-use latchkey_core::config::{Execute, Rule};
+use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::Manager;
+use crate::read::{Manager, is_generated};
 use crate::rules::{client_wait_ms, execute_cluster};
 
 /// Envoy's default (`RouteAction.timeout`).
@@ -30,6 +30,23 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
             idle(case, inner, timeout_ms.into(), found);
             routes(case, inner, rule, timeout_ms.into(), found);
             listening(case, inner, rule, found);
+            if is_generated(&inner.listener) {
+                replaced(case, rule, timeout_ms.into(), found);
+            }
+        }
+    }
+}
+
+/// `--into` cannot tell its own `timeout_ms` from the user's, so it keeps both when a route changes.
+fn replaced(case: &Case<'_>, rule: &Rule, timeout_ms: u64, found: &mut Findings) {
+    for route in case.routes(rule) {
+        let Some(limit) = Limit::of(&route.node, "route.timeout", None) else { continue };
+        let wanted_ms = limit.ms.min(EXECUTE_TIMEOUT_MAX_MS.into());
+        if wanted_ms > timeout_ms {
+            let (name, own, of_route) = (&rule.name, seconds(timeout_ms), seconds(limit.ms));
+            let what = format!("the rule `{name}` waits {own}, but its route waits {of_route}");
+            let instead = format!("`\"timeout_ms\": {wanted_ms}` in the rule's `execute`");
+            found.add(Lint::RuleTimeoutBelowRoute, case.place(&limit.path), what, instead);
         }
     }
 }

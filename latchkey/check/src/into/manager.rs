@@ -1,6 +1,8 @@
 //! The changes to one connection manager: how each rule executes, and what follows from that.
 
-use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
+use latchkey_core::config::{
+    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, RuleMode,
+};
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
@@ -31,6 +33,11 @@ pub(super) fn plan(
 ) -> Result<(), InputError> {
     let written = rules::json(&target.rules);
     let mut changes = if request.observe { rules::observing(&written) } else { Vec::new() };
+    let observes = target.config.rules.iter().any(|it| it.mode == RuleMode::Observe);
+    if observes && request.is_from_flags && request.rules.is_some() && !request.observe {
+        let reason = "The rules in the file still only observe. To enforce them, change their `mode` to `enforce`.";
+        plan.explain(reason.to_owned());
+    }
     if !request.attached && is_hand_written(target) {
         return keep(target, changes, request, plan);
     }
@@ -227,11 +234,15 @@ fn fit_timeout(
         return;
     };
     let (name, line) = (&rule.name, target.line(&route.node.path_of("route.timeout")));
-    if written_ms.is_some() || route_ms == 0 {
+    if route_ms == 0 {
         plan.explain(format!(
-            "The rule `{name}` waits {rule_ms} ms for a response, and the route in {line} waits longer. \
-             If a payment can take that long, raise the rule's `execute.timeout_ms`."
+            "The route in {line} has no timeout, but the rule `{name}` needs one, and waits {rule_ms} ms. \
+             If a payment can take longer, raise the rule's `execute.timeout_ms`."
         ));
+        return;
+    }
+    // `latchkey check` warns about a written timeout that is too short.
+    if written_ms.is_some() {
         return;
     }
     let timeout_ms = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into());

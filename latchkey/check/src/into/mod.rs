@@ -40,6 +40,9 @@ use crate::{change, checks, coverage, edit};
 pub struct IntoRequest {
     /// The filter's configuration. Without it, the rules that are already in the file stay.
     pub rules: Option<Document>,
+    /// Whether `rules` only has the `paths` and the `client` of one rule, as flags give them. All
+    /// other settings of the rules in the file then stay.
+    pub is_from_flags: bool,
     /// Whether all rules only observe.
     pub observe: bool,
     /// Whether all rules execute attached.

@@ -1,6 +1,6 @@
 //! The filter's configuration: where it comes from, and what is added to it.
 
-use latchkey_core::config::{Config, PathMatch};
+use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch};
 use serde_json::Value;
 
 use super::IntoRequest;
@@ -12,6 +12,12 @@ use crate::write::TOKEN;
 
 /// New rules keep these from the file unless they name them. Stored keys are found and read by them.
 const INHERITED: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
+
+/// The fields of `match` that `paths` replaces.
+const PATH_FIELDS: [&str; 3] = ["path_prefix", "path_exact", "path_regex"];
+
+/// The fields of `client` that say where its name comes from.
+const NAME_FIELDS: [&str; 4] = ["header", "jwt_claim", "uri_san", "fixed"];
 
 /// The configuration for a manager: the requested one, or else that of its own filter or of another.
 pub(super) fn for_manager(
@@ -28,6 +34,9 @@ pub(super) fn for_manager(
         return existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()));
     };
     let config = requested.config()?;
+    if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
+        return with_flags(existing, &json(requested)["rules"][0]);
+    }
     let written = json(requested);
     let before = existing.as_ref().map(json).unwrap_or_default();
     let mut changes = Vec::new();
@@ -42,6 +51,46 @@ pub(super) fn for_manager(
         changes.push(Change::set("state.token_optional", true));
     }
     changed(requested, &changes)
+}
+
+/// The rules of the file, in which one rule has the `paths` and the `client` of `flags`.
+fn with_flags(existing: &Document, flags: &Value) -> Result<Document, InputError> {
+    let Some(at) = rule_for_flags(&existing.config()?, flags) else {
+        let reason = "it has several rules, and `--path` does not tell which one to change. Edit the \
+                      rules in the file and leave out `--path`, or pass `--config`";
+        return Err(InputError::whole(&existing.name, reason.to_owned()));
+    };
+    let mut rule = json(existing)["rules"][at].take();
+    rule["paths"] = flags["paths"].clone();
+    if let Some(matches) = rule.get_mut("match").and_then(Value::as_object_mut) {
+        matches.retain(|field, _| !PATH_FIELDS.contains(&field.as_str()));
+    }
+    let mut client = rule["client"].as_object().cloned().unwrap_or_default();
+    let has_claim = flags["client"].get("jwt_claim").is_some();
+    client.retain(|field, _| {
+        !NAME_FIELDS.contains(&field.as_str()) && (has_claim || field != "jwt_payload")
+    });
+    client.extend(flags["client"].as_object().cloned().unwrap_or_default());
+    rule["client"] = client.into();
+    changed(existing, &[Change::set(format!("rules[{at}]"), rule)])
+}
+
+/// The index of the rule that flags mean: the one with their paths. If all paths are new, it is the
+/// only rule, or the one that flags once made.
+fn rule_for_flags(config: &Config, flags: &Value) -> Option<usize> {
+    let paths: Vec<&str> =
+        flags["paths"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    let is_named =
+        |path: &PathMatch| matches!(path, PathMatch::Prefix(it) if paths.contains(&it.as_str()));
+    let rules = &config.rules;
+    let with_path: Vec<usize> =
+        (0..rules.len()).filter(|at| rules[*at].matches.paths.iter().any(is_named)).collect();
+    match with_path[..] {
+        [at] => Some(at),
+        [] if rules.len() == 1 => Some(0),
+        [] => rules.iter().position(|it| it.name == DEFAULT_RULE),
+        _ => None,
+    }
 }
 
 pub(super) fn changed(rules: &Document, changes: &[Change]) -> Result<Document, InputError> {

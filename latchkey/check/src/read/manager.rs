@@ -12,6 +12,14 @@ pub(crate) struct Manager<'a> {
     pub(crate) node: Node<'a>,
     /// Its filters. Some may run on some routes only.
     pub(crate) filters: Vec<Filter<'a>>,
+    /// The upgrades that have other filters than these.
+    pub(crate) upgrades: Vec<Upgrade<'a>>,
+}
+
+/// An item of `upgrade_configs` with its own filters.
+pub(crate) struct Upgrade<'a> {
+    pub(crate) node: Node<'a>,
+    pub(crate) filters: Vec<Filter<'a>>,
 }
 
 impl<'a> Manager<'a> {
@@ -23,10 +31,16 @@ impl<'a> Manager<'a> {
         for chain in chains {
             let filters = chain.items("filters").into_iter();
             for node in filters.filter_map(|it| it.typed_config_of("HttpConnectionManager")) {
-                let filters = node.items("http_filters").into_iter();
-                let filters = filters.map(|it| Filter::new(it, extensions)).collect();
+                let read = |list: Vec<Node<'a>>| -> Vec<Filter<'a>> {
+                    list.into_iter().map(|it| Filter::new(it, extensions)).collect()
+                };
+                let filters = read(node.items("http_filters"));
+                let upgrades = node.items("upgrade_configs").into_iter();
+                let upgrades =
+                    upgrades.map(|node| Upgrade { filters: read(node.items("filters")), node });
+                let upgrades = upgrades.filter(|it| !it.filters.is_empty()).collect();
                 let (listener, chain) = (listener.clone(), chain.clone());
-                managers.push(Self { listener, chain, node, filters });
+                managers.push(Self { listener, chain, node, filters, upgrades });
             }
         }
         managers

@@ -1,6 +1,7 @@
 //! Envoy's configuration: listeners, filters, routes and clusters.
 
 mod case;
+mod conditions;
 pub(crate) mod examples;
 mod filter;
 mod guard;
@@ -15,6 +16,7 @@ use crate::node::Node;
 use crate::yaml::Yaml;
 
 pub(crate) use case::Case;
+pub(crate) use conditions::{Changes, Input};
 pub(crate) use filter::{CARRIER_AFTER, CARRIER_BEFORE, Filter, ROUTE_REFRESHER};
 pub(crate) use guard::Guard;
 pub(crate) use manager::{Manager, is_set};

@@ -550,6 +550,8 @@ fn every_lint_has_a_change() {
         .map(|(id, _)| *id)
         .chain(crate::changes::LINTS)
         .chain(crate::networks::LINTS)
+        .chain(crate::rerouting::LINTS)
+        .chain(crate::into::LINTS)
         .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);

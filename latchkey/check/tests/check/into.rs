@@ -8,6 +8,8 @@ use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 const RULES: &str =
     r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
 
+pub(crate) const LINTS: [&str; 2] = ["upgrade-skips-filter", "rule-timeout-below-route"];
+
 /// A user's Envoy without Latchkey: `jwt_authn`, one route and one cluster.
 fn envoy() -> Bootstrap {
     let mut authentication = jwt("/", &json!({ "provider_name": "a" }));
@@ -254,6 +256,12 @@ const REFUSALS: &[Refusal] = &[
     ("100-continue", |it| *it.manager(0, "proxy_100_continue") = json!(true)),
     ("jwt_authn", |it| { it.filters(0).remove(0); }),
     ("/v1/payments", |it| *it.route(0, "match.prefix") = json!("/v2/")),
+    ("Upgrade: websocket", own_filters_for_websockets),
+    ("x-client-id", |it| {
+        let claims = json!([{ "claim_name": "sub", "header_name": "x-client-id" }]);
+        it.filters(0)[0]["typed_config"]["providers"]["a"]["claim_to_headers"] = claims;
+        *it.route(0, "match.headers") = json!([{ "name": "x-client-id" }]);
+    }),
     ("rds", |it| *it.manager(0, "rds.route_config_name") = json!("routes")),
     ("LDS", |it| it.0 = json!({ "dynamic_resources": { "lds_config": {} } })),
     ("each other's responses", |it| {
@@ -298,4 +306,85 @@ fn tls_to_the_server_gives_envoy_the_node_that_it_then_needs() {
     );
     envoy.0["node"] = json!({ "id": "mine" });
     assert_eq!(fitted(&envoy, &request).0["node"], json!({ "id": "mine", "cluster": "gateways" }));
+}
+
+fn own_filters_for_websockets(envoy: &mut Bootstrap) {
+    let filters = [filter("router", "router.v3.Router")];
+    *envoy.manager(0, "upgrade_configs") =
+        json!([{ "upgrade_type": "websocket", "filters": filters }]);
+}
+
+#[test]
+fn an_upgrade_with_its_own_filters_is_an_error_only_where_it_skips_latchkey() {
+    let mut new = fitted(&envoy(), &with_rules(RULES));
+    own_filters_for_websockets(&mut new);
+    assert_eq!(new.ids(), ["upgrade-skips-filter"]);
+    *new.manager(0, "upgrade_configs.0.enabled") = json!(false);
+    assert_eq!(new.ids(), [""; 0]);
+    *new.route(0, "route.upgrade_configs") = json!([{ "upgrade_type": "WebSocket" }]);
+    assert_eq!(new.ids(), ["upgrade-skips-filter"]);
+    *new.manager(0, "upgrade_configs.0.filters") = json!(new.filters(0).clone());
+    assert_eq!(new.ids(), [""; 0]);
+
+    own_filters_for_websockets(&mut new);
+    *new.route(0, "route.upgrade_configs.0.enabled") = json!(false);
+    assert_eq!(new.ids(), [""; 0]);
+}
+
+#[test]
+fn a_route_that_now_waits_longer_than_its_rule_is_reported() {
+    let mut old = envoy();
+    *old.route(0, "route.timeout") = json!("60s");
+    let mut new = fitted(&old, &with_rules(RULES));
+    *new.route(0, "route.timeout") = json!("120s");
+    assert_eq!(new.ids(), ["rule-timeout-below-route"]);
+    assert_eq!(
+        ids(&run(&new, &IntoRequest::default()).unwrap().findings),
+        ["rule-timeout-below-route"]
+    );
+
+    *old.route(0, "route.timeout") = json!("0s");
+    let reasons = run(&old, &with_rules(RULES)).unwrap().reasons;
+    assert!(reasons.iter().any(|it| it.contains("has no timeout")), "{reasons:?}");
+}
+
+#[test]
+fn a_replay_loses_the_header_of_a_canary_route_that_its_payment_did_not_take() {
+    let mut old = envoy();
+    let canary = json!({
+        "match": { "prefix": "/", "runtime_fraction": { "default_value": { "numerator": 50 } } },
+        "route": { "cluster": "payments" },
+        "response_headers_to_add": [overwrite("x-canary", "1")],
+    });
+    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, canary);
+    let mut new = fitted(&old, &with_rules(RULES));
+    let mutations = new.filters(0)[1]["typed_config"]["mutations"]["response_mutations"].clone();
+    assert!(
+        mutations.as_array().unwrap().contains(&json!({ "remove": "x-canary" })),
+        "{mutations}"
+    );
+}
+
+fn with_flags(paths: &[&str]) -> IntoRequest {
+    let rules = json!({ "rules": [{ "paths": paths, "client": { "jwt_claim": "sub" } }] });
+    IntoRequest { is_from_flags: true, ..with_rules(&rules.to_string()) }
+}
+
+#[test]
+fn flags_change_only_the_paths_and_the_client_of_one_rule() {
+    let client = json!({ "jwt_claim": "sub", "realm": "shop" });
+    let written = json!({ "mode": "observe", "rules": [
+        { "name": "orders", "paths": ["/v1/orders"], "client": client },
+        { "name": "pay", "match": { "path_prefix": "/v1/payments", "methods": ["POST"] }, "client": client, "ttl_s": 604_800 },
+    ] });
+    let mut old = fitted(&envoy(), &with_rules(&written.to_string()));
+    let paths = ["/v1/payments", "/v1/refunds"];
+    let mut expected = rules(&mut old);
+    expected["rules"][1]["paths"] = json!(paths);
+    expected["rules"][1]["match"] = json!({ "methods": ["POST"] });
+    assert_eq!(rules(&mut fitted(&old, &with_flags(&paths))), expected);
+
+    for unclear in [&["/v1/new"][..], &["/v1/orders", "/v1/payments"]] {
+        assert!(matches!(run(&old, &with_flags(unclear)), Err(IntoError::Input(_))), "{unclear:?}");
+    }
 }

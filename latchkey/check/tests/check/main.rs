@@ -13,3 +13,4 @@ mod near;
 mod networks;
 mod observing;
 mod output;
+mod rerouting;

@@ -102,6 +102,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     let config = arguments.config.as_deref().map(Document::read).transpose();
     let request = IntoRequest {
         rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules()),
+        is_from_flags: arguments.config.is_none(),
         observe: flags.observe,
         attached: flags.attached,
         listener: flags.listener.clone(),

@@ -7,6 +7,9 @@
 //! That is not enough where the result depends on the service, as with `ADD_IF_ABSENT`. The internal
 //! listener then decides the header, and sends a copy. A filter before Latchkey overwrites the header
 //! with that copy.
+//!
+//! With `runtime_fraction`, a replay can take another route than its payment, and get a header that the
+//! payment did not. A mark in the stored response then says that a missing copy means no header.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +23,15 @@ use crate::into::reach::has;
 use crate::node::Node;
 use crate::read::{CARRIER_BEFORE, Route};
 
+/// The header that marks a response of the internal listener.
+const MARK: &str = "latchkey-decided";
+
 /// The headers that the internal listener decides.
 #[derive(Default)]
 pub(super) struct Responses {
     decided: BTreeSet<String>,
+    /// Those of them that a response has or lacks by chance.
+    by_chance: BTreeSet<String>,
     pub(super) obstacles: Vec<Obstacle>,
 }
 
@@ -34,7 +42,8 @@ impl Responses {
         certain: &[Route<'_>],
     ) -> Self {
         let mut responses = Self::default();
-        for route in routes {
+        let routes: Vec<&Route<'_>> = routes.into_iter().collect();
+        for route in &routes {
             let weighted = route.node.items("route.weighted_clusters.clusters");
             for (at, level) in levels(route).iter().enumerate() {
                 for change in header_changes(level, Side::Response) {
@@ -46,6 +55,16 @@ impl Responses {
                     let is_by_chance = at == weighted.len()
                         && change.name != "set-cookie"
                         && has_fraction(&route.host);
+                    let lacks_it = |other: &&Route<'_>| {
+                        other.host.path() == route.host.path() && !adds(&other.node, &change.name)
+                    };
+                    if is_by_chance
+                        && change.edit != Edit::Remove
+                        && stored(&change.name, false)
+                        && routes.iter().any(lacks_it)
+                    {
+                        responses.by_chance.insert(change.name.clone());
+                    }
                     if is_drawn && !weighted.iter().all(|it| adds(it, &change.name)) {
                         let what = format!(
                             "only some of the weighted clusters add `{}` to responses",
@@ -91,6 +110,9 @@ impl Responses {
             let lines = format!("%CEL(response.headers[\"{header}\"])%");
             mutations.push(overwrite(&copy_name(header), &lines));
         }
+        if !self.by_chance.is_empty() {
+            mutations.push(overwrite(MARK, "true"));
+        }
         if let Some(all) = manager["http_filters"].as_array_mut() {
             all.splice(..0, header_mutation("latchkey_decided_headers", Vec::new(), mutations));
         }
@@ -100,8 +122,19 @@ impl Responses {
     pub(super) fn restorations(&self) -> Vec<Value> {
         let mut mutations = Vec::new();
         for header in &self.decided {
+            if self.by_chance.contains(header) {
+                // A removal has no condition, so other responses get their own value back.
+                let own = format!(
+                    "%CEL('{MARK}' in response.headers ? '' : response.headers['{header}'])%"
+                );
+                mutations.push(overwrite(&copy_name(header), &own));
+                mutations.push(json!({ "remove": header }));
+            }
             mutations.push(overwrite(header, &format!("%RESP({})%", copy_name(header))));
             mutations.push(json!({ "remove": copy_name(header) }));
+        }
+        if !self.by_chance.is_empty() {
+            mutations.push(json!({ "remove": MARK }));
         }
         mutations
     }

@@ -1,0 +1,256 @@
+//! What a route is chosen by, and which filters change that without making Envoy choose again.
+
+use super::{Filter, Route};
+use crate::node::Node;
+
+const CLEARS: &str = "clear_route_cache";
+
+/// A part of a request by which Envoy chooses its route or its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Input {
+    /// In lower case.
+    Header(String),
+    Parameter(String),
+    /// A namespace of dynamic metadata.
+    Metadata(String),
+    /// A key of the filter state.
+    State(String),
+}
+
+/// How sure it is that a filter changes an input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Changes {
+    No,
+    /// The user's service decides.
+    Maybe,
+    Yes,
+}
+
+impl Input {
+    /// Its name in a message.
+    pub(crate) fn describe(&self) -> String {
+        match self {
+            Self::Header(name) => format!("the header `{name}`"),
+            Self::Parameter(name) => format!("the query parameter `{name}`"),
+            Self::Metadata(name) => format!("the metadata `{name}`"),
+            Self::State(name) => format!("the filter state `{name}`"),
+        }
+    }
+
+    fn is_header(&self, name: Option<&str>) -> bool {
+        matches!((self, name), (Self::Header(own), Some(name)) if own.eq_ignore_ascii_case(name))
+    }
+
+    fn is_parameter(&self, name: Option<&str>) -> bool {
+        matches!(self, Self::Parameter(own) if Some(own.as_str()) == name)
+    }
+
+    fn is_metadata(&self, name: Option<&str>) -> bool {
+        matches!(self, Self::Metadata(own) if Some(own.as_str()) == name)
+    }
+
+    /// Whether Envoy's `StringMatcher` selects this header.
+    fn is_selected(&self, matcher: &Node<'_>) -> Changes {
+        let Self::Header(name) = self else { return Changes::No };
+        if matcher.get("safe_regex").is_some() {
+            return Changes::Maybe;
+        }
+        let text = |field: &str| matcher.text(field).map(str::to_ascii_lowercase);
+        Changes::from(
+            text("exact").is_some_and(|it| *name == it)
+                || text("prefix").is_some_and(|it| name.starts_with(&it))
+                || text("suffix").is_some_and(|it| name.ends_with(&it))
+                || text("contains").is_some_and(|it| name.contains(&it)),
+        )
+    }
+}
+
+impl From<bool> for Changes {
+    fn from(changes: bool) -> Self {
+        if changes { Self::Yes } else { Self::No }
+    }
+}
+
+impl<'a> Route<'a> {
+    /// What it is chosen by, apart from its path, each with the field that says so.
+    pub(crate) fn inputs(&self) -> Vec<(Input, Node<'a>)> {
+        let header = |name: &str| Input::Header(name.to_ascii_lowercase());
+        let mut inputs = Vec::new();
+        let mut add = |list: &str, field: &str, input: &dyn Fn(&str) -> Input| {
+            for condition in self.node.items(list) {
+                inputs.push((input(condition.text(field).unwrap_or_default()), condition));
+            }
+        };
+        add("match.headers", "name", &header);
+        add("match.cookies", "name", &|_| header("cookie"));
+        add("match.query_parameters", "name", &|name| Input::Parameter(name.to_owned()));
+        add("match.dynamic_metadata", "filter", &|name| Input::Metadata(name.to_owned()));
+        add("match.filter_state", "key", &|name| Input::State(name.to_owned()));
+        for field in ["route.cluster_header", "route.weighted_clusters.header_name"] {
+            if let (Some(name), Some(node)) = (self.node.text(field), self.node.at(field)) {
+                inputs.push((header(name), node));
+            }
+        }
+        inputs
+    }
+}
+
+impl<'a> Filter<'a> {
+    /// Its configuration, and those that these routes have for it.
+    pub(crate) fn configs_on(&self, routes: &[Route<'a>]) -> Vec<Node<'a>> {
+        let mut configs: Vec<Node<'a>> = self.config().into_iter().collect();
+        let parents = routes.first().into_iter().flat_map(|it| [&it.host, &it.config]);
+        for level in routes.iter().map(|it| &it.node).chain(parents) {
+            for (name, config) in level.entries("typed_per_filter_config") {
+                if name == self.name() {
+                    configs.push(config.get("config").unwrap_or(config));
+                }
+            }
+        }
+        configs
+    }
+
+    /// Whether it makes Envoy choose the route again, at least for some requests.
+    pub(crate) fn clears_route(&self) -> bool {
+        let Some(config) = self.config() else { return false };
+        config.is_true(CLEARS)
+            || config.text("route_cache_action") == Some("CLEAR")
+            || config.entries("providers").iter().any(|(_, it)| it.is_true(CLEARS))
+    }
+
+    /// Whether it changes `input` with this `config`, and leaves the request on its old route.
+    pub(crate) fn changes_silently(&self, config: &Node<'_>, input: &Input) -> Changes {
+        if self.kind == "JwtAuthentication" {
+            let providers = config.entries("providers");
+            let mut silent = providers.iter().filter(|(_, it)| !it.is_true(CLEARS));
+            return silent.any(|(_, it)| by_jwt_provider(it, input)).into();
+        }
+        if self.clears_route() {
+            return Changes::No;
+        }
+        match self.kind {
+            "HeaderMutation" => by_mutations(config, input),
+            "ExtAuthz" => by_authorization_service(config, input),
+            "ExternalProcessor" => by_service(input),
+            "ApiKeyAuth" => by_api_key(config, input).into(),
+            "BasicAuth" => input.is_header(config.text("forward_username_header")).into(),
+            "Lua" => {
+                let own = self.config();
+                let is_quiet = own.is_some_and(|it| it.get(CLEARS).is_some());
+                by_script(config, is_quiet, input).into()
+            }
+            _ => by_metadata_filter(config, input).into(),
+        }
+    }
+}
+
+fn by_jwt_provider(provider: &Node<'_>, input: &Input) -> bool {
+    let in_metadata = ["payload_in_metadata", "header_in_metadata", "failed_status_in_metadata"];
+    let writes = input.is_header(provider.text("forward_payload_header"))
+        || provider
+            .items("claim_to_headers")
+            .iter()
+            .any(|it| input.is_header(it.text("header_name")))
+        || (input.is_metadata(Some("envoy.filters.http.jwt_authn"))
+            && in_metadata.iter().any(|it| provider.get(it).is_some()));
+    let (headers, parameters) = (provider.items("from_headers"), provider.texts("from_params"));
+    let has_default_places =
+        headers.is_empty() && parameters.is_empty() && provider.items("from_cookies").is_empty();
+    let has_token = if has_default_places {
+        input.is_header(Some("authorization")) || input.is_parameter(Some("access_token"))
+    } else {
+        headers.iter().any(|it| input.is_header(it.text("name")))
+            || parameters.iter().any(|it| input.is_parameter(Some(it)))
+    };
+    writes || (has_token && !provider.is_true("forward"))
+}
+
+fn by_mutations(config: &Node<'_>, input: &Input) -> Changes {
+    let mut changes = Changes::No;
+    for mutation in config.items("mutations.request_mutations") {
+        let name = mutation.text("remove").or(mutation.text("append.header.key"));
+        changes = changes.max(input.is_header(name).into());
+        if let Some(matcher) = mutation.at("remove_on_match.key_matcher") {
+            changes = changes.max(input.is_selected(&matcher));
+        }
+    }
+    for mutation in config.items("mutations.query_parameter_mutations") {
+        let name = mutation.text("remove").or(mutation.text("append.record.key"));
+        changes = changes.max(input.is_parameter(name).into());
+    }
+    changes
+}
+
+fn by_authorization_service(config: &Node<'_>, input: &Input) -> Changes {
+    if input.is_metadata(Some("envoy.filters.http.ext_authz")) {
+        return Changes::Yes;
+    }
+    if config.get("grpc_service").is_some() {
+        return by_service(input);
+    }
+    let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
+    let patterns = lists
+        .iter()
+        .flat_map(|it| config.items(&format!("http_service.authorization_response.{it}.patterns")));
+    patterns.map(|it| input.is_selected(&it)).max().unwrap_or(Changes::No)
+}
+
+/// A gRPC service can change any header. We trust it to leave the method, the host and the path alone.
+fn by_service(input: &Input) -> Changes {
+    match input {
+        Input::Header(name) if !name.starts_with(':') => Changes::Maybe,
+        Input::Header(_) | Input::Parameter(_) | Input::Metadata(_) | Input::State(_) => {
+            Changes::No
+        }
+    }
+}
+
+fn by_api_key(config: &Node<'_>, input: &Input) -> bool {
+    let has_key = |source: &Node<'_>| {
+        input.is_header(source.text("header"))
+            || input.is_header(source.text("cookie").map(|_| "cookie"))
+            || input.is_parameter(source.text("query"))
+    };
+    input.is_header(config.text("forwarding.header"))
+        || (config.is_true("forwarding.hide_credentials")
+            && config.items("key_sources").iter().any(has_key))
+}
+
+/// Lua makes Envoy choose again when a script changes a header, unless the filter `is_quiet`.
+fn by_script(config: &Node<'_>, is_quiet: bool, input: &Input) -> bool {
+    let is_noise = |it: char| it.is_whitespace() || "\\\"'".contains(it);
+    let code = config.value().to_string().replace(is_noise, "").to_ascii_lowercase();
+    let calls = |start: &str| code.contains(&start.to_ascii_lowercase());
+    let changes_headers = [":add(", ":replace(", ":remove("].into_iter().any(calls);
+    if !calls("envoy_on_request") || calls("clearRouteCache") || (changes_headers && !is_quiet) {
+        return false;
+    }
+    match input {
+        Input::Header(name) => {
+            calls(&format!(":add({name},"))
+                || calls(&format!(":replace({name},"))
+                || calls(&format!(":remove({name})"))
+        }
+        Input::Metadata(name) | Input::State(name) => calls(&format!(":set({name},")),
+        Input::Parameter(_) => calls(":replace(:path,"),
+    }
+}
+
+/// `header_to_metadata`, `set_metadata` and `set_filter_state`, whose types are all called `Config`.
+fn by_metadata_filter(config: &Node<'_>, input: &Input) -> bool {
+    let writes = |it: &Node<'_>| input.is_metadata(it.text("metadata_namespace"));
+    let by_rule = |rule: &Node<'_>| {
+        let actions = ["on_header_present", "on_header_missing", "on_present", "on_missing"];
+        (rule.is_true("remove") && input.is_header(rule.text("header")))
+            || actions.iter().filter_map(|it| rule.get(it)).any(|action| {
+                let namespace = action.text("metadata_namespace");
+                input.is_metadata(namespace.or(Some("envoy.filters.http.header_to_metadata")))
+            })
+    };
+    let sets_state =
+        |it: &Node<'_>| matches!(input, Input::State(key) if it.text("object_key") == Some(key));
+    writes(config)
+        || config.items("metadata").iter().any(writes)
+        || config.items("request_rules").iter().any(by_rule)
+        || config.items("on_request_headers").iter().any(sets_state)
+}
