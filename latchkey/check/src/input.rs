@@ -47,6 +47,9 @@ pub struct InputError {
 }
 
 impl Document {
+    /// The name of rules that come from flags. Their places are flags, and have no lines.
+    pub const COMMAND_LINE: &'static str = "the command line";
+
     /// Reads a file.
     ///
     /// # Errors
@@ -110,7 +113,7 @@ impl Document {
     /// Returns the place of a field.
     pub(crate) fn places(&self) -> impl Fn(&str) -> Place {
         // The filter accepts some JSON that is not valid YAML. There are no line numbers then.
-        let yaml = self.yaml().ok();
+        let yaml = self.yaml().ok().filter(|_| self.name != Self::COMMAND_LINE);
         move |path| Place {
             document: self.name.clone(),
             path: path.to_owned(),
@@ -153,6 +156,12 @@ impl InputError {
 
     fn field(document: &Document, yaml: Option<&Yaml>, at: &str, error: &ConfigError) -> Self {
         let field = Some(error.path.clone()).filter(|path| path != ".");
+        if document.name == Document::COMMAND_LINE {
+            return Self {
+                path: flag(&error.path),
+                ..Self::whole(&document.name, error.reason.clone())
+            };
+        }
         let line = yaml.and_then(|yaml| match (at, &field) {
             ("", None) => None,
             ("", Some(field)) => yaml.line(field),
@@ -164,5 +173,14 @@ impl InputError {
             (at, Some(field)) => format!("{at}: {field}"),
         };
         Self { path, line, ..Self::whole(&document.name, error.reason.clone()) }
+    }
+}
+
+/// The flag of `envoy-config --into` that stands for a field of its rule.
+fn flag(field: &str) -> String {
+    match field.split_once(".client.") {
+        Some((_, name)) => format!("--client-{}", name.replace('_', "-")),
+        None if field.contains(".path") => "--path".to_owned(),
+        None => String::new(),
     }
 }

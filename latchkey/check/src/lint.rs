@@ -269,8 +269,14 @@ lints! {
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses."
         => "Let a filter before Latchkey overwrite the header, for example jwt_authn with \
-         `claim_to_headers`. Or use `client.jwt_claim`. Replace any API key that comes from this \
-         manual.";
+         `claim_to_headers`. Or use `client.jwt_claim`. If a route turns that filter off, also remove \
+         the header before the filter. Replace any API key that comes from this manual.";
+    ClientsCollide = ("clients-collide", Error):
+        "Two listeners, filter chains or rules take their clients' names from different sources, such as \
+         two issuers of tokens. A client of one gets the responses of its namesake in the other."
+        => "Give the newer source a `client.realm`. If that one has stored keys, keep its old `client` in \
+         `previous`. If a name always means the same client, give each filter chain the same \
+         `metadata.filter_metadata.latchkey.clients`, such as `shared`.";
     ApiKeyPublic = ("api-key-public", Warning):
         "Latchkey's manual prints this key. Any program on this machine, and any client of a proxy there, can use it."
         => "Use your own keys. `latchkey envoy-config` takes them from `LATCHKEY_API_KEYS`.";

@@ -2,7 +2,7 @@
 
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 
-use super::identity::{KNOWN, Proof, has_payload, jwt_required};
+use super::identity::{KNOWN, Proof, Uncovered, has_payload, jwt_required, uncovered};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::read::{Filter, RULE, Route};
@@ -18,7 +18,11 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         case.config.rules.iter().partition(|it| it.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
     for rule in others.iter().filter(|it| !is_judged_elsewhere(case, it)) {
-        if let Some(path) = open_place(case, rule, &filters) {
+        let Some(path) = open_place(case, rule, &filters) else { continue };
+        let uncovered = uncovered(case, rule, |_| true).filter(|_| path == filters);
+        if let Some(Uncovered { path, what, instead }) = uncovered {
+            found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
+        } else {
             let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
             found.add(Lint::AuthenticationMissing, case.place(&path), what, INSTEAD);
         }

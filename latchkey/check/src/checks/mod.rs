@@ -23,6 +23,7 @@ mod timeouts;
 
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
+pub(crate) use self::identity::{DECLARE, EARLY, SAME_CLIENTS, should_remove};
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -76,6 +77,7 @@ pub(crate) fn check(
         let place = gateway.place("", None);
         found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
     }
+    let mut sources = identity::Sources::default();
     for guard in &guards {
         if !gateway.may_run(guard) {
             let place =
@@ -100,6 +102,7 @@ pub(crate) fn check(
         }
         plugin::check(&case, embedded.as_ref(), found);
         identity::check(&case, found);
+        sources.check(&case, found);
         access::check(&case, found);
         paths::check(&case, found);
         rerouting::check(&case, found);

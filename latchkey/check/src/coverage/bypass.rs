@@ -135,9 +135,10 @@ fn address(cluster: &Node<'_>) -> Option<String> {
 fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypass<'r>> {
     let with_rule = guarded.route.taken.iter().filter(|(_, it)| it.rule().is_some());
     let with_rule: Vec<_> = with_rule.map(|(request, _)| request).collect();
-    let of_guarded = with_rule.iter().map(|it| guarded.rewrite.apply(&it.path));
-    let upstream_paths: BTreeSet<_> =
-        of_guarded.chain(open.route.passed().map(|it| open.rewrite.apply(&it.path))).collect();
+    let of_guarded: BTreeMap<_, _> =
+        with_rule.iter().map(|it| (guarded.rewrite.apply(&it.path), &it.path)).collect();
+    let of_open = open.route.passed().map(|it| open.rewrite.apply(&it.path));
+    let upstream_paths: BTreeSet<_> = of_guarded.keys().cloned().chain(of_open).collect();
     let kinds: BTreeSet<_> =
         with_rule.iter().map(|it| (it.method != "POST", it.method, &it.host)).collect();
     let open_hosts: BTreeSet<_> = open.route.passed().map(|it| &it.host).collect();
@@ -147,7 +148,8 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
         if !budget.spend(REQUEST_STEPS) {
             return None;
         }
-        let guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
+        let mut guarded_paths = guarded.rewrite.sources(guarded.route, upstream);
+        guarded_paths.extend(of_guarded.get(upstream).map(|it| (*it).clone()));
         let open_paths = open.rewrite.sources(open.route, upstream);
         if guarded_paths.is_empty() || open_paths.is_empty() || !budget.spend(scans) {
             continue;

@@ -1,15 +1,19 @@
 //! The path that a route sends to its service.
 
+use std::cell::OnceCell;
+
 use regex_lite::Regex;
 
 use super::listener::Probed;
+use crate::read::examples;
 
 /// How a route changes paths.
 pub(super) enum Rewrite<'a> {
     None,
     /// It replaces this many bytes at the start, or else the whole path.
     Start(Option<usize>, &'a str),
-    Regex(Regex, String),
+    /// A pattern, its substitution, and some texts that it matches.
+    Regex(Regex, String, OnceCell<Vec<String>>),
 }
 
 impl<'a> Rewrite<'a> {
@@ -29,7 +33,7 @@ impl<'a> Rewrite<'a> {
                 substitution =
                     substitution.replace(&format!("\\{group}"), &format!("${{{group}}}"));
             }
-            return Some(Self::Regex(Regex::new(pattern).ok()?, substitution));
+            return Some(Self::Regex(Regex::new(pattern).ok()?, substitution, OnceCell::new()));
         }
         let unknown = ["path_rewrite_policy", "path_rewrite"];
         unknown.iter().all(|field| action.get(field).is_none()).then_some(Self::None)
@@ -42,7 +46,7 @@ impl<'a> Rewrite<'a> {
                 let rest = bytes.and_then(|bytes| path.get(bytes..)).unwrap_or_default();
                 format!("{start}{rest}")
             }
-            Self::Regex(regex, substitution) => {
+            Self::Regex(regex, substitution, _) => {
                 regex.replace_all(path, substitution.as_str()).into_owned()
             }
         }
@@ -62,9 +66,20 @@ impl<'a> Rewrite<'a> {
         let mut paths = vec![upstream.to_owned()];
         if !matches!(self, Self::None) {
             let mut starts = vec![route.start];
-            if let Self::Regex(regex, _) = self {
+            let mut spliced = Vec::new();
+            if let Self::Regex(regex, substitution, texts) = self {
                 starts.push(literal_start(regex.as_str()));
                 starts.extend(route.route.node.text("match.safe_regex.regex").map(literal_start));
+                let texts =
+                    texts.get_or_init(|| examples::matched_by(regex.as_str()).unwrap_or_default());
+                starts.extend(texts.iter().map(String::as_str));
+                // The pattern may also match in the middle of a path.
+                for (at, _) in upstream.match_indices(substitution.as_str()) {
+                    let (head, end) = (&upstream[..at], &upstream[at + substitution.len()..]);
+                    if substitution.ends_with('/') || !end.starts_with(char::is_alphanumeric) {
+                        spliced.extend(texts.iter().map(|text| format!("{head}{text}{end}")));
+                    }
+                }
             }
             for (head, end) in (0..=upstream.len()).filter_map(|at| upstream.split_at_checked(at)) {
                 // `/orders` to `/` makes `/payments` of `/orderspayments`, which no client sends.
@@ -77,6 +92,7 @@ impl<'a> Rewrite<'a> {
                 paths.extend(starts.map(|start| format!("{start}{end}")));
             }
             paths.extend(route.taken.first().map(|(request, _)| request.path.clone()));
+            paths.extend(spliced);
         }
         paths.retain(|path| route.has_path(path) && self.apply(path) == upstream);
         paths

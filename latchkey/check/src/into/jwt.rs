@@ -5,11 +5,11 @@ use serde_json::Value;
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;
+use crate::checks::{DECLARE, SAME_CLIENTS};
 use crate::edit::Change;
-use crate::execution::fields;
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{Filter, Overlap, overlap};
+use crate::read::jwt;
 
 const FIELD: &str = "payload_in_metadata";
 
@@ -22,10 +22,13 @@ pub(super) fn plan(
     written: &Value,
     plan: &mut Plan,
 ) -> Option<String> {
-    let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
-    let filters = target.manager.filters.iter().filter(|it| it.kind == "JwtAuthentication");
+    let filters = target.manager.filters.iter();
     let providers: Vec<(&str, Node<'_>)> =
-        filters.flat_map(|it| providers(it, rule, reach)).collect();
+        filters.flat_map(|it| jwt::providers(it, rule, &reach.routes)).collect();
+    if let ClientName::Header(header) = &rule.client.name {
+        refuse_shared_header(target, header, &providers, plan);
+    }
+    let ClientName::JwtClaim { payload, claim } = &rule.client.name else { return None };
     let named = providers.iter().find_map(|(_, it)| it.text(FIELD));
     let is_chosen = written["client"].get("jwt_payload").is_some()
         || providers.iter().any(|(_, it)| it.text(FIELD) == Some(payload));
@@ -64,8 +67,37 @@ pub(super) fn plan(
             }
         };
         plan.refuse(Lint::CannotBeAdded, target.place(node.path()), &what, &instead);
+        if node.text(FIELD).is_none() {
+            // The other provider would only give the same error again.
+            break;
+        }
     }
     (name != payload).then(|| name.to_owned())
+}
+
+/// Refuses a first Latchkey if two issuers write their names into the header.
+fn refuse_shared_header(
+    target: &Target<'_>,
+    header: &str,
+    providers: &[(&str, Node<'_>)],
+    plan: &mut Plan,
+) {
+    if target.guard.is_some() || target.manager.chain.text(SAME_CLIENTS).is_some() {
+        return;
+    }
+    let is_header =
+        |it: &Node<'_>| it.text("header_name").is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let mut writers =
+        providers.iter().filter(|(_, it)| it.items("claim_to_headers").iter().any(is_header));
+    let Some((first, node)) = writers.next() else { return };
+    let Some((other, _)) = writers.find(|(_, it)| issuer(it) != issuer(node)) else { return };
+    let what = format!(
+        "the providers `{first}` and `{other}` of jwt_authn may each have a client with the same \
+         `{header}`, and these would get each other's responses"
+    );
+    let instead =
+        format!("a rule with its own paths and `client.realm` for each issuer. {DECLARE}");
+    plan.refuse(Lint::ClientsCollide, target.place(node.path()), &what, &instead);
 }
 
 /// Who signs a provider's tokens: the issuer, or else the keys.
@@ -74,42 +106,4 @@ fn issuer<'a>(provider: &Node<'a>) -> Option<&'a Value> {
         .iter()
         .find_map(|it| provider.get(it))
         .map(|it| it.value())
-}
-
-/// The providers that can verify the tokens of a rule's requests.
-fn providers<'a>(filter: &Filter<'a>, rule: &Rule, reach: &Reach<'a>) -> Vec<(&'a str, Node<'a>)> {
-    let Some(config) = filter.config() else { return Vec::new() };
-    let by_name = |holder: &Node<'a>| {
-        let name = holder.text("requirement_name")?;
-        config.entries("requirement_map").into_iter().find(|(it, _)| *it == name).map(|(_, it)| it)
-    };
-    let mut requirements: Vec<Node<'a>> = config.get("filter_state_rules").into_iter().collect();
-    let of_routes = reach.routes.iter().filter_map(|it| it.per_filter(filter.name()));
-    requirements.extend(of_routes.filter_map(|it| by_name(&it)));
-    let paths = &rule.matches.paths;
-    let paths: Vec<_> =
-        if paths.is_empty() { vec![None] } else { paths.iter().map(Some).collect() };
-    for path in paths {
-        for asked in config.items("rules") {
-            let overlap = overlap(&asked, rule, path);
-            if overlap != Overlap::None {
-                requirements.extend(asked.get("requires").or_else(|| by_name(&asked)));
-            }
-            if overlap == Overlap::All {
-                break;
-            }
-        }
-    }
-    let mut all = config.entries("providers");
-    all.retain(|(name, _)| requirements.iter().any(|it| accepts(it, name)));
-    all
-}
-
-/// Whether a requirement, or one within it, can verify a token of this provider.
-fn accepts(requirement: &Node<'_>, provider: &str) -> bool {
-    requirement.list().iter().any(|it| accepts(it, provider))
-        || fields(requirement).iter().any(|(name, field)| match name.as_str() {
-            "provider_name" => field.value() == provider,
-            _ => accepts(field, provider),
-        })
 }

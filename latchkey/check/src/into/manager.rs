@@ -9,7 +9,8 @@ use super::inner::{self, Listener};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::{
-    IntoRequest, clusters, cors, direct, filter, filters, jwt, limits, obstacles, replies, rules,
+    IntoRequest, clusters, cors, direct, filter, filters, header, jwt, limits, obstacles, replies,
+    rules,
 };
 use crate::edit::Change;
 use crate::input::InputError;
@@ -80,6 +81,7 @@ pub(super) fn plan(
     let config = rules.config()?;
     limits::plan(target, &config, &reaches, plan);
     replies::plan(target, plan);
+    header::plan(target, plan);
     let is_attached = modes.iter().all(|it| *it == Mode::Attached);
     let carriers = listener.as_ref().map(|it| it.carriers.clone()).unwrap_or_default();
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;
@@ -134,6 +136,7 @@ fn keep(
         target.listener()
     ));
     plan.has_other_filters = true;
+    header::plan(target, plan);
     let rules = rules::changed(&target.rules, &changes)?;
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),

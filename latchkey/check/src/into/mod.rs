@@ -13,6 +13,7 @@ mod direct;
 mod filter;
 mod filters;
 mod findings;
+mod header;
 mod inner;
 mod jwt;
 mod limits;

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::plan::Plan;
-use super::{IntoRequest, inner};
+use super::{IntoRequest, inner, rules};
 use crate::edit::Change;
 use crate::endpoint::Endpoint;
 use crate::input::InputError;
@@ -136,6 +136,14 @@ fn state(
         return Ok(());
     }
     let old_endpoint = first_endpoint(old);
+    if gateway.guards().is_empty() && !is_meant(old_endpoint.as_ref(), request) {
+        let what =
+            format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
+        let instead = "another name for your cluster, or in `state.cluster` of a file for `--config`. If it \
+                       does lead there, confirm its address with `--state`";
+        plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
+        return Ok(());
+    }
     let Some(endpoint) = request.state.as_ref().or(old_endpoint.as_ref()) else { return Ok(()) };
     let new = parts::state_cluster(name, endpoint, tls)?;
     if Some(endpoint) != old_endpoint.as_ref() {
@@ -147,6 +155,13 @@ fn state(
         plan.change(Change::set(old.path_of("transport_socket"), socket.clone()));
     }
     Ok(())
+}
+
+/// Whether the user means a cluster with this address to be that of the state endpoint.
+fn is_meant(endpoint: Option<&Endpoint>, request: &IntoRequest) -> bool {
+    let written = request.rules.as_ref().map(rules::json).unwrap_or_default();
+    written["state"].get("cluster").is_some()
+        || endpoint.is_some_and(|it| it.port == STATE_PORT || request.state.as_ref() == Some(it))
 }
 
 fn first_endpoint(cluster: &Node<'_>) -> Option<Endpoint> {

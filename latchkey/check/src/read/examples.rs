@@ -2,7 +2,7 @@
 //!
 //! All patterns run as one automaton. A search of its states finds every combination that can match.
 
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use latchkey_core::config::{Match, PathMatch};
 use regex_automata::hybrid::LazyStateID;
@@ -13,6 +13,11 @@ use regex_automata::{Anchored, MatchKind};
 /// Some short patterns have millions of states.
 const STATES_MAX: usize = 50_000;
 const CACHE_BYTES: usize = 64 << 20;
+
+/// How many texts [`matched_by`] returns, and how many it follows through one state.
+const TEXTS_MAX: usize = 16;
+const VISITS_MAX: usize = 8;
+const STEPS_MAX: usize = 2_000;
 
 /// Paths without parameters, dot segments and empty segments. Rules also match the others in their
 /// resolved form, so those must not stand in for a plain one.
@@ -47,8 +52,7 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let cache = &mut dfa.create_cache();
     let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
     let root = dfa.next_state(cache, start, b'/').ok()?;
-    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|it| !b"?#".contains(it)).collect();
-    bytes.sort_by_key(|it| (!it.is_ascii_lowercase(), !it.is_ascii_alphanumeric()));
+    let bytes = path_bytes();
 
     let mut queue = VecDeque::from([(root, "/".to_owned())]);
     let (mut seen, mut kinds, mut examples) = (HashSet::new(), HashSet::new(), Vec::new());
@@ -70,6 +74,49 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     }
     examples.sort_by_key(|it| it.contains(';') || it.contains("//") || it.contains("/."));
     Some(examples)
+}
+
+/// Some short texts that a pattern matches as a whole, such as `/v0/` and `/v1/` for `^/v[0-9]+/`.
+pub(crate) fn matched_by(pattern: &str) -> Option<Vec<String>> {
+    let config = DFA::config().match_kind(MatchKind::All).minimum_cache_clear_count(Some(0));
+    let dfa = DFA::builder()
+        .configure(config)
+        .syntax(syntax::Config::new().unicode(false).utf8(false))
+        .build(pattern)
+        .ok()?;
+    let cache = &mut dfa.create_cache();
+    let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
+    let bytes = path_bytes();
+    let mut queue = VecDeque::from([(start, String::new())]);
+    let (mut visits, mut texts) = (HashMap::new(), Vec::new());
+    for _ in 0..STEPS_MAX {
+        let Some((state, text)) = queue.pop_front().filter(|_| texts.len() < TEXTS_MAX) else {
+            break;
+        };
+        let is_match = dfa.next_eoi_state(cache, state).ok()?.is_match();
+        // After a match, only another segment can make a difference.
+        let fits = |byte: &&u8| match **byte {
+            b'/' => !text.ends_with('/'),
+            _ => !is_match,
+        };
+        for &byte in bytes.iter().filter(fits) {
+            let next = dfa.next_state(cache, state, byte).ok()?;
+            let count = visits.entry(next).or_insert(0);
+            if !next.is_dead() && *count < VISITS_MAX {
+                *count += 1;
+                queue.push_back((next, format!("{text}{}", char::from(byte))));
+            }
+        }
+        texts.extend(is_match.then_some(text));
+    }
+    Some(texts)
+}
+
+/// The bytes that a path can have, the most readable first.
+fn path_bytes() -> Vec<u8> {
+    let mut bytes: Vec<_> = (b'!'..=b'~').filter(|it| !b"?#".contains(it)).collect();
+    bytes.sort_by_key(|it| (!it.is_ascii_lowercase(), !it.is_ascii_alphanumeric()));
+    bytes
 }
 
 /// The patterns that match a path that ends in this state.

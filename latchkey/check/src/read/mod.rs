@@ -5,6 +5,7 @@ mod conditions;
 pub(crate) mod examples;
 mod filter;
 mod guard;
+pub(crate) mod jwt;
 mod manager;
 mod overlap;
 mod resources;

@@ -268,6 +268,11 @@ const CASES: &[Case] = &[
         *it.route(0, "typed_per_filter_config") = off("envoy.filters.http.api_key_auth");
     }),
     ("client-forgeable", |it| it.filters(0)[0] = jwt("/elsewhere", &json!({ "provider_name": "a" }))),
+    ("clients-collide", |it| {
+        let mut other = it.chain(0, "").clone();
+        other["filters"][0]["typed_config"]["http_filters"][0]["typed_config"]["credentials"] = json!([{ "key": "other", "client": "acme" }]);
+        it.listener(0)["filter_chains"].as_array_mut().unwrap().push(other);
+    }),
     ("client-unproven", |it| it.filters(0)[0] = filter("ask", "ext_authz.v3.ExtAuthz")),
     ("jwt-payload-missing", |it| it.rule(|rule| rule["client"] = json!({ "jwt_claim": "sub" }))),
     ("jwt-payload-missing", |it| {

@@ -284,3 +284,23 @@ fn each_path_of_a_rule_is_checked() {
     let routes = "{ match: { prefix: /payments } }, { match: { prefix: /refunds }, route: { prefix_rewrite: /r } }";
     assert_eq!(gateway("paths: [/payments, /refunds]", routes).ids(), ["direct-skips-route"]);
 }
+
+#[test]
+fn finds_each_path_that_a_pattern_rewrites_to_the_guarded_one() {
+    for (path, pattern, substitution, alias) in [
+        ("/v1/payments", "^/v[0-9]+/", "/", "/v0/payments"),
+        ("/v1/payments", "^/(v1|beta)/(.*)$", r"/\2", "/beta/payments"),
+        ("/v1/payments", r"^/v\d", "", "/v0/payments"),
+        ("/api/v1/payments", "/v[12]/", "/", "payments` is unguarded"),
+        ("/eu/payments", "^/[^/]+/payments", "/charge", "/a/payments"),
+        ("/v1/payments", "^/v([0-9]+)/", r"/internal/\1/", ""),
+    ] {
+        let rewrite =
+            format!("{{ pattern: {{ regex: '{pattern}' }}, substitution: '{substitution}' }}");
+        let start = &path[..2];
+        let routes = format!(
+            "{{ match: {{ safe_regex: {{ regex: '({start}|/beta|/a/).*' }} }}, route: {{ regex_rewrite: {rewrite} }} }}"
+        );
+        assert_says(&gateway(&format!("paths: [{path}]"), &routes), Lint::RouteBypassesRule, alias);
+    }
+}

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 
-const RULES: &str =
+pub(crate) const RULES: &str =
     r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
 
 pub(crate) const LINTS: [&str; 2] = ["upgrade-skips-filter", "rule-timeout-below-route"];
 
 /// A user's Envoy without Latchkey: `jwt_authn`, one route and one cluster.
-fn envoy() -> Bootstrap {
+pub(crate) fn envoy() -> Bootstrap {
     let mut authentication = jwt("/", &json!({ "provider_name": "a" }));
     authentication["typed_config"]["providers"]["a"] = json!({ "issuer": "login" });
     let route = json!({ "match": { "prefix": "/" }, "route": { "cluster": "payments" } });
@@ -27,16 +27,16 @@ fn envoy() -> Bootstrap {
     } }))
 }
 
-fn with_rules(rules: &str) -> IntoRequest {
+pub(crate) fn with_rules(rules: &str) -> IntoRequest {
     IntoRequest { rules: Some(document("rules.json", rules)), ..IntoRequest::default() }
 }
 
-fn run(envoy: &Bootstrap, request: &IntoRequest) -> Result<Fitted, IntoError> {
+pub(crate) fn run(envoy: &Bootstrap, request: &IntoRequest) -> Result<Fitted, IntoError> {
     into(&document("envoy.json", &format!("{:#}", envoy.0)), request)
 }
 
 /// The new file. It passes `check --strict`, and a second run changes nothing, with or without rules.
-fn fitted(envoy: &Bootstrap, request: &IntoRequest) -> Bootstrap {
+pub(crate) fn fitted(envoy: &Bootstrap, request: &IntoRequest) -> Bootstrap {
     let new = document("envoy.json", &run(envoy, request).unwrap().text);
     let findings = check(None, Some(&new)).unwrap();
     assert_eq!(findings.exit_code(true), 0, "{:#?}", findings.all());

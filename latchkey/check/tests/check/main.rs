@@ -4,6 +4,7 @@ mod access;
 mod bootstrap;
 mod cases;
 mod changes;
+mod clients;
 mod control_planes;
 mod coverage;
 mod into;

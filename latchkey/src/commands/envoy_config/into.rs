@@ -78,7 +78,7 @@ impl IntoArguments {
     fn rules(&self) -> Option<Document> {
         let client = self.client()?;
         let rules = json!({ "rules": [{ "paths": self.path, "client": client }] });
-        Some(Document { name: "the command line".to_owned(), text: format!("{rules:#}\n") })
+        Some(Document { name: Document::COMMAND_LINE.to_owned(), text: format!("{rules:#}\n") })
     }
 
     fn client(&self) -> Option<Value> {

@@ -14,6 +14,7 @@ Each other line is a request, as a path or URL with options of curl:
     fail:                  a payment that gets 502, and that plain Envoy retries
     outlast:               a payment that takes longer than plain Envoy waits
     pass:                  a request that no rule guards
+    forge:                 a stranger's payment in a client's name. Latchkey must not know the client
     preflight:             a browser asks whether it may send a payment with a key
 
 Requests have Alice's token, unless they set `authorization`. These headers are for the test:
@@ -34,7 +35,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 FOLDER = Path(__file__).parent / "cases"
-KINDS = ["pay", "pay at random", "fail", "outlast", "pass", "preflight"]
+KINDS = ["pay", "pay at random", "fail", "outlast", "pass", "forge", "preflight"]
 
 # With two equal weights, all of them reach the same cluster in one of eight million runs.
 RANDOM_PAYMENTS = 24
@@ -67,9 +68,10 @@ class Case:
         result, _, self.cause = settings["expect"].partition(" ")
         self.is_accepted = {"accepted": True, "refused": False}[result]
         self.written_out = settings.get("written out")
+        self.forgeries = [Request(kind, line) for kind, line in lines if kind == "forge"]
         self.requests = []
         for kind, line in lines:
-            if kind in KINDS:
+            if kind in KINDS and kind != "forge":
                 self.requests += [Request(kind, line)] * (RANDOM_PAYMENTS if kind == "pay at random" else 1)
 
 

@@ -73,6 +73,10 @@ def play(stage, envoy, file, has_latchkey):
             # The client's response does not wait for a mirror.
             copies = int(request.header("x-copies") or 0)
             until(f"{request.line} has all copies", lambda n=number, c=copies: len(stage.received_for(n)) >= c)
+        for number, forgery in enumerate(stage.case.forgeries if has_latchkey else [], len(responses)):
+            response = send_until_decided(stage, forgery, number)
+            if b"idempotency-client-unknown" not in response.body:
+                raise Failure(f"{forgery.line} gets {response}")
     return [Exchange(stage.received_for(number), *pair) for number, pair in enumerate(responses)]
 
 

@@ -2,8 +2,15 @@
 //!
 //! A header is safe if a filter before Latchkey sets or verifies it.
 
+mod opaque;
+mod sources;
+mod spellings;
+
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 
+pub(super) use self::sources::Sources;
+pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
+pub(crate) use self::spellings::{EARLY, should_remove};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::endpoint::is_local;
@@ -51,7 +58,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for (at, rule) in case.config.rules.iter().enumerate() {
         for client in rule.clients() {
             if let ClientName::JwtClaim { payload, .. } = &client.name {
-                jwt(case, at, payload, found);
+                jwt(case, at, rule, payload, found);
             }
         }
     }
@@ -92,7 +99,16 @@ fn public_keys(case: &Case<'_>, found: &mut Findings) {
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
     let proof = header_proof(case, name, rule, |_| true);
+    if proof != Proof::None {
+        spellings::check(case, rule, name, found);
+    }
     if proof == Proof::Proven {
+        return;
+    }
+    let uncovered = uncovered(case, rule, |provider| jwt_proves(provider, name));
+    if let Some(Uncovered { path, what, instead }) = uncovered.filter(|_| proof == Proof::None) {
+        let what = format!("{what}, so nothing sets `{name}` for them");
+        found.add(Lint::ClientForgeable, case.place(&path), what, instead);
         return;
     }
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));
@@ -172,6 +188,7 @@ fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule)
             false
         }
         kind if KNOWN.contains(&kind) => false,
+        kind if opaque::ignores(kind, &config, own, header) => false,
         // External services, scripts and unknown filters.
         _ => return Proof::Unknown,
     };
@@ -216,6 +233,42 @@ fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> 
     }
 }
 
+/// A `jwt_authn` whose rules leave out the requests of a rule.
+pub(super) struct Uncovered {
+    pub(super) path: String,
+    pub(super) what: String,
+    pub(super) instead: String,
+}
+
+/// Finds a `jwt_authn` that has a provider that `fits`, but asks for no token on a path of the rule.
+pub(super) fn uncovered(
+    case: &Case<'_>,
+    rule: &Rule,
+    fits: impl Fn(&Node<'_>) -> bool,
+) -> Option<Uncovered> {
+    let filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
+    filters.filter_map(Filter::config).find_map(|config| {
+        let (provider, _) = config.entries("providers").into_iter().find(|(_, it)| fits(it))?;
+        let mut paths = rule.matches.paths.iter();
+        let open = paths.find(|it| jwt_required_at(&config, rule, Some(it)) == Proof::None)?;
+        let prefix = match open {
+            PathMatch::Prefix(path) | PathMatch::Exact(path) => path.as_str(),
+            PathMatch::Regex(_) => "/",
+        };
+        Some(Uncovered {
+            path: config.path_of("rules"),
+            what: format!(
+                "jwt_authn asks for no token with the requests for `{prefix}` of the rule `{}`",
+                rule.name
+            ),
+            instead: format!(
+                "`{{ match: {{ prefix: \"{prefix}\" }}, requires: {{ provider_name: {provider} }} }}` as \
+                 the first of the `rules` of jwt_authn that matches them"
+            ),
+        })
+    })
+}
+
 /// Whether a filter before Latchkey stores a token's payload under this name.
 pub(super) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
     let mut filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
@@ -225,8 +278,13 @@ pub(super) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
     })
 }
 
-fn jwt(case: &Case<'_>, at: usize, payload: &str, found: &mut Findings) {
+fn jwt(case: &Case<'_>, at: usize, rule: &Rule, payload: &str, found: &mut Findings) {
     if has_payload(case, payload) {
+        return;
+    }
+    if let Some(Uncovered { path, what, instead }) = uncovered(case, rule, |_| true) {
+        let instead = format!("{instead}, and `payload_in_metadata: {payload}` in that provider");
+        found.add(Lint::JwtPayloadMissing, case.place(&path), what, instead);
         return;
     }
     let place = case.place(&case.guard.manager.node.path_of("http_filters"));

@@ -1,0 +1,119 @@
+//! Whether a script or an external service can have anything to do with a header.
+
+use regex_lite::Regex;
+use serde_json::Value;
+
+use crate::node::Node;
+
+/// Lua code that reaches headers without spelling their names, or that loads other code.
+const LUA_INDIRECT: [&str; 5] = ["pairs(", "require", "dofile", "load(", "loadstring"];
+
+/// The methods of Lua's headers that take a name.
+const LUA_BY_NAME: [&str; 4] = [":get(", ":getAtIndex(", ":add(", ":replace("];
+
+/// Whether the file shows that a filter of this kind neither sets nor verifies the header. `own` is the
+/// route's configuration of the filter.
+pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, header: &str) -> bool {
+    let mut texts = Vec::new();
+    for settings in [Some(config), own].into_iter().flatten() {
+        collect(settings.value(), &mut texts);
+    }
+    let is_named = texts.iter().any(|it| names(it, header));
+    match kind {
+        "Lua" => {
+            let Some(scripts) = scripts(config, own) else { return false };
+            let acts = |code: &&str| code.contains("envoy_on_request") || loads_code(code);
+            !scripts.into_iter().filter(acts).any(|code| is_named || is_indirect(code))
+        }
+        "ExtAuthz" => {
+            let lists = ["allowed_upstream_headers", "allowed_upstream_headers_to_append"];
+            let returns = |list: &&str| {
+                lists_header(config, &format!("http_service.authorization_response.{list}"), header)
+            };
+            let has_own_service = own.is_some_and(|it| {
+                it.at("check_settings.http_service")
+                    .or(it.at("check_settings.grpc_service"))
+                    .is_some()
+            });
+            !(is_named || has_own_service || shows(config, header) || lists.iter().any(returns))
+        }
+        "HeaderMutation" => !is_named && (own.is_some() || config.get("mutations").is_some()),
+        "AdaptiveConcurrency" | "CacheConfig" | "CustomResponse" | "StatefulSession" | "Tap" => {
+            true
+        }
+        _ => false,
+    }
+}
+
+/// Whether `ext_authz` takes the header from its service, and never shows it the client's.
+pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
+    let list = "http_service.authorization_response.allowed_upstream_headers";
+    let added = config.items("http_service.authorization_request.headers_to_add");
+    lists_header(config, list, header)
+        && !shows(config, header)
+        && !added.iter().any(|it| names(&it.value().to_string(), header))
+}
+
+/// Whether `ext_authz` sends the header to its service. One that speaks gRPC gets all by default.
+fn shows(config: &Node<'_>, header: &str) -> bool {
+    let lists = ["allowed_headers", "http_service.authorization_request.allowed_headers"];
+    config.get("http_service").is_none()
+        || ["authorization", "host"].contains(&header)
+        || lists.iter().any(|list| lists_header(config, list, header))
+}
+
+/// Whether one of the patterns in this field may match the header.
+fn lists_header(config: &Node<'_>, list: &str, header: &str) -> bool {
+    config.items(&format!("{list}.patterns")).iter().any(|pattern| {
+        let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
+        let regex = pattern.text("safe_regex.regex");
+        let regex = regex.and_then(|it| Regex::new(&format!("^(?i:{it})$")).ok());
+        (text("exact").map(|it| it == header))
+            .or_else(|| text("prefix").map(|it| header.starts_with(&it)))
+            .or_else(|| text("suffix").map(|it| header.ends_with(&it)))
+            .or_else(|| text("contains").map(|it| header.contains(&it)))
+            .unwrap_or_else(|| regex.is_none_or(|it| it.is_match(header)))
+    })
+}
+
+/// The code of a Lua filter. `None` if some of it is not in the file.
+fn scripts<'a>(config: &Node<'a>, own: Option<&Node<'a>>) -> Option<Vec<&'a str>> {
+    let mut sources: Vec<_> = config.entries("source_codes").into_iter().map(|it| it.1).collect();
+    sources.extend(config.get("default_source_code"));
+    sources.extend(own.and_then(|it| it.at("source_code").or(it.at("config.source_code"))));
+    let mut scripts: Vec<_> =
+        sources.iter().map(|it| it.text("inline_string")).collect::<Option<_>>()?;
+    scripts.extend(config.text("inline_code"));
+    (!scripts.is_empty()).then_some(scripts)
+}
+
+fn loads_code(code: &str) -> bool {
+    LUA_INDIRECT[1..].iter().any(|it| code.contains(it))
+}
+
+/// Whether a script may use a header whose name it computes.
+fn is_indirect(code: &str) -> bool {
+    let code = code.replace(char::is_whitespace, "").replace('\'', "\"");
+    let starts_with_literal = |arguments: &str| {
+        let rest = arguments.strip_prefix('"').and_then(|it| it.split_once('"'));
+        rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
+    };
+    LUA_INDIRECT.iter().any(|it| code.contains(it))
+        || LUA_BY_NAME.iter().any(|call| !code.split(call).skip(1).all(starts_with_literal))
+}
+
+/// Whether the header's name is a whole word of the text.
+fn names(text: &str, header: &str) -> bool {
+    let mut words = text.split(|it: char| !it.is_ascii_alphanumeric() && !"-_".contains(it));
+    words.any(|it| it.eq_ignore_ascii_case(header))
+        || (header.contains('.') && text.to_ascii_lowercase().contains(header))
+}
+
+fn collect<'a>(value: &'a Value, texts: &mut Vec<&'a str>) {
+    match value {
+        Value::String(text) => texts.push(text),
+        Value::Array(items) => items.iter().for_each(|it| collect(it, texts)),
+        Value::Object(fields) => fields.values().for_each(|it| collect(it, texts)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}

@@ -1,0 +1,203 @@
+//! Clients from different sources that share their keys, because they can have the same name.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{ClientName, Rule, RuleMode};
+
+use super::{CERTIFICATE_HEADER, jwt_proves};
+use crate::checks::{Case, Findings, Lint};
+use crate::finding::Place;
+use crate::node::Node;
+use crate::read::{Filter, Route, jwt};
+
+/// Filter chains that have the same value here have the same clients, as their owner declares.
+pub(crate) const SAME_CLIENTS: &str = "metadata.filter_metadata.latchkey.clients";
+
+/// The advice for those whose sources agree on names.
+pub(crate) const DECLARE: &str = "If a name always means the same client, write `metadata: { filter_metadata: \
+                                  { latchkey: { clients: shared } } }` into each filter chain";
+
+/// Who names a rule's clients.
+#[derive(Default, PartialEq)]
+struct Source {
+    /// For messages.
+    label: String,
+    /// Issuers, authorities, services or credentials. Two sources that share one are the same.
+    marks: BTreeSet<String>,
+    /// All names, if the file lists them.
+    names: Option<BTreeSet<String>>,
+}
+
+/// The clients of a rule in a filter chain.
+#[derive(PartialEq)]
+struct Clients {
+    /// The state cluster, the namespace and the realm.
+    space: (String, String, Option<String>),
+    name: ClientName,
+    source: Source,
+    declared: Option<String>,
+    place: Place,
+    observes: bool,
+}
+
+/// The clients of all filters in a document.
+#[derive(Default)]
+pub(in crate::checks) struct Sources(Vec<Clients>);
+
+impl Sources {
+    /// Compares a filter's clients with those that came before.
+    pub(in crate::checks) fn check(&mut self, case: &Case<'_>, found: &mut Findings) {
+        let (manager, config) = (case.guard.manager, case.config);
+        for rule in &config.rules {
+            let routes = case.routes(rule);
+            if routes.is_empty() && case.gateway.route_config(manager).is_some() {
+                continue;
+            }
+            let Some(source) = source(case, rule, &routes) else { continue };
+            let (cluster, realm) = (config.state.cluster.clone(), rule.client.realm.clone());
+            let clients = Clients {
+                space: (cluster, config.namespace.clone(), realm),
+                name: rule.client.name.clone(),
+                source,
+                declared: manager.chain.text(SAME_CLIENTS).map(str::to_owned),
+                place: case.place(&manager.node.path_of("http_filters")),
+                observes: rule.mode == RuleMode::Observe,
+            };
+            if let Some(other) = self.0.iter().find(|it| it.collide(&clients)) {
+                report(other, &clients, found);
+            }
+            if !self.0.contains(&clients) {
+                self.0.push(clients);
+            }
+        }
+    }
+}
+
+impl Clients {
+    fn collide(&self, other: &Self) -> bool {
+        let names = self.source.names.as_ref().zip(other.source.names.as_ref());
+        // The check of the rules reports different fields for `client` in one filter.
+        let is_reported = self.place == other.place && self.name != other.name;
+        self.space == other.space
+            && !is_reported
+            && (self.declared.is_none() || self.declared != other.declared)
+            && self.source.marks.is_disjoint(&other.source.marks)
+            && names.is_none_or(|(own, others)| !own.is_disjoint(others))
+    }
+}
+
+fn report(first: &Clients, second: &Clients, found: &mut Findings) {
+    let listener = first.place.listener.as_deref().unwrap_or_default();
+    let (there, how) = if first.place == second.place {
+        ("another rule".to_owned(), "")
+    } else if first.place.listener == second.place.listener {
+        let how = ". `--into` gives all chains of a listener the same rules, so it needs a listener for each";
+        ("another filter chain".to_owned(), how)
+    } else {
+        let how = ". `--into` with `--listener` and `--config` gives a listener its own rules";
+        (format!("the listener `{listener}`"), how)
+    };
+    let what = format!(
+        "clients get their names from {} here, and from {} in {there}. Two with the same name would \
+         get each other's responses",
+        second.source.label, first.source.label
+    );
+    let instead = format!("a `client.realm` for the newer of them{how}. {DECLARE}");
+    let mut finding = Findings::default();
+    let target = if first.observes || second.observes { &mut finding } else { &mut *found };
+    target.add(Lint::ClientsCollide, second.place.clone(), what, instead);
+    found.add_after_switch(finding);
+}
+
+/// `None` if the file does not tell.
+fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Source> {
+    let runs = |it: &&Filter<'_>| routes.is_empty() || routes.iter().any(|route| route.runs(it));
+    let filters = || case.guard.before().iter().filter(runs);
+    let issuers = |gives_name: &dyn Fn(&Node<'_>) -> bool| {
+        let providers = filters().flat_map(|it| jwt::providers(it, rule, routes));
+        of_providers(&providers.filter(|(_, it)| gives_name(it)).collect::<Vec<_>>())
+    };
+    match &rule.client.name {
+        ClientName::Fixed(_) => None,
+        ClientName::UriSan => of_certificates(&case.guard.manager.chain),
+        ClientName::Header(name) if name == CERTIFICATE_HEADER => {
+            of_certificates(&case.guard.manager.chain)
+        }
+        ClientName::JwtClaim { payload, .. } => {
+            issuers(&|it| it.text("payload_in_metadata") == Some(payload))
+        }
+        // A whole token cannot be mistaken for one of another issuer.
+        ClientName::Header(name) if name == "authorization" => None,
+        ClientName::Header(name) => issuers(&|it| jwt_proves(it, name))
+            .or_else(|| filters().rev().find_map(|it| of_filter(case, it, name))),
+    }
+}
+
+fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
+    let (name, first) = providers.first()?;
+    let label = match first.text("issuer") {
+        Some(issuer) => format!("the issuer `{issuer}`"),
+        None => format!("the keys of the provider `{name}`"),
+    };
+    // Without an issuer, only the keys tell who signs. So one that has none is compared by them.
+    let mut marks = BTreeSet::new();
+    for (_, provider) in providers {
+        let keys = provider.at("remote_jwks.http_uri.uri").or(provider.get("local_jwks"));
+        marks.extend(provider.get("issuer").or(keys).map(|it| it.value().to_string()));
+    }
+    (!marks.is_empty()).then_some(Source { label, marks, names: None })
+}
+
+fn of_certificates(chain: &Node<'_>) -> Option<Source> {
+    let socket = chain.get("transport_socket")?.typed_config()?;
+    let tls = socket.get("downstream_tls_context").unwrap_or(socket).get("common_tls_context")?;
+    let fields = [
+        "validation_context.trusted_ca",
+        "validation_context_sds_secret_config.name",
+        "combined_validation_context.validation_context_sds_secret_config.name",
+        "combined_validation_context.default_validation_context.trusted_ca",
+    ];
+    let authority = fields.iter().find_map(|it| tls.at(it))?;
+    let name = authority.text("filename").or(authority.value().as_str()).unwrap_or("trusted_ca");
+    Some(single(format!("the authority `{name}`"), &authority))
+}
+
+fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Source> {
+    let config = filter.config()?;
+    let is = |field: &str| config.text(field).is_some_and(|it| it.eq_ignore_ascii_case(header));
+    match filter.kind {
+        "ApiKeyAuth" if is("forwarding.header") => {
+            let credentials = config.items("credentials");
+            let all = |field: &str| -> BTreeSet<String> {
+                credentials.iter().filter_map(|it| it.text(field)).map(str::to_owned).collect()
+            };
+            let label = format!("the API keys of `{}`", filter.name());
+            (!credentials.is_empty()).then(|| Source {
+                label,
+                marks: all("key"),
+                names: Some(all("client")),
+            })
+        }
+        "BasicAuth" if is("forward_username_header") => {
+            Some(single(format!("the users of `{}`", filter.name()), &config.get("users")?))
+        }
+        "ExtAuthz" if !super::opaque::ignores(filter.kind, &config, None, header) => {
+            let fields = [
+                "http_service.server_uri.cluster",
+                "grpc_service.envoy_grpc.cluster_name",
+                "grpc_service.google_grpc.target_uri",
+            ];
+            let service = fields.iter().find_map(|it| config.at(it))?;
+            let name = service.value().as_str()?;
+            // Two clusters can lead to one service.
+            let hosts =
+                case.gateway.cluster(name).and_then(|it| it.at("load_assignment.endpoints"));
+            Some(single(format!("the service `{name}`"), &hosts.unwrap_or(service)))
+        }
+        _ => None,
+    }
+}
+
+fn single(label: String, mark: &Node<'_>) -> Source {
+    Source { label, marks: BTreeSet::from([mark.value().to_string()]), names: None }
+}

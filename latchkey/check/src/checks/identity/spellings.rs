@@ -1,0 +1,135 @@
+//! Routes without authentication that other spellings of a guarded path can take.
+//!
+//! A rule guards `/V1/payments` and `/public/../v1/payments` too, while Envoy gives them other routes.
+
+use latchkey_core::config::Rule;
+
+use super::{Proof, jwt_proves, opaque, proof};
+use crate::checks::{Case, Findings, Lint};
+use crate::node::Node;
+use crate::read::{Choice, Filter, Gateway, Manager, Overlap, RULE, Route, Traffic, overlap};
+
+/// The manager's field that changes requests before any route or filter sees them.
+pub(crate) const EARLY: &str = "early_header_mutation_extensions";
+
+pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Findings) {
+    let manager = case.guard.manager;
+    if is_removed_early(manager, header) || is_credential(case.guard.before(), header) {
+        return;
+    }
+    let resolves_dots = manager.node.is_true("normalize_path");
+    let mut open = open_routes(case.gateway, manager, case.guard.before(), rule, header);
+    open.retain(|it| it.runs(case.guard.filter()) && (!resolves_dots || is_fallback(it, rule)));
+    let Some(route) = open.first() else { return };
+    let what = format!(
+        "other spellings of the paths of the rule `{}`, such as with `//` or `..`, can take this \
+         route, on which no filter sets `{header}`",
+        rule.name
+    );
+    let removal = if can_remove(case.guard.before(), header) {
+        format!("run `latchkey envoy-config --into`, or remove `{header}` yourself")
+    } else {
+        format!("if clients need not send `{header}`, remove it")
+    };
+    let instead = format!(
+        "{removal} with a header_mutation filter before your authentication. Or authenticate on this \
+         route too, or give it an exact `path`"
+    );
+    found.add(Lint::ClientForgeable, case.place(route.node.path()), what, instead);
+}
+
+/// Whether a client's own header can get past `filters`, and honest clients lose nothing if Envoy removes it.
+pub(crate) fn should_remove<'a>(
+    gateway: &Gateway<'a>,
+    manager: &Manager<'a>,
+    filters: &[Filter<'_>],
+    rule: &Rule,
+    header: &str,
+) -> bool {
+    let mut configs = filters.iter().filter(|it| it.kind == "ExtAuthz").filter_map(Filter::config);
+    let fails_open = configs.any(|it| it.is_true("failure_mode_allow"));
+    can_remove(filters, header)
+        && !is_removed_early(manager, header)
+        && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
+}
+
+/// The routes that only other spellings take, and on which none of `filters` looks after the header.
+fn open_routes<'a>(
+    gateway: &Gateway<'a>,
+    manager: &Manager<'a>,
+    filters: &[Filter<'_>],
+    rule: &Rule,
+    header: &str,
+) -> Vec<Route<'a>> {
+    if rule.matches.paths.is_empty() {
+        return Vec::new();
+    }
+    let usual = gateway.routes(manager, Traffic::before(rule));
+    let mut routes = gateway.all_routes(manager).unwrap_or_default();
+    routes.retain(|route| {
+        let has_host = rule.matches.hosts.is_empty()
+            || usual.iter().any(|it| it.host.path() == route.host.path());
+        let is_exact = route.node.at("match.path").or(route.node.at("match.connect_matcher"));
+        let protects = |it: &Filter<'_>| {
+            let own = route.per_filter(it.name());
+            route.runs(it) && proof(it, own.as_ref(), header, rule) != Proof::None
+        };
+        has_host
+            && route.node.text(RULE).is_none()
+            && (is_exact.is_none() || is_fallback(route, rule))
+            && usual.iter().all(|it| it.node.path() != route.node.path())
+            && !filters.iter().filter(|it| is_users(it)).any(protects)
+    });
+    routes
+}
+
+fn is_users(filter: &Filter<'_>) -> bool {
+    !filter.is_carrier() && !filter.is_router() && filter.our_plugin().is_none()
+}
+
+/// Whether the route takes the rule's requests that earlier routes miss, even without a `..`. A client
+/// can send them with any method, and name the guarded one in `X-HTTP-Method-Override`.
+fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
+    let mut any_method = rule.clone();
+    let method = Choice::new(route).and_then(|it| it.method);
+    any_method.matches.methods.extend(method.map(str::to_owned));
+    rule.matches.paths.iter().any(|it| overlap(&route.node, &any_method, Some(it)) != Overlap::None)
+}
+
+/// Whether one of `filters` writes the header, so that honest clients do not send it.
+fn can_remove(filters: &[Filter<'_>], header: &str) -> bool {
+    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let writes = |filter: &Filter<'_>| {
+        filter.config().is_some_and(|config| match filter.kind {
+            "ApiKeyAuth" => is(config.text("forwarding.header")),
+            "BasicAuth" => is(config.text("forward_username_header")),
+            "JwtAuthentication" => {
+                config.entries("providers").iter().any(|(_, it)| jwt_proves(it, header))
+            }
+            "ExtAuthz" => opaque::authz_only_sets(&config, header),
+            _ => false,
+        })
+    };
+    !is_credential(filters, header) && filters.iter().any(writes)
+}
+
+/// Whether the header holds the client's secret. Only its owner can send that, on any route.
+fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
+    let has = |node: &Node<'_>, list: &str, field: &str| {
+        let is = |it: &Node<'_>| it.text(field).is_some_and(|it| it.eq_ignore_ascii_case(header));
+        node.items(list).iter().any(is)
+    };
+    let reads = |config: Node<'_>| {
+        has(&config, "key_sources", "header")
+            || config.entries("providers").iter().any(|(_, it)| has(it, "from_headers", "name"))
+    };
+    header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
+}
+
+fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
+    let extensions = manager.node.items(EARLY);
+    let mutations = extensions.iter().flat_map(|it| it.items("typed_config.mutations"));
+    let mut removed: Vec<_> = mutations.filter_map(|it| it.text("remove")).collect();
+    removed.extend(manager.node.texts("route_config.internal_only_headers"));
+    removed.iter().any(|it| it.eq_ignore_ascii_case(header))
+}

@@ -1,0 +1,233 @@
+//! Whether one client can get at the keys of another.
+
+use latchkey_check::{Document, Finding, IntoError, IntoRequest};
+use serde_json::{Value, json};
+
+use crate::bootstrap::{Bootstrap, document, filter, ids};
+use crate::into::{RULES, envoy, fitted, run, with_rules};
+
+const BY_HEADER: &str =
+    r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "header": "x-user" } }] }"#;
+
+/// The only error of `--into`, which `check` has too.
+#[track_caller]
+fn refusal(old: &Bootstrap, rules: &str) -> Finding {
+    let Err(IntoError::Refused(refusals)) = run(old, &with_rules(rules)) else {
+        panic!("accepted")
+    };
+    let [only] = refusals.all() else { panic!("{:#?}", refusals.all()) };
+    assert!(old.findings_with_file(Some(rules)).all().iter().any(|it| it.what == only.what));
+    only.clone()
+}
+
+fn with_settings(kind: &str, settings: &Value) -> Value {
+    let mut filter = filter("auth", kind);
+    filter["typed_config"].as_object_mut().unwrap().extend(settings.as_object().unwrap().clone());
+    filter
+}
+
+fn api_keys(key: &str, client: &str) -> Value {
+    let settings = json!({
+        "credentials": [{ "key": key, "client": client }],
+        "key_sources": [{ "header": "x-api-key" }],
+        "forwarding": { "header": "x-user" },
+    });
+    with_settings("api_key_auth.v3.ApiKeyAuth", &settings)
+}
+
+fn authz(cluster: &str, returned: &Value) -> Value {
+    let service = json!({
+        "server_uri": { "cluster": cluster },
+        "authorization_response": { "allowed_upstream_headers": { "patterns": [returned] } },
+    });
+    with_settings("ext_authz.v3.ExtAuthz", &json!({ "http_service": service }))
+}
+
+fn script(code: &str) -> Value {
+    with_settings("lua.v3.Lua", &json!({ "default_source_code": { "inline_string": code } }))
+}
+
+fn behind(authentication: Value) -> Bootstrap {
+    let mut it = envoy();
+    it.filters(0)[0] = authentication;
+    it
+}
+
+fn issuer(name: &str) -> Value {
+    let mut filter = envoy().filters(0)[0].clone();
+    let header = json!([{ "claim_name": "sub", "header_name": "x-user" }]);
+    filter["typed_config"]["providers"]["a"] =
+        json!({ "issuer": name, "claim_to_headers": header });
+    filter
+}
+
+fn two_listeners(first: Value, second: Value) -> Bootstrap {
+    let (mut it, mut other) = (behind(first), behind(second));
+    other.listener(0)["name"] = json!("partners");
+    it.at("static_resources.listeners").as_array_mut().unwrap().push(other.listener(0).clone());
+    it
+}
+
+#[test]
+fn names_from_two_sources_cannot_share_keys() {
+    let user = json!({ "exact": "x-user" });
+    for (first, second, rules) in [
+        (issuer("login"), issuer("partner"), RULES),
+        (issuer("login"), issuer("partner"), BY_HEADER),
+        (issuer("login"), api_keys("a", "alice"), BY_HEADER),
+        (api_keys("a", "alice"), api_keys("b", "alice"), BY_HEADER),
+        (authz("staff", &user), authz("partners", &user), BY_HEADER),
+    ] {
+        assert!(run(&two_listeners(first.clone(), first.clone()), &with_rules(rules)).is_ok());
+        let mut old = two_listeners(first, second);
+        assert_eq!(refusal(&old, rules).lint.id(), "clients-collide");
+
+        let second = old.at("static_resources.listeners").as_array_mut().unwrap().remove(1);
+        let chains = old.listener(0)["filter_chains"].as_array_mut().unwrap();
+        chains.push(second["filter_chains"][0].clone());
+        assert!(refusal(&old, rules).what.contains("another filter chain"));
+    }
+    fitted(&two_listeners(api_keys("a", "alice"), api_keys("b", "bob")), &with_rules(BY_HEADER));
+}
+
+#[test]
+fn a_realm_or_a_declaration_lets_two_issuers_in() {
+    let mut old = two_listeners(issuer("login"), issuer("partner"));
+    let only = |name: &str, rules: &str| IntoRequest {
+        listener: Some(name.to_owned()),
+        ..with_rules(rules)
+    };
+    let half = run(&old, &only("edge", RULES)).unwrap();
+    let half = Bootstrap(serde_json::from_str(&half.text).unwrap());
+    assert!(run(&half, &only("partners", RULES)).is_err());
+    fitted(&half, &only("partners", &RULES.replace(r#""sub""#, r#""sub", "realm": "partners""#)));
+
+    for listener in 0..2 {
+        *old.chain(listener, "metadata.filter_metadata.latchkey.clients") = json!("shared");
+    }
+    fitted(&old, &with_rules(RULES));
+}
+
+#[test]
+fn two_issuers_in_one_filter_are_one_error() {
+    let mut old = behind(issuer("login"));
+    let config = &mut old.filters(0)[0]["typed_config"];
+    config["providers"]["b"] = issuer("partner")["typed_config"]["providers"]["a"].clone();
+    let any = json!([{ "provider_name": "a" }, { "provider_name": "b" }]);
+    config["rules"][0]["requires"] = json!({ "requires_any": { "requirements": any } });
+    for rules in [RULES, BY_HEADER] {
+        assert!(refusal(&old, rules).what.contains("each other's responses"));
+    }
+}
+
+/// `/v1/` needs authentication, and a later route does not.
+fn with_open_route(authentication: Value, matches: &Value) -> Bootstrap {
+    let off = json!({ authentication["name"].as_str().unwrap(): { "disabled": true } });
+    let mut it = behind(authentication);
+    *it.manager(0, "route_config.virtual_hosts.0.routes") = json!([
+        { "match": { "prefix": "/v1/" }, "route": { "cluster": "payments" } },
+        { "match": matches, "route": { "cluster": "payments" }, "typed_per_filter_config": off },
+    ]);
+    it
+}
+
+#[test]
+fn another_spelling_cannot_bring_its_own_name_through_an_open_route() {
+    let early = "early_header_mutation_extensions";
+    let get = json!([{ "name": ":method", "string_match": { "exact": "GET" } }]);
+    let listing = json!({ "path": "/v1/payments", "headers": get });
+    for setter in [api_keys("a", "alice"), issuer("login"), authz("a", &json!({ "prefix": "X-U" }))]
+    {
+        for open in [json!({ "prefix": "/" }), json!({ "prefix": "/public" }), listing.clone()] {
+            let mut new = fitted(&with_open_route(setter.clone(), &open), &with_rules(BY_HEADER));
+            assert_eq!(
+                new.manager(0, early)[0]["typed_config"]["mutations"],
+                json!([{ "remove": "x-user" }])
+            );
+            *new.manager(0, early) = json!([]);
+            assert!(new.ids().contains(&"client-forgeable"), "{setter} {open}");
+        }
+        let exact = with_open_route(setter, &json!({ "path": "/health" }));
+        assert!(fitted(&exact, &with_rules(BY_HEADER)).manager(0, early).is_null());
+    }
+}
+
+#[test]
+fn a_credential_that_names_the_client_stays_and_needs_no_protection() {
+    let old = with_open_route(api_keys("a", "alice"), &json!({ "prefix": "/" }));
+    let new = run(&old, &with_rules(&BY_HEADER.replace("x-user", "x-api-key"))).unwrap();
+    assert!(!new.text.contains("early_header_mutation_extensions"));
+}
+
+#[test]
+fn a_header_that_authentication_may_read_is_not_removed() {
+    let grpc = with_settings("ext_authz.v3.ExtAuthz", &json!({ "grpc_service": {} }));
+    let mut reader = authz("a", &json!({ "exact": "x-user" }));
+    reader["typed_config"]["allowed_headers"] = json!({ "patterns": [{ "prefix": "x-" }] });
+    for authentication in [grpc, reader] {
+        let old = with_open_route(authentication, &json!({ "prefix": "/" }));
+        assert!(refusal(&old, BY_HEADER).what.contains("other spellings"));
+    }
+}
+
+#[test]
+fn a_header_that_no_filter_can_set_is_an_error() {
+    let on_request = |body: &str| script(&format!("function envoy_on_request(h) {body} end"));
+    for unrelated in [
+        authz("a", &json!({ "exact": "x-user-id" })),
+        authz("a", &json!({ "safe_regex": { "regex": "x-account.*" } })),
+        script("function envoy_on_response(h) h:headers():add('x-user', 'b') end"),
+        on_request("h:headers():replace('x-tier', 'gold')"),
+        with_settings("header_mutation.v3.HeaderMutation", &json!({ "mutations": {} })),
+    ] {
+        assert_eq!(refusal(&behind(unrelated), BY_HEADER).lint.id(), "client-forgeable");
+    }
+    for possible in [
+        authz("a", &json!({ "suffix": "-user" })),
+        on_request("h:headers():replace('X-User', name)"),
+        on_request("h:headers():replace('x-' .. field, name)"),
+        script("require('login')"),
+        with_settings("lua.v3.Lua", &json!({ "default_source_code": { "filename": "a.lua" } })),
+    ] {
+        let new = run(&behind(possible), &with_rules(BY_HEADER)).unwrap();
+        assert_eq!(ids(&new.findings), ["client-unproven"]);
+    }
+}
+
+#[test]
+fn a_path_that_needs_no_token_gets_the_missing_rule_as_advice() {
+    let mut old = behind(issuer("login"));
+    old.filters(0)[0]["typed_config"]["rules"][0]["match"]["prefix"] = json!("/admin");
+    for rules in [RULES, BY_HEADER] {
+        let advice = refusal(&old, rules).instead;
+        assert!(
+            advice.contains(r#"prefix: "/v1/payments" }, requires: { provider_name: a }"#),
+            "{advice}"
+        );
+    }
+}
+
+#[test]
+fn a_cluster_of_the_user_does_not_become_the_state_server_by_its_name() {
+    let with_port = |port: u16| {
+        let address = json!({ "socket_address": { "address": "127.0.0.1", "port_value": port } });
+        let endpoints = json!([{ "lb_endpoints": [{ "endpoint": { "address": address } }] }]);
+        let cluster = json!({ "name": "latchkey", "load_assignment": { "endpoints": endpoints } });
+        let mut it = envoy();
+        it.at("static_resources.clusters").as_array_mut().unwrap().push(cluster);
+        it
+    };
+    assert!(refusal(&with_port(8082), RULES).what.contains("a cluster `latchkey`"));
+    let at = |state: &str| IntoRequest { state: Some(state.parse().unwrap()), ..with_rules(RULES) };
+    assert!(run(&with_port(8082), &at("127.0.0.1:7070")).is_err());
+    assert!(run(&with_port(8082), &at("127.0.0.1:8082")).is_ok());
+    assert!(run(&with_port(7070), &with_rules(RULES)).is_ok());
+}
+
+#[test]
+fn an_error_in_a_flag_names_the_flag_and_no_line() {
+    let rules = document(Document::COMMAND_LINE, &RULES.replace("payments", "payments/*"));
+    let request = IntoRequest { rules: Some(rules), ..IntoRequest::default() };
+    let Err(IntoError::Input(error)) = run(&envoy(), &request) else { panic!("accepted") };
+    assert!(error.to_string().starts_with("the command line: --path: "), "{error}");
+}
