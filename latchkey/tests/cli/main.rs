@@ -91,6 +91,27 @@ fn a_key_is_shown_by_any_of_its_names() {
 }
 
 #[test]
+fn keys_that_are_left_on_standard_input_are_an_error_and_nothing_changes() {
+    let world = World::start();
+    world.hold("order-1");
+    world.hold("order-2");
+    let release = |names: &[&str], input: &str| {
+        world.run_as(&world.operator, &[&["keys", "release"][..], names, &WHY].concat(), input)
+    };
+    let old_flags = ["--namespace", "prod", "--client", CLIENT, "--key", "-"];
+    for input in ["order-1\norder-2\norder-3\n", "order-1\r\n\r\norder-2"] {
+        let shown = world.run_as(&world.operator, &["keys", "show", "-"], input);
+        for output in [release(&["-"], input), release(&old_flags, input), shown] {
+            assert!(output.code(2).err.contains("each `-` reads one key"), "{input:?}");
+        }
+    }
+    let count_held = || world.json(&["keys", "list", "--state", "held"])["total"].clone();
+    assert_eq!(count_held(), 2);
+    release(&["-", "-"], "order-1\norder-2\n\n").ok();
+    assert_eq!(count_held(), 0);
+}
+
+#[test]
 fn new_columns_follow_those_that_scripts_already_count() {
     let world = World::start();
     let head = |arguments: &[&str]| {

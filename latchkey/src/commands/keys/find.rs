@@ -163,6 +163,7 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary
             found.push(key);
         }
     }
+    terminal::check_no_key_is_left(which.keys.iter().chain(&deprecated.client_key))?;
     Ok((found, now_us))
 }
 

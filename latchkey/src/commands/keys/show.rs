@@ -7,6 +7,7 @@ use super::{deprecated, details, find};
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
+use crate::commands::shared::terminal;
 use crate::output::{print, print_json};
 
 /// The arguments of `keys show`.
@@ -35,6 +36,7 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
     let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
     let response = find::detail(&client, &name, arguments.client.as_deref())?;
+    terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
     if arguments.server.json {
         print_json(&response.text);
     } else {

@@ -88,6 +88,28 @@ pub(crate) fn name_or_input(name: &str) -> Result<String, Failure> {
     line()
 }
 
+/// Fails if one of `names` has read its key from standard input, and more keys are left there.
+/// Otherwise a command would report success for a list of which it has only seen the first line.
+pub(crate) fn check_no_key_is_left<'a>(
+    names: impl IntoIterator<Item = &'a String>,
+) -> Result<(), Failure> {
+    let has_read = names.into_iter().any(|name| name == STANDARD_INPUT);
+    // At a terminal, the next lines are the reason and the confirmation.
+    if !has_read || std::io::stdin().is_terminal() {
+        return Ok(());
+    }
+    let mut rest = Vec::new();
+    let mut input = std::io::Read::take(std::io::stdin().lock(), LINE_BYTES_MAX);
+    let read = std::io::Read::read_to_end(&mut input, &mut rest);
+    read.map_err(|why| Failure::Usage(format!("Standard input cannot be read: {why}.")))?;
+    if rest.trim_ascii().is_empty() && input.limit() > 0 {
+        return Ok(());
+    }
+    let why = "Standard input has more lines than expected: each `-` reads one key. Pass the keys \
+               as arguments, or run the command once for each key. Nothing was changed.";
+    Err(Failure::Usage(why.to_owned()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
