@@ -54,6 +54,7 @@ tested_pages! {
     platforms: "docs/platforms.md",
     regions: "docs/regions.md",
     removing: "docs/removing.md",
+    rollbacks: "docs/rollbacks.md",
     rules: "docs/rules.md",
     security: "docs/security.md",
     server: "docs/server.md",

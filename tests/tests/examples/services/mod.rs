@@ -2,6 +2,7 @@
 
 mod deploys;
 mod orders;
+mod rollbacks;
 mod rust;
 
 use std::path::{Path, PathBuf};
