@@ -34,6 +34,12 @@ pub struct PastRun {
     /// The identity of its key, if it is kept by its content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<String>,
+    /// The start of the digest of its method and body. Empty without a key, or from an older filter.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    content: String,
+    /// Whether the same request may follow its response to another address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    redirects: bool,
 }
 
 /// What a rule would have done with a request.
@@ -134,6 +140,7 @@ pub fn by_content(run: &Observation) -> Option<Observation> {
         name: run.other_name.clone(),
         other_name: run.name.clone(),
         fingerprint: Vec::new(),
+        content: Vec::new(),
         ..run.clone()
     })
 }
@@ -147,6 +154,10 @@ pub fn compare(kept: &PastRun, run: &PastRun, kept_us: u64) -> Comparison {
     let has_same_key = kept.key.is_some() && kept.key == run.key;
     if has_same_key || later.at_us - first.at_us > kept_us {
         return Comparison { finding: None, is_later, replaces: is_later };
+    }
+    if are_hops(kept, run) {
+        // The last hop does the work, so later runs are compared with it.
+        return Comparison { finding: None, is_later, replaces: kept.redirects && !run.redirects };
     }
     let finding = if first.fingerprint != later.fingerprint {
         Some(Finding::KeyReused)
@@ -164,6 +175,20 @@ pub fn compare(kept: &PastRun, run: &PastRun, kept_us: u64) -> Comparison {
     let goes_on = [Finding::Allowed, Finding::Blocked, Finding::Alike];
     let replaces = is_later && finding.is_some_and(|finding| goes_on.contains(&finding));
     Comparison { finding, is_later, replaces }
+}
+
+/// Whether two runs of a key are different hops of one request, as `POST /pay` with a 307 and `POST /pay/`.
+///
+/// Reports come in any order, and only one run is kept. So the addresses between two hops are unknown, and
+/// the content decides.
+fn are_hops(one: &PastRun, other: &PastRun) -> bool {
+    let has_same_content = !one.content.is_empty() && one.content == other.content;
+    let are_different_hops = if one.redirects && other.redirects {
+        one.fingerprint != other.fingerprint
+    } else {
+        one.redirects || other.redirects
+    };
+    has_same_content && are_different_hops
 }
 
 /// How long a run counts.
@@ -223,6 +248,8 @@ impl PastRun {
             failed,
             may_rerun,
             key: None,
+            content: String::new(),
+            redirects: false,
         })
     }
 
@@ -237,6 +264,8 @@ impl PastRun {
             failed: observation.failed,
             may_rerun: observation.may_rerun,
             key: key.map(hex::encode),
+            content: observation.content.get(..8).map(hex::encode).unwrap_or_default(),
+            redirects: observation.redirects,
         }
     }
 }
@@ -360,6 +389,24 @@ mod tests {
         assert_eq!(found(&past(9, |it| it.failed = true), &first), Some(Finding::Blocked));
         let unkeyed = |at_us| past(at_us, |it| it.fingerprint.clear());
         assert_eq!(found(&unkeyed(9), &unkeyed(10)), Some(Finding::Alike));
+    }
+
+    #[test]
+    fn the_hops_of_a_redirect_are_one_request() {
+        let hop = |at_us, address: &str, content: &str, redirects| {
+            past(at_us, |it| {
+                (it.fingerprint, it.content) = (address.to_owned(), content.to_owned());
+                it.redirects = redirects;
+            })
+        };
+        let (first, last) = (hop(1, "a", "1", true), hop(3, "c", "1", false));
+        assert_eq!(found(&first, &hop(2, "b", "1", true)), None);
+        assert_eq!(found(&first, &last), None);
+        assert!(compare(&first, &last, 100).replaces && !compare(&last, &first, 100).replaces);
+        assert_eq!(found(&first, &hop(4, "a", "1", true)), Some(Finding::Prevented));
+        assert_eq!(found(&last, &hop(4, "c", "1", false)), Some(Finding::Prevented));
+        assert_eq!(found(&first, &hop(4, "c", "2", false)), Some(Finding::KeyReused));
+        assert_eq!(found(&last, &hop(4, "d", "1", false)), Some(Finding::KeyReused));
     }
 
     #[test]

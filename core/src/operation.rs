@@ -78,7 +78,7 @@ pub struct Claim {
     pub waited: bool,
     /// Whether it must not run while the store has a loss that is not acknowledged.
     pub heeds_loss: bool,
-    /// The request's [delivery](crate::request::redirect::Delivery) under each secret.
+    /// The request's [delivery](crate::request::redirect::Delivery) under each secret, without and with its scheme and port.
     pub deliveries: Vec<[u8; 32]>,
 }
 

@@ -9,6 +9,7 @@ use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody};
 use latchkey_api::problem::Code;
 use latchkey_core::record::{Outcome, Response, State as RecordState};
+use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::headers::stored;
 
 use super::names::{identity, read_key};
@@ -82,7 +83,12 @@ pub(crate) async fn open_response(
 fn shown_outcome(outcome: Outcome, redact: &[String]) -> OpenedResponse {
     match outcome {
         Outcome::Response(response) => OpenedResponse {
-            headers: response.headers.iter().map(|(name, value)| line(name, value)).collect(),
+            headers: response
+                .headers
+                .iter()
+                .filter(|(name, _)| name != MADE_AT_HEADER)
+                .map(|(name, value)| line(name, value))
+                .collect(),
             body: Some(shown(&response, redact)),
         },
         Outcome::Tombstone { location, .. } => OpenedResponse {

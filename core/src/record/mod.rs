@@ -223,7 +223,7 @@ pub struct Sealed {
     pub salt: [u8; 16],
     /// The encrypted outcome.
     pub text: Vec<u8>,
-    /// Where it sends its request, if it is a 307 or 308.
+    /// Where it sends its request, if the same request may follow it.
     pub redirect: Option<Box<Redirect>>,
 }
 

@@ -94,7 +94,7 @@ const HOP_BY_HOP: [&str; 9] = [
 ];
 
 /// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
-const NOT_STORED: [&str; 30] = [
+const NOT_STORED: [&str; 28] = [
     // One client's credentials and challenges.
     "proxy-authenticate",
     "proxy-authentication-info",
@@ -110,13 +110,11 @@ const NOT_STORED: [&str; 30] = [
     "x-csrf-token",
     "x-xsrf-token",
     "x-amz-security-token",
-    // One moment. Envoy makes its own Date and Server.
-    "date",
+    // One moment. A replay gets its own Age, and Envoy makes its own Server.
     "age",
     "server",
     "via",
     "alt-svc",
-    "retry-after",
     "server-timing",
     // Recomputed.
     "content-length",
@@ -286,18 +284,27 @@ fn keeps_key(key: &KeyRule) -> bool {
 }
 
 /// Whether the client that caused the execution gets the response header `name`, in lower case.
-/// `connection` has the names in the response's `Connection` header.
 ///
-/// `Date` and `Server` pass, as without this filter: a signature may cover them, and the listener's
-/// `server_header_transformation` decides about `Server`.
+/// The service's headers pass as without this filter, where Envoy removes only a few of one connection
+/// (`mutateResponseHeaders` in its `conn_manager_utility.cc`). A signature may cover `Date`, and the
+/// listener's `server_header_transformation` decides about `Server`.
 #[must_use]
-pub fn answered(name: &str, connection: &[String]) -> bool {
+pub fn answered(name: &str) -> bool {
+    const REMOVED_BY_ENVOY: [&str; 5] =
+        ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
     !(name.starts_with(':')
         || name == "content-length"
+        // The gateway's own call adds it, even if the listener's router is told not to.
         || name == crate::http::classify::SERVICE_TIME_HEADER
-        || HOP_BY_HOP.contains(&name)
-        || connection.iter().any(|named| named == name)
+        || REMOVED_BY_ENVOY.contains(&name)
         || is_ours_in_responses(name))
+}
+
+/// Whether the header `name`, in lower case, belongs to one connection. `connection` has the names in the
+/// `Connection` header.
+#[must_use]
+pub fn is_hop_by_hop(name: &str, connection: &[String]) -> bool {
+    HOP_BY_HOP.contains(&name) || connection.iter().any(|named| named == name)
 }
 
 /// Whether the response header `name`, in lower case, is stored and replayed. Cookies need
@@ -322,19 +329,27 @@ mod tests {
 
     #[test]
     fn a_replay_keeps_headers_that_describe_the_result() {
-        let kept =
-            ["location", "etag", "content-type", "link", "vary", "cache-control", "x-payment-id"];
+        let kept = [
+            "location",
+            "etag",
+            "content-type",
+            "link",
+            "vary",
+            "cache-control",
+            "date",
+            "retry-after",
+        ];
         for name in kept {
-            assert!(answered(name, &[]) && stored(name, false), "{name}");
+            assert!(answered(name) && stored(name, false), "{name}");
         }
     }
 
     #[test]
-    fn a_replay_drops_cookies_challenges_dates_traces_and_preflight_headers() {
+    fn a_replay_drops_cookies_challenges_traces_and_preflight_headers() {
         let dropped = [
             "set-cookie",
             "www-authenticate",
-            "date",
+            "age",
             "traceparent",
             "x-request-id",
             "access-control-max-age",
@@ -344,15 +359,15 @@ mod tests {
         for name in dropped {
             assert!(!stored(name, false), "{name}");
         }
-        assert!(answered("set-cookie", &[]), "the first client gets its cookie");
+        assert!(answered("set-cookie"), "the first client gets its cookie");
         assert!(stored("set-cookie", true), "a rule may ask for it");
     }
 
     #[test]
-    fn headers_named_in_connection_are_dropped() {
+    fn headers_named_in_connection_belong_to_it() {
         let named = connection_names(b"close, X-Hop");
-        assert!(!answered("x-hop", &named));
-        assert!(answered("x-other", &named));
+        assert!(is_hop_by_hop("x-hop", &named));
+        assert!(!is_hop_by_hop("x-other", &named));
     }
 
     fn key(header: &str, upstream: UpstreamKey) -> KeyRule {

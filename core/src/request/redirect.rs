@@ -3,6 +3,14 @@
 //! Such a response does not prove that nothing was done: it is the default of Starlette's
 //! `RedirectResponse` (`FastAPI`, "Custom Response"), which handlers return after their work. So it is
 //! stored like any outcome, and lets only one more request run: the same one, at its `Location`.
+//!
+//! A redirect that changes only the scheme or the port is about the transport, as from `http` to `https`:
+//!
+//! * With 301, 307 or 308, it is not a result. No handler sends it after its work: a 301 says that the
+//!   address itself is wrong (§15.4.2), and after the other two the client would repeat the work forever.
+//! * A 302 is also how a form shows its result, often at its own address, and a service behind a proxy can
+//!   get the scheme wrong. So it is stored, and only a request that arrives by the new transport runs.
+//! * A 303 always points to a result (§15.4.4).
 
 use crate::config::plain_host;
 use crate::fingerprint::{Parts, Secret, decoded};
@@ -23,12 +31,40 @@ pub struct Delivery {
     digest: [u8; 32],
     host: Vec<u8>,
     path: Vec<u8>,
+    transport: Transport,
+}
+
+/// The scheme and the port of an address.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Transport {
+    is_https: bool,
+    port: u16,
+}
+
+/// Where a `Location` leads a request.
+struct Destination {
+    digest: [u8; 32],
+    transport: Transport,
+}
+
+impl Transport {
+    fn of(is_https: bool, authority: &[u8]) -> Self {
+        let text = std::str::from_utf8(authority).unwrap_or_default();
+        let port = text.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        Self { is_https, port: port.unwrap_or(if is_https { 443 } else { 80 }) }
+    }
+
+    /// The keyed digest of a delivery by exactly this transport.
+    fn signed(self, digest: &[u8; 32], secret: &Secret) -> [u8; 32] {
+        let parts = [digest.as_slice(), &[u8::from(self.is_https)], &self.port.to_be_bytes()];
+        secret.keyed(b"delivery", &framed_digest(parts))
+    }
 }
 
 impl Delivery {
-    /// It needs no recipe, because a redirect can lead to another rule.
+    /// It needs no recipe, because a redirect can lead to another rule. `scheme` is the client's.
     #[must_use]
-    pub fn of(request: &Parts<'_>) -> Self {
+    pub fn of(request: &Parts<'_>, scheme: &[u8]) -> Self {
         let Parts { method, authority, path, query, body, .. } = *request;
         let mut hash = blake3::Hasher::new();
         hash.update(&(body.len() as u64).to_be_bytes());
@@ -36,7 +72,8 @@ impl Delivery {
         let content = hash.finalize().into();
         let kept = |it: &[u8]| it.get(..BASE_BYTES_MAX).unwrap_or(it).to_vec();
         let digest = digest(&content, authority, path, query);
-        Self { content, digest, host: kept(authority), path: kept(path) }
+        let transport = Transport::of(scheme.eq_ignore_ascii_case(b"https"), authority);
+        Self { content, digest, host: kept(authority), path: kept(path), transport }
     }
 
     /// Its keyed digest, for a claim.
@@ -45,24 +82,66 @@ impl Delivery {
         secret.keyed(b"delivery", &self.digest)
     }
 
-    /// The redirect in a response, if clients follow it with the same request.
+    /// The same with its scheme and port, for the request that follows a 302.
+    #[must_use]
+    pub fn signed_with_transport(&self, secret: &Secret) -> [u8; 32] {
+        self.transport.signed(&self.digest, secret)
+    }
+
+    /// The keyed digest of its method and body, which all hops of a redirect share.
+    #[must_use]
+    pub fn signed_content(&self, secret: &Secret) -> [u8; 32] {
+        secret.keyed(b"content", &self.content)
+    }
+
+    /// The redirect in a response, if the same request may follow it.
     #[must_use]
     pub fn redirect(&self, status: u16, location: &[u8], secret: &Secret) -> Option<Redirect> {
+        if !matches!(status, 302 | 307 | 308) {
+            return None;
+        }
+        let destination = self.destination(location)?;
+        let to = if status != 302 {
+            secret.keyed(b"delivery", &destination.digest)
+        } else if self.differs_only_in_transport(&destination) {
+            destination.transport.signed(&destination.digest, secret)
+        } else {
+            return None;
+        };
+        Some(Redirect { from: self.signed(secret), to })
+    }
+
+    /// Whether a response is no result, because it only asks for another scheme or port.
+    #[must_use]
+    pub fn changes_transport(&self, status: u16, location: &[u8]) -> bool {
+        matches!(status, 301 | 307 | 308)
+            && self.destination(location).is_some_and(|it| self.differs_only_in_transport(&it))
+    }
+
+    fn differs_only_in_transport(&self, destination: &Destination) -> bool {
+        destination.digest == self.digest && destination.transport != self.transport
+    }
+
+    fn destination(&self, location: &[u8]) -> Option<Destination> {
         let (reference, _fragment) = split(location.trim_ascii(), b'#');
-        if !matches!(status, 307 | 308) || reference.is_empty() {
+        if reference.is_empty() {
             return None;
         }
         let (reference, query) = split(reference, b'?');
+        let (scheme, rest) = split(reference, b':');
+        let (is_https, reference) = match scheme.to_ascii_lowercase().as_slice() {
+            b"http" => (false, rest),
+            b"https" => (true, rest),
+            _ => (self.transport.is_https, reference),
+        };
         let (host, path) = self.resolve(reference);
-        let to = digest(&self.content, host, &without_dots(&path), query);
-        Some(Redirect { from: self.signed(secret), to: secret.keyed(b"delivery", &to) })
+        let digest = digest(&self.content, host, &without_dots(&path), query);
+        Some(Destination { digest, transport: Transport::of(is_https, host) })
     }
 
-    /// The host and path of a reference (RFC 3986 §5.2).
+    /// The host and path of a reference without a scheme (RFC 3986 §5.2).
     fn resolve<'a>(&'a self, reference: &'a [u8]) -> (&'a [u8], Vec<u8>) {
-        let (scheme, rest) = split(reference, b':');
-        let is_http = scheme.eq_ignore_ascii_case(b"http") || scheme.eq_ignore_ascii_case(b"https");
-        match if is_http { rest } else { reference } {
+        match reference {
             [b'/', b'/', rest @ ..] => {
                 let (host, path) = split(rest, b'/');
                 (host, [b"/", path].concat())
@@ -104,17 +183,57 @@ mod tests {
     use super::*;
 
     fn delivery(host: &str, target: &str, body: &[u8]) -> Delivery {
+        delivery_by("http", host, target, body)
+    }
+
+    fn delivery_by(scheme: &str, host: &str, target: &str, body: &[u8]) -> Delivery {
         let (path, query) = split(target.as_bytes(), b'?');
-        Delivery::of(&Parts {
-            method: b"POST",
-            authority: host.as_bytes(),
-            path,
-            query,
-            content_type: b"",
-            content_encoding: b"",
-            headers: &[],
-            body,
-        })
+        Delivery::of(
+            &Parts {
+                method: b"POST",
+                authority: host.as_bytes(),
+                path,
+                query,
+                content_type: b"",
+                content_encoding: b"",
+                headers: &[],
+                body,
+            },
+            scheme.as_bytes(),
+        )
+    }
+
+    #[test]
+    fn a_redirect_that_changes_only_the_scheme_or_the_port_is_no_result() {
+        let first = delivery("127.0.0.1", "/pay?a=1", b"1");
+        for (location, changes) in [
+            ("https://127.0.0.1/pay?a=1", true),
+            ("HTTPS://127.0.0.1:80/p%61y?a=1#top", true),
+            ("//127.0.0.1:8080/pay?a=1", true),
+            ("http://127.0.0.1:80/pay?a=1", false),
+            ("/pay?a=1", false),
+            ("https://127.0.0.1/pay", false),
+            ("https://127.0.0.2/pay?a=1", false),
+        ] {
+            for status in [201, 301, 302, 303, 307, 308] {
+                let wanted = changes && [301, 307, 308].contains(&status);
+                let actual = first.changes_transport(status, location.as_bytes());
+                assert_eq!(actual, wanted, "{status} {location}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_request_by_the_new_transport_follows_a_302() {
+        let secret = Secret::new("1".to_owned(), b"secret");
+        let first = delivery("127.0.0.1", "/pay", b"1");
+        let to = first.redirect(302, b"https://127.0.0.1/pay", &secret).unwrap().to;
+        let next = delivery_by("https", "127.0.0.1:443", "/pay", b"1");
+        assert_eq!(to, next.signed_with_transport(&secret));
+        assert!(![first.signed(&secret), first.signed_with_transport(&secret)].contains(&to));
+        for location in ["/pay", "https://127.0.0.1/receipt"] {
+            assert_eq!(first.redirect(302, location.as_bytes(), &secret), None);
+        }
     }
 
     #[test]

@@ -86,7 +86,8 @@ fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         return Err(WireError::OutOfRange("previous"));
     }
     let candidates = claim.candidates.into_iter().map(|it| decode_candidate(Some(it)));
-    let deliveries = claim.deliveries.iter().take(CANDIDATES_MAX).map(|it| fixed(it, "deliveries"));
+    let deliveries =
+        claim.deliveries.iter().take(2 * CANDIDATES_MAX).map(|it| fixed(it, "deliveries"));
     Ok(Claim {
         execution: execution(&claim.execution)?,
         candidates: candidates.collect::<Decoded<_>>()?,

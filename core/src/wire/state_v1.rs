@@ -122,6 +122,12 @@ pub struct Observation {
     /// Whether the rule would have let Envoy do that.
     #[prost(bool, tag = "18")]
     pub may_resend: bool,
+    /// With a key: the keyed digest of its method and body, which all hops of a redirect share.
+    #[prost(bytes = "vec", tag = "19")]
+    pub content: ::prost::alloc::vec::Vec<u8>,
+    /// Whether its response is a redirect that the rule would have let the same request follow.
+    #[prost(bool, tag = "20")]
+    pub redirects: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {

@@ -1,5 +1,7 @@
 //! What an engine asks the filter to do.
 
+use latchkey_core::request::key_echo::KeyEcho;
+
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
@@ -87,6 +89,8 @@ pub struct Call {
 /// What to change of a request before Envoy's router sends it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Forward {
+    /// For the response, which does not pass the engine on its way to the client.
+    pub key_echo: Box<KeyEcho>,
     /// Headers to take out.
     pub remove: Vec<String>,
     /// Headers to set.

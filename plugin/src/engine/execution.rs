@@ -6,6 +6,7 @@ use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
 use latchkey_core::record::{Outcome, Redirect};
+use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::redirect::Delivery;
 
 use super::memory::Ledger;
@@ -37,6 +38,8 @@ pub(super) struct Execution {
     pub(super) delivery: Delivery,
     /// Where its outcome sends the client.
     pub(super) redirect: Option<Box<Redirect>>,
+    /// Its two keys, once its request is sent.
+    pub(super) key_echo: Option<Box<KeyEcho>>,
     /// Whether the request carries a payment, as in x402. Then a 402 is no challenge.
     pub(super) has_payment: bool,
     /// The claim that the execution sends to the state.
@@ -229,6 +232,7 @@ impl Execution {
             redirected: false,
             delivery,
             redirect: None,
+            key_echo: None,
             has_payment,
             claim,
             first_client: None,

@@ -1,10 +1,10 @@
 //! What the filter tells an engine.
 
-use latchkey_core::http::classify::challenge::is_challenge;
 use latchkey_core::http::classify::{
-    ATTEMPTS_HEADER, Advice, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
+    ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
     SERVICE_TIME_HEADER, UpstreamResponse,
 };
+use latchkey_core::request::redirect::Delivery;
 
 use crate::request::{Guarded, size_of};
 
@@ -118,6 +118,24 @@ impl CallResult {
         }
     }
 
+    /// The status and the `Location`, if the response has both.
+    pub(crate) fn location(&self) -> Option<(u16, &[u8])> {
+        let Self::Ended { status: Some(status), headers, .. } = self else { return None };
+        let (_, location) = headers.iter().find(|(name, _)| name == "location")?;
+        Some((*status, location))
+    }
+
+    /// What tells the meaning of this answer to a request with this `delivery`.
+    pub(crate) fn classified_for(
+        &self,
+        delivery: &Delivery,
+        has_payment: bool,
+    ) -> UpstreamResponse<'_> {
+        let changes_transport =
+            self.location().is_some_and(|(status, to)| delivery.changes_transport(status, to));
+        UpstreamResponse { follows_payment: has_payment, changes_transport, ..self.classified() }
+    }
+
     /// The parts that tell what an answer means.
     pub(super) fn classified(&self) -> UpstreamResponse<'_> {
         match self {
@@ -134,7 +152,9 @@ impl CallResult {
                     redirected: first(REDIRECTED_HEADER).is_some(),
                     service_time: first(SERVICE_TIME_HEADER).is_some(),
                     outcome: first(OUTCOME_HEADER),
-                    is_challenge: *status == Some(402) && is_challenge(headers, body),
+                    challenge: status.and_then(|status| Challenge::of(status, headers, body)),
+                    follows_payment: false,
+                    changes_transport: false,
                     advice: Advice::of(first),
                     follows_unknown: false,
                     body,

@@ -82,13 +82,12 @@ impl Engine {
 }
 
 impl Execution {
-    /// Where `answer` redirects the request, if it is a 307 or 308.
+    /// Where `answer` redirects the request, if the same request may follow it.
     pub(super) fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
-        let CallResult::Ended { status: Some(status), headers, .. } = answer else { return None };
-        let (_, location) = headers.iter().find(|(name, _)| name == "location")?;
+        let (status, location) = answer.location()?;
         let secret_id = &self.ticket()?.candidate.fingerprint.secret;
         let secret = secrets.iter().find(|secret| secret.id() == secret_id)?;
-        self.delivery.redirect(*status, location, secret)
+        self.delivery.redirect(status, location, secret)
     }
 
     fn begin_reporting(
@@ -122,10 +121,13 @@ impl Execution {
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
         let (origin, meaning) = self.classify(rule, &answer, on_ambiguous);
-        let (status, headers, body) = match answer {
+        let (status, mut headers, body) = match answer {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
         };
+        if let Some(key_echo) = &self.key_echo {
+            key_echo.restore(&mut headers);
+        }
         let next_attempt = self.next_attempt(rule);
 
         let mut ending = match meaning {
@@ -167,12 +169,8 @@ impl Execution {
         answer: &CallResult,
         on_ambiguous: OnAmbiguous,
     ) -> (Origin, Meaning) {
-        let mut response = answer.classified();
+        let mut response = answer.classified_for(&self.delivery, self.has_payment);
         response.redirected |= self.redirected;
-        if self.has_payment || response.redirected {
-            // The upstream may have done its work before this 402.
-            response.is_challenge = false;
-        }
         response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
         let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
         let origin =

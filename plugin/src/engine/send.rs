@@ -3,11 +3,12 @@
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Ticket;
 use latchkey_core::request::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
+use latchkey_core::request::key_echo::KeyEcho;
 
 use super::execution::{Execution, Listening, Request, Stage};
 use super::{Call, Command, Engine, Forward};
 use crate::metric::Metric;
-use crate::request::{Send, derives_key};
+use crate::request::{Send, derives_key, value};
 
 impl Engine {
     /// Sends the request of execution `id`, if its claim is still valid.
@@ -25,6 +26,7 @@ impl Engine {
         };
         execution.listening =
             self.allowance.admit(id, rule, self.config.limits.listening_max, now_us);
+        execution.key_echo = execution.key_echo_for(&request, rule).map(Box::new);
         match execution.command_to_send(request, rule, id) {
             Some(command) => {
                 let is_first = execution.ticket().is_some_and(|ticket| ticket.attempt == 1);
@@ -40,6 +42,20 @@ impl Engine {
 }
 
 impl Execution {
+    fn key_echo_for(&self, request: &Request, rule: &Rule) -> Option<KeyEcho> {
+        let is_read = |name: &String| rule.keys().any(|key| key.headers.contains(name));
+        let line = request.client_key.iter().find(|(name, _)| is_read(name));
+        let sent = match line.or(request.client_key.first()) {
+            Some((_, key)) => value::bytes(key).to_vec(),
+            None => self.claim.subject.key.clone().into_bytes(),
+        };
+        Some(KeyEcho {
+            derived: self.ticket()?.candidate.derived_key.clone(),
+            headers: rule.keys().flat_map(|key| key.headers.iter().cloned()).collect(),
+            sent,
+        })
+    }
+
     /// The command that sends the client's request, with our headers.
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
@@ -69,6 +85,7 @@ impl Execution {
                     remove,
                     set: our_headers,
                     attempt: ticket.attempt,
+                    key_echo: self.key_echo.clone()?,
                     response_body_max_bytes: rule.store.response_body_max_bytes,
                 };
                 Some(Command::Forward { stream: self.stream?, execution: id, forward })

@@ -58,10 +58,15 @@ pub(super) fn replace(host: &dyn Host, answer: &mut HttpResponse) {
 pub(super) fn undo_doubling(host: &dyn Host, sent: &[(String, Vec<u8>)]) {
     let (_, now) = response(host.map(Map::ResponseHeaders));
     for name in doubled(sent, &now) {
-        host.remove_header(Map::ResponseHeaders, name);
-        for (_, value) in sent.iter().filter(|(other, _)| other == name) {
-            host.add_header(Map::ResponseHeaders, name, value);
-        }
+        set_lines(host, name, sent);
+    }
+}
+
+/// Gives the effective stream's response exactly those lines of `name` that `headers` has.
+pub(super) fn set_lines(host: &dyn Host, name: &str, headers: &[(String, Vec<u8>)]) {
+    host.remove_header(Map::ResponseHeaders, name);
+    for (_, value) in headers.iter().filter(|(other, _)| other == name) {
+        host.add_header(Map::ResponseHeaders, name, value);
     }
 }
 

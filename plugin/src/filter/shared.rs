@@ -8,6 +8,7 @@ use latchkey_core::config::{Config, Execute, RuleMode};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
+use latchkey_core::request::key_echo::KeyEcho;
 
 use super::arriving::Arriving;
 use super::bodies::Bodies;
@@ -207,17 +208,20 @@ impl Shared {
     }
 
     /// The pass that a forwarded request keeps through redirects.
-    pub(super) fn pass(&self, sent: Sent) -> Vec<u8> {
+    pub(super) fn pass(&self, sent: Sent, key_echo: &KeyEcho) -> Vec<u8> {
         let max = sent.response_body_max_bytes as u64;
-        [&self.worker[..], &sent.execution.to_be_bytes(), &max.to_be_bytes()].concat()
+        let keys = key_echo.to_bytes();
+        [&self.worker[..], &sent.execution.to_be_bytes(), &max.to_be_bytes(), &keys].concat()
     }
 
-    pub(super) fn read_pass(&self, pass: &[u8]) -> Option<Sent> {
+    pub(super) fn read_pass(&self, pass: &[u8]) -> Option<(Sent, KeyEcho)> {
         let rest = pass.strip_prefix(&self.worker[..])?;
-        let (execution, max) = rest.split_at_checked(8)?;
+        let (execution, rest) = rest.split_at_checked(8)?;
+        let (max, keys) = rest.split_at_checked(8)?;
         let execution = u64::from_be_bytes(execution.try_into().ok()?);
         let max = u64::from_be_bytes(max.try_into().ok()?);
-        Some(Sent { execution, response_body_max_bytes: usize::try_from(max).ok()? })
+        let sent = Sent { execution, response_body_max_bytes: usize::try_from(max).ok()? };
+        Some((sent, KeyEcho::from_bytes(keys)?))
     }
 }
 

@@ -452,12 +452,14 @@ impl Plan {
         let Some(subject) = subjects.next() else { return Ok(None) };
         let identity = Identity::of(&subject);
         let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes, rule));
-        let delivery = self.with_parts(&body, Delivery::of);
-        let has_payment = self.headers.iter().any(|(name, _)| is_payment(name));
+        let delivery = self.delivery(&body);
+        let has_payment = self.has_payment();
+        let deliveries = secrets.iter().map(|secret| delivery.signed(secret));
+        let by_transport = secrets.iter().map(|secret| delivery.signed_with_transport(secret));
         let terms = rule.terms_for(&subject.client);
         let claim = Claim {
             execution,
-            deliveries: secrets.iter().map(|secret| delivery.signed(secret)).collect(),
+            deliveries: deliveries.chain(by_transport).collect(),
             candidates: digests.candidates(&identity, secrets),
             previous: subjects.collect(),
             terms,
@@ -484,6 +486,21 @@ impl Plan {
             send,
             cross_origin,
         }))
+    }
+
+    /// What the request with this `body` sends, and where to.
+    #[must_use]
+    pub fn delivery(&self, body: &[u8]) -> Delivery {
+        // Services read the client's scheme in this header, which Envoy sets unless it trusts a proxy's.
+        let forwarded = self.first("x-forwarded-proto");
+        let scheme = if forwarded.is_empty() { self.first(":scheme") } else { forwarded };
+        self.with_parts(body, |parts| Delivery::of(parts, scheme))
+    }
+
+    /// Whether the request answers a challenge to pay.
+    #[must_use]
+    pub fn has_payment(&self) -> bool {
+        self.headers.iter().any(|(name, _)| is_payment(name))
     }
 
     fn first(&self, wanted: &str) -> &[u8] {

@@ -7,8 +7,9 @@ use latchkey_core::http::retry_after::{Backoff, RetryAfter, upstream_us};
 use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::{Outcome, Response};
+use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::cors;
-use latchkey_core::request::headers::{EXPOSE, answered, ours, stored};
+use latchkey_core::request::headers::{EXPOSE, answered, is_hop_by_hop, ours, stored};
 use latchkey_core::time::StoreTime;
 
 use crate::metric::Metric;
@@ -89,9 +90,7 @@ impl HttpResponse {
         body: Vec<u8>,
         rule: &ResponseRule,
     ) -> Self {
-        let connection = connection(headers);
-        let headers =
-            headers.iter().filter(|(name, _)| answered(name, &connection)).cloned().collect();
+        let headers = headers.iter().filter(|(name, _)| answered(name)).cloned().collect();
         let echo = rule.echo.clone();
         Self {
             status,
@@ -195,8 +194,7 @@ impl HttpResponse {
     /// the first client's cookies and challenges, as in a replay.
     #[must_use]
     pub fn shared(mut self, rule: &Rule) -> Self {
-        let kept = |name: &str| stored(name, rule.store.set_cookie) || name == RETRY_AFTER;
-        self.headers.retain(|(name, _)| kept(name));
+        self.headers.retain(|(name, _)| stored(name, rule.store.set_cookie));
         self.outcome = Kind::RetryLater.outcome();
         self
     }
@@ -302,9 +300,12 @@ pub fn outcome(
         return Outcome::Tombstone { status, location: location.map(|(_, value)| value.clone()) };
     };
     let connection = connection(headers);
+    let is_kept = |name: &str| {
+        answered(name) && stored(name, rule.set_cookie) && !is_hop_by_hop(name, &connection)
+    };
     let headers = headers
         .iter()
-        .filter(|(name, _)| answered(name, &connection) && stored(name, rule.set_cookie))
+        .filter(|(name, _)| is_kept(name) || name == MADE_AT_HEADER)
         .filter(|(name, value)| is_valid(name, value))
         .cloned()
         .collect();

@@ -304,26 +304,29 @@ fn the_first_client_gets_all_but_what_belongs_to_one_connection_or_to_us() {
         "access-control-allow-origin",
         "date",
         "server",
+        "x-hop",
     ];
     assert_eq!(names(&answer.headers), expected);
     assert_eq!(answer.outcome, "executed");
 }
 
 #[test]
-fn every_line_of_connection_names_headers_to_drop() {
+fn headers_that_connection_names_reach_only_the_first_client() {
     let headers =
         lines(&[("connection", "x-a"), ("connection", "X-B"), ("x-a", "1"), ("x-b", "1")]);
-    assert_eq!(fresh(200, &headers, b"").headers, []);
+    assert_eq!(names(&fresh(200, &headers, b"").headers), ["x-a", "x-b"]);
+    let stored = Response { status: 200, headers: Vec::new(), body: Vec::new() };
+    assert_eq!(outcome(200, &headers, Some(b""), &store(4)), Outcome::Response(stored));
 }
 
 #[test]
-fn what_is_stored_leaves_out_cookies_dates_and_traces_too() {
+fn what_is_stored_leaves_out_cookies_and_traces_too() {
     let outcome = outcome(201, &lines(&UPSTREAM), Some(b"paid"), &store(4));
     let Outcome::Response(response) = outcome else { panic!("it fits") };
     assert_eq!((response.status, response.body.as_slice()), (201, &b"paid"[..]));
     assert_eq!(
         names(&response.headers),
-        ["content-type", "location", "etag", "access-control-allow-origin"]
+        ["content-type", "location", "etag", "retry-after", "access-control-allow-origin", "date"]
     );
 }
 

@@ -38,6 +38,11 @@ impl Advice {
         Self { should_retry, has_retry_after }
     }
 
+    /// Whether the service says that a retry is useless.
+    pub(super) fn forbids_retry(self) -> bool {
+        self.should_retry == Some(false)
+    }
+
     /// Whether a response with this advice and `status` asks for the same request again.
     pub(super) fn asks_again(self, status: u16) -> bool {
         if !(400..=499).contains(&status) {

@@ -1,21 +1,46 @@
-//! Tells a 402 that asks for a payment first from one that declines a payment.
+//! Tells a response that asks the client to prove or pay something first from a result.
+//!
+//! A challenge is not a result, whatever its scheme. Any response may have `WWW-Authenticate`, to say that
+//! other credentials might change it (RFC 9110 §11.6.1). Some protocols have a form of their own:
 //!
 //! | protocol | its challenge | source |
 //! |---|---|---|
-//! | x402, version 2 | `Payment-Required` | its specification, "Transport: HTTP" |
-//! | x402, version 1 | `x402Version` and `accepts` in the body | the same |
-//! | L402, formerly LSAT | `WWW-Authenticate` | "L402 Protocol Specification" |
+//! | L402, `Payment`, `Bearer` and all other schemes | `WWW-Authenticate`, `Proxy-Authenticate` | RFC 9110 §11 |
+//! | x402, version 2 | 402 with `Payment-Required` | its specification, "Transport: HTTP" |
+//! | x402, version 1 | 402 with `x402Version` and `accepts` in the body | the same |
+//! | Cashu | 402 with `X-Cashu` | NUT-24 |
+//! | proofs of possession | 400 with `DPoP-Nonce`, and `use_dpop_nonce` in the body | RFC 9449 §8 |
+//! | AWS WAF | 202 or 405 with `x-amzn-waf-action` | its guide, "CAPTCHA and Challenge action behavior" |
+//!
+//! A success stays a result, and so does a 5xx stay unknown: the work may be done.
 
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// A larger body is not read.
-const BODY_BYTES_MAX: usize = 16 * 1024;
+pub const BODY_BYTES_MAX: usize = 16 * 1024;
+
+/// With a token, these schemes end a successful login in the response to any request (RFC 4559 §5).
+const MUTUAL_SCHEMES: [&[u8]; 3] = [b"Negotiate", b"Kerberos", b"NTLM"];
+
+/// What a challenge says about the work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Challenge {
+    /// The protocol says that the work has not begun, so the key is free.
+    BeforeWork,
+    /// Another rejection, such as a 404, which credentials might change. Only the same request may run again.
+    WithRejection,
+}
 
 #[derive(serde::Deserialize)]
 struct Requirements {
     #[serde(rename = "x402Version")]
     version: u8,
     accepts: Vec<IgnoredAny>,
+}
+
+#[derive(serde::Deserialize)]
+struct OauthError {
+    error: String,
 }
 
 /// Whether this request header has a payment. x402 can settle it after the work, and returns 402 if
@@ -25,16 +50,104 @@ pub fn is_payment(name: &str) -> bool {
     matches!(name, "payment-signature" | "x-payment")
 }
 
-/// Whether a 402 asks for a payment.
+/// Whether the body of a response with `status` can make it a challenge.
 #[must_use]
-pub fn is_challenge(headers: &[(String, Vec<u8>)], body: &[u8]) -> bool {
-    let asks = |(name, value): &(String, Vec<u8>)| {
-        let is_scheme =
-            |it: &[u8]| value.get(..it.len()).is_some_and(|v| v.eq_ignore_ascii_case(it));
-        name == "payment-required"
-            || name == "www-authenticate" && (is_scheme(b"L402 ") || is_scheme(b"LSAT "))
-    };
-    let offers = |it: Requirements| it.version > 0 && !it.accepts.is_empty();
-    headers.iter().any(asks)
-        || body.len() <= BODY_BYTES_MAX && serde_json::from_slice(body).is_ok_and(offers)
+pub const fn depends_on_body(status: u16) -> bool {
+    matches!(status, 400 | 402)
+}
+
+impl Challenge {
+    /// The challenge in a response, if it has one.
+    #[must_use]
+    pub fn of(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> Option<Self> {
+        let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
+        let asks_for_credentials = (400..500).contains(&status)
+            && headers.iter().any(|(name, value)| is_authentication_challenge(name, value));
+        let is_before_work = match status {
+            402 => {
+                asks_for_credentials
+                    || has("payment-required")
+                    || has("x-cashu")
+                    || json::<Requirements>(body)
+                        .is_some_and(|it| it.version > 0 && !it.accepts.is_empty())
+            }
+            400 => {
+                has("dpop-nonce")
+                    && json::<OauthError>(body).is_some_and(|it| it.error == "use_dpop_nonce")
+            }
+            202 | 405 => headers.iter().any(|(name, value)| {
+                name == "x-amzn-waf-action" && matches!(&value[..], b"challenge" | b"captcha")
+            }),
+            _ => false,
+        };
+        if is_before_work {
+            return Some(Self::BeforeWork);
+        }
+        asks_for_credentials.then_some(Self::WithRejection)
+    }
+}
+
+fn is_authentication_challenge(name: &str, value: &[u8]) -> bool {
+    if !matches!(name, "www-authenticate" | "proxy-authenticate") {
+        return false;
+    }
+    let mut words = value.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+    let Some(scheme) = words.next() else { return false };
+    let is_mutual = MUTUAL_SCHEMES.iter().any(|it| it.eq_ignore_ascii_case(scheme));
+    let ends_login = is_mutual && words.next().is_some() && !value.contains(&b',');
+    !ends_login
+}
+
+fn json<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
+    if body.len() > BODY_BYTES_MAX {
+        return None;
+    }
+    serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(status: u16, name: &str, value: &str, body: &str) -> Option<Challenge> {
+        Challenge::of(status, &[(name.to_owned(), value.into())], body.as_bytes())
+    }
+
+    #[test]
+    fn every_scheme_is_a_challenge_but_only_in_a_rejection() {
+        for name in ["www-authenticate", "proxy-authenticate"] {
+            for value in ["Payment id=\"1\"", "bearer", "Negotiate", "NTLM abc, Basic", "New\ta=b"]
+            {
+                assert_eq!(of(402, name, value, ""), Some(Challenge::BeforeWork), "{value}");
+                assert_eq!(of(404, name, value, ""), Some(Challenge::WithRejection), "{value}");
+                for status in [200, 202, 302, 500] {
+                    assert_eq!(of(status, name, value, ""), None, "{status} {value}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_declined_payment_after_a_login_is_a_result() {
+        for value in ["", " ", "Negotiate oRQwEqADCgEA", "kerberos YIGZ=="] {
+            assert_eq!(of(402, "www-authenticate", value, "declined"), None, "{value}");
+        }
+    }
+
+    #[test]
+    fn some_protocols_have_a_challenge_of_their_own() {
+        let offer = "\u{feff}{\"x402Version\":1,\"accepts\":[{}]}";
+        for (status, name, value, body) in [
+            (402, "payment-required", "e30=", ""),
+            (402, "x-cashu", "creqA", ""),
+            (402, "etag", "1", offer),
+            (400, "dpop-nonce", "1", r#"{"error":"use_dpop_nonce"}"#),
+            (202, "x-amzn-waf-action", "challenge", ""),
+            (405, "x-amzn-waf-action", "captcha", ""),
+        ] {
+            assert_eq!(of(status, name, value, body), Some(Challenge::BeforeWork), "{name}");
+            assert_eq!(of(201, name, value, body), None, "{name}");
+        }
+        assert_eq!(of(400, "dpop-nonce", "1", r#"{"error":"invalid_grant"}"#), None);
+    }
 }

@@ -9,6 +9,7 @@ mod local;
 pub(crate) mod status;
 
 pub use advice::Advice;
+pub use challenge::Challenge;
 
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
@@ -55,8 +56,12 @@ pub struct UpstreamResponse<'a> {
     pub service_time: bool,
     /// [`OUTCOME_HEADER`].
     pub outcome: Option<&'a [u8]>,
-    /// Whether it asks for a payment first: see [`challenge`].
-    pub is_challenge: bool,
+    /// Whether it asks for credentials or a payment first.
+    pub challenge: Option<Challenge>,
+    /// Whether the request had a payment: see [`challenge::is_payment`].
+    pub follows_payment: bool,
+    /// Whether it only sends the request to another scheme or port: see [`crate::request::redirect`].
+    pub changes_transport: bool,
     /// What its headers say about a retry.
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
@@ -201,7 +206,11 @@ pub fn meaning(
         Some(b"ambiguous") => return Meaning::Failed(FailKind::Ambiguous),
         Some(_) | None => {}
     }
-    let mut usual = if response.is_challenge {
+    // After a payment or an earlier hop, the upstream may have done its work before this response.
+    let challenge =
+        response.challenge.filter(|_| !response.follows_payment && !response.redirected);
+    let changes_transport = response.changes_transport && !response.redirected;
+    let mut usual = if challenge == Some(Challenge::BeforeWork) || changes_transport {
         Meaning::Failed(FailKind::Retryable)
     } else if let Origin::Filter(500..) = origin {
         // A filter often says 503 if its own call to the service has timed out.
@@ -213,7 +222,8 @@ pub fn meaning(
     // or with 423. That is not the operation's result, whatever its headers advise.
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
     // After a redirect, a retry would also go to the first hop, which has not asked for it.
-    let asks_again = !response.redirected && response.advice.asks_again(status);
+    let asks_again = !response.redirected && response.advice.asks_again(status)
+        || challenge == Some(Challenge::WithRejection) && !response.advice.forbids_retry();
     if usual == Meaning::Final && (is_still_running || asks_again) {
         usual = Meaning::Failed(FailKind::SendAgain);
     }

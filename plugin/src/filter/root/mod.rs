@@ -15,6 +15,7 @@ use latchkey_core::config::{Config, SecretRef};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
 use latchkey_core::http::problem::should_retry;
+use latchkey_core::request::age;
 use latchkey_core::wire::{
     BATCH_PATH, OBSERVATIONS_PATH, TEXT_BYTES_MAX, state_v1 as wire, stream,
 };
@@ -31,7 +32,7 @@ use super::stream::Stream;
 use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
 use crate::metric::Metric;
 use crate::request::{self, value};
-use crate::responses::HttpResponse;
+use crate::responses::{HttpResponse, REPLAYED};
 
 /// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
 const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
@@ -335,6 +336,9 @@ impl Running {
         if self.shared.config.mark_first_responses {
             answer.mark_first();
         }
+        if answer.outcome == REPLAYED {
+            age::set_age(&mut answer.headers, self.host.unix_s());
+        }
         answer.draw(self.shared.lot());
         self.on_stream(stream, &[RequestState::Waiting, RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
@@ -363,7 +367,7 @@ impl Running {
             log::attempt(host, forward.attempt);
             self.shared.timings.next(host, stream);
             host.declare_for_request(PASS_STATE);
-            host.set_property(PASS_STATE, &self.shared.pass(sent));
+            host.set_property(PASS_STATE, &self.shared.pass(sent, &forward.key_echo));
             self.shared.set_request_state(stream, RequestState::Sent(sent));
             host.resume_request();
         });
@@ -483,10 +487,11 @@ impl Running {
         let pairs = if headers == 0 { Vec::new() } else { self.host.map(Map::CallHeaders) };
         let body =
             if body_size == 0 { Vec::new() } else { self.host.buffer(Buffer::CallBody, body_size) };
-        let (status, headers) = response(pairs);
+        let (status, mut headers) = response(pairs);
         // A body that was cut short is not the answer.
         let status = status.filter(|_| body.len() == body_size);
         if let Pending::Upstream { execution } = pending {
+            age::note_arrival(&mut headers, self.host.unix_s());
             self.next_step(execution);
         } else if status == Some(200)
             && self.shared.config.state.stream

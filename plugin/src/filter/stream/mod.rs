@@ -15,10 +15,11 @@ use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::retry_after::Backoff;
+use latchkey_core::request::age;
 use latchkey_core::request::headers::{
     EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
 };
-use latchkey_core::wire::state_v1::Observation;
+use latchkey_core::request::key_echo::KeyEcho;
 
 use super::bodies::Bodies;
 use super::host::{Buffer, Host, Map, Turn, response};
@@ -41,7 +42,7 @@ enum StreamState {
     /// Its request passes unchanged, and the filter reads along.
     Observing { plan: Box<Plan>, body: Copied },
     /// Its request has passed unchanged, and the outcome is still open.
-    Observed { rule: usize, observation: Box<Observation> },
+    Observed(Box<observe::Observed>),
     /// The filter buffers the request body.
     Buffering { plan: Box<Plan>, cluster: Option<String>, size: usize },
     /// The root decides what happens to the request.
@@ -219,7 +220,11 @@ impl Stream {
         if !shared.attaches {
             return None;
         }
-        shared.read_pass(&self.host.property(&[PASS_STATE])?)
+        self.read_pass().map(|(sent, _)| sent)
+    }
+
+    fn read_pass(&self) -> Option<(Sent, KeyEcho)> {
+        self.shared.as_ref()?.read_pass(&self.host.property(&[PASS_STATE])?)
     }
 
     /// More of the request's body is here: `size` bytes in all.
@@ -378,6 +383,9 @@ impl Stream {
                 }
             }
         }
+        if let StreamState::Observed(observed) = &mut self.state {
+            observed.note_headers(self.host.as_ref());
+        }
         if self.has_origin
             && matches!(self.state, StreamState::Submitted | StreamState::Answered(_))
         {
@@ -443,6 +451,12 @@ impl Stream {
         self.remove_all(Map::ResponseHeaders, &pairs, is_ours_in_responses);
         let (status, mut headers) = response(pairs);
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
+        if let Some((_, key_echo)) = self.read_pass() {
+            for name in key_echo.restore(&mut headers) {
+                reply::set_lines(self.host.as_ref(), &name, &headers);
+            }
+        }
+        age::note_arrival(&mut headers, self.host.unix_s());
         headers.extend(self.who_answered());
         Response { status, headers, size: 0 }
     }
@@ -472,13 +486,16 @@ impl Stream {
                 }
             }
             (StreamState::Copying { .. }, _) => self.copy(size, end_of_stream),
+            (StreamState::Observed(observed), _) => {
+                observed.note_body(self.host.as_ref(), size);
+                Turn::Continue
+            }
             (StreamState::ResponsePaused, _) => self.stay_paused(),
             (
                 StreamState::New
                 | StreamState::Passed
                 | StreamState::Bypassed
                 | StreamState::Observing { .. }
-                | StreamState::Observed { .. }
                 | StreamState::Buffering { .. }
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
@@ -562,10 +579,10 @@ impl Stream {
         self.uncount_body();
         self.report_event(&shared);
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
-        if let StreamState::Observed { rule, observation } = state {
+        if let StreamState::Observed(observed) = state {
             // The next hop is the same request.
             if self.details() != b"internal_redirect" {
-                self.report(&shared, rule, *observation);
+                self.report(&shared, *observed);
             }
             return;
         }

@@ -4,16 +4,50 @@
 //! nothing up. If there is no room, or the server is away, a report is dropped and counted.
 
 use latchkey_core::config::Rule;
-use latchkey_core::http::classify::{ATTEMPTS_HEADER, Advice, DETAILS_HEADER, UpstreamResponse};
+use latchkey_core::http::classify::challenge;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::observe::note_outcome;
+use latchkey_core::request::redirect::Delivery;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{HostAttributes, Stream, StreamState};
-use crate::filter::host::{Buffer, Map, Turn};
+use crate::engine::CallResult;
+use crate::filter::host::{Buffer, Host, Map, Turn, response};
+use crate::filter::observations::Copied;
 use crate::filter::shared::{Shared, log};
 use crate::metric::Metric;
 use crate::request::{Headers, Plan, rejected, too_large};
+
+/// A request that has passed, and what has come of its response.
+pub(super) struct Observed {
+    rule: usize,
+    observation: Observation,
+    delivery: Delivery,
+    has_payment: bool,
+    headers: Vec<(String, Vec<u8>)>,
+    /// `None` if the body does not tell what the response means.
+    body: Option<Copied>,
+}
+
+impl Observed {
+    pub(super) fn note_headers(&mut self, host: &dyn Host) {
+        let (status, mut headers) = response(host.map(Map::ResponseHeaders));
+        headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
+        self.headers = headers;
+        if !status.is_some_and(challenge::depends_on_body) {
+            self.body = None;
+        }
+    }
+
+    /// The next `size` bytes of the response's body pass.
+    pub(super) fn note_body(&mut self, host: &dyn Host, size: usize) {
+        let Some(body) = self.body.as_mut().filter(|_| size > 0) else { return };
+        let fits = body.bytes.len().saturating_add(size) <= challenge::BODY_BYTES_MAX;
+        if !fits || !body.add(&host.buffer(Buffer::ResponseBody, size)) {
+            self.body = None;
+        }
+    }
+}
 
 impl Stream {
     pub(super) fn observe(&mut self, plan: Box<Plan>, end_of_stream: bool) -> Turn {
@@ -43,8 +77,19 @@ impl Stream {
         self.state = match shared.secrets.first() {
             Some(secret) if end_of_stream => {
                 let rule_index = plan.rule();
-                let observation = plan.observe(&shared.config, rule, secret, &body.bytes);
-                StreamState::Observed { rule: rule_index, observation: Box::new(observation) }
+                let (delivery, has_payment) = (plan.delivery(&body.bytes), plan.has_payment());
+                let mut observation = plan.observe(&shared.config, rule, secret, &body.bytes);
+                if !observation.fingerprint.is_empty() {
+                    observation.content = delivery.signed_content(secret).to_vec();
+                }
+                StreamState::Observed(Box::new(Observed {
+                    rule: rule_index,
+                    observation,
+                    delivery,
+                    has_payment,
+                    headers: Vec::new(),
+                    body: Some(shared.observations.copy()),
+                }))
             }
             Some(_) | None => StreamState::Observing { plan, body },
         };
@@ -59,28 +104,20 @@ impl Stream {
     }
 
     /// The request is over: reports it, and whether it ran.
-    pub(super) fn report(&self, shared: &Shared, rule: usize, mut observation: Observation) {
+    pub(super) fn report(&self, shared: &Shared, observed: Observed) {
+        let Observed { rule, mut observation, delivery, has_payment, mut headers, body } = observed;
         let Some(rule) = shared.config.rules.get(rule) else { return };
-        let headers = self.who_answered();
-        let value = |wanted: &str| {
-            let found = headers.iter().find(|(name, _)| name == wanted);
-            found.map(|(_, value)| value.as_slice())
-        };
+        headers.extend(self.who_answered());
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
-        // Each header costs a call to Envoy, and only a rejection's advice counts.
-        let advice = if let Some(400..=499) = status {
-            Advice::of(|name| self.host.property(&["response", "headers", name]))
-        } else {
-            Advice::default()
-        };
-        let response = UpstreamResponse {
-            advice,
-            status: status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0),
-            details: value(DETAILS_HEADER),
-            attempts: value(ATTEMPTS_HEADER),
-            ..UpstreamResponse::default()
-        };
+        let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
+        let body = body.map(|body| body.bytes.clone()).unwrap_or_default();
+        let answer = CallResult::Ended { status, headers, body };
+        if let Some(((status, location), secret)) = answer.location().zip(shared.secrets.first()) {
+            let redirect = delivery.redirect(status, location, secret);
+            observation.redirects = redirect.is_some_and(|it| it.from != it.to);
+        }
+        let response = answer.classified_for(&delivery, has_payment);
         // Until it is sent: when it ended, by this gateway's clock.
         observation.ago_us = self.host.now_us();
         note_outcome(&mut observation, &response, rule);

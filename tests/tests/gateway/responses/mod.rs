@@ -1,5 +1,6 @@
 //! Which outcome a response has, and what its replays keep.
 
+mod challenges;
 mod first_responses;
 mod from_envoy;
 mod later_filters;

@@ -8,6 +8,7 @@ use latchkey_tests::scenario::{
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
+use latchkey_tests::wait::until;
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,7 +76,9 @@ async fn a_response_sent_at_once_is_still_stored() {
 }
 
 /// Headers that describe the result. Repeated names stay on separate lines.
-const KEPT: [&str; 22] = [
+const KEPT: [&str; 24] = [
+    "date: Wed, 21 Oct 2015 07:28:00 GMT",
+    "retry-after: 7",
     "idempotency-key: of-the-upstream",
     "content-type: text/plain; charset=iso-8859-1",
     "content-language: de",
@@ -101,14 +104,13 @@ const KEPT: [&str; 22] = [
 ];
 
 /// Headers of one moment, one client or one trace: only the first client gets them.
-const TOLD_ONCE: [&str; 26] = [
+const TOLD_ONCE: [&str; 25] = [
     "set-cookie: basket=paid; Path=/",
     "set-cookie: survey=later; Path=/",
     "www-authenticate: Negotiate 0123",
     "proxy-authenticate: Basic",
     "authentication-info: nextnonce=\"0123\"",
-    "retry-after: 7",
-    "age: 7",
+    "trailer: x-sum",
     "alt-svc: h3=\":443\"",
     "server-timing: db;dur=53",
     "traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
@@ -135,7 +137,7 @@ const OF_THE_CONNECTION: [&str; 3] =
     ["connection: keep-alive, X-Hop", "keep-alive: timeout=5", "proxy-connection: keep-alive"];
 
 /// Headers that `Connection` names. Envoy removes `Connection` but keeps these, so the filter
-/// recognises them only if it calls the upstream directly.
+/// keeps them out of replays only if it calls the upstream directly.
 const NAMED_BY_THE_CONNECTION: [&str; 1] = ["x-hop: 1"];
 
 /// Headers that only the gateway may set.
@@ -148,8 +150,8 @@ const SAID_BY_THE_GATEWAY: [&str; 6] = [
     "x-latchkey-attempts: of-the-upstream",
 ];
 
-/// Headers that Envoy sets in a replay. By default, it replaces `Server` in every response.
-const SAID_ANEW: [&str; 2] = ["date: Wed, 21 Oct 2015 07:28:00 GMT", "server: of-the-upstream"];
+/// By default, Envoy replaces `Server` in every response.
+const SAID_ANEW: [&str; 1] = ["server: of-the-upstream"];
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn unchanged(_: &mut Setup) -> anyhow::Result<()> {
@@ -210,11 +212,8 @@ async fn a_replay_keeps_headers_about_the_result_and_drops_those_about_the_momen
         ensure!(first.header("idempotency-status").is_none(), "it was stored");
         check_gone(&first, &OF_THE_CONNECTION)?;
         check_gone(&first, &SAID_BY_THE_GATEWAY)?;
-        check_there(&first, &SAID_ANEW[..1])?;
-        check_gone(&first, &SAID_ANEW[1..])?;
-        if mode == Mode::Direct {
-            check_gone(&first, &NAMED_BY_THE_CONNECTION)?;
-        }
+        check_gone(&first, &SAID_ANEW)?;
+        check_there(&first, &NAMED_BY_THE_CONNECTION)?;
         for _ in 0..2 {
             let again = act.send(&request).await?;
             check_status(&again, 201)?;
@@ -226,12 +225,32 @@ async fn a_replay_keeps_headers_about_the_result_and_drops_those_about_the_momen
                 check_gone(&again, &NAMED_BY_THE_CONNECTION)?;
             }
             ensure!(values(&again, "idempotent-replayed") == ["true"], "{:?}", again.headers);
-            ensure!(values(&again, "date").len() == 1, "a replay has no date of its own");
             ensure!(again.body == first.body, "{:?} became {:?}", first.body, again.body);
             let length = first.body.len().to_string();
             ensure!(values(&again, "content-length") == [length], "{:?}", again.headers);
         }
         upstream.received(name, 1).map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_gets_older_whatever_the_services_clock_says() {
+    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+        let lines = ["date: Fri, 01 Jan 2100 00:00:00 GMT", "age: 500"];
+        upstream.respond_with("aging", &[response(202, &lines, "later")]);
+        let request = Request::post(&path("payments", "aging")).key("aging");
+        check_there(&act.send(&request).await?, &lines)?;
+        let again = until("the replay is older", async || {
+            let again = act.send(&request).await?;
+            let age: u64 = again.header("age").context("no age")?.parse()?;
+            ensure!((500..1000).contains(&age), "{:?}", again.headers);
+            Ok((age > 500).then_some(again))
+        })
+        .await?;
+        let is_ours = |name: &hyper::header::HeaderName| name.as_str().starts_with("x-latchkey-");
+        ensure!(!again.headers.keys().any(is_ours), "{:?}", again.headers);
+        check_there(&again, &lines[..1])
     })
     .await;
 }

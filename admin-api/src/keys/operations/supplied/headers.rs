@@ -75,14 +75,12 @@ const FORBIDDEN: [(&str, &[&str]); 6] = [
 
 /// Gateways do not store these only because they describe one moment or one trace. All else that gateways do
 /// not store has credentials.
-const MOMENTARY: [&str; 18] = [
+const MOMENTARY: [&str; 16] = [
     "age",
     "b3",
     "baggage",
-    "date",
     "ratelimit",
     "ratelimit-",
-    "retry-after",
     "server",
     "server-timing",
     "traceparent",

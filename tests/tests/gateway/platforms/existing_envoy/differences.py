@@ -76,7 +76,9 @@ def of_exchanges(before, after, ignored_in_requests=frozenset(), ignored_in_resp
 def of_replay(first, retry):
     if first.header("idempotent-replayed") or retry.header("idempotent-replayed") != "true":
         return [f"the second response, and only the second, must be a replay: {retry.start} {retry.body[:300]}"]
-    return of_messages("replay", first, retry, MAY_DIFFER_IN_THEIR_RESPONSES)
+    if not retry.header("age").isdigit():
+        return [f"the replay does not say how old it is: {retry.headers}"]
+    return of_messages("replay", first, retry, MAY_DIFFER_IN_THEIR_RESPONSES | {"age"})
 
 
 def of_request(kind, before, after):

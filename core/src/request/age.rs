@@ -1,0 +1,49 @@
+//! How old a replay is.
+//!
+//! Times in a response, such as `max-age` or the life of a link, count from when the service made it. So a
+//! replay keeps its `Date` and has an `Age`, like a response from a cache (RFC 9111 §4 and §5.1). The service's
+//! clock may be wrong, so the gateway stores the time by its own clock with the response.
+
+/// When the response was made, in s since the Unix epoch. It is stored, and a replay has `Age` instead.
+pub const MADE_AT_HEADER: &str = "x-latchkey-made-at";
+
+const AGE: &str = "age";
+
+/// Notes the time in a response that arrives at `now_s`. A cache on its way may have given it an age.
+pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
+    let made_at_s = now_s.saturating_sub(seconds(headers, AGE).unwrap_or(0));
+    headers.retain(|(name, _)| name != MADE_AT_HEADER);
+    headers.push((MADE_AT_HEADER.to_owned(), made_at_s.to_string().into_bytes()));
+}
+
+/// Turns the stored time into the `Age` at `now_s`. Operators and older versions store no time.
+pub fn set_age(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
+    let Some(made_at_s) = seconds(headers, MADE_AT_HEADER) else { return };
+    headers.retain(|(name, _)| name != MADE_AT_HEADER && name != AGE);
+    headers.push((AGE.to_owned(), now_s.saturating_sub(made_at_s).to_string().into_bytes()));
+}
+
+fn seconds(headers: &[(String, Vec<u8>)], wanted: &str) -> Option<u64> {
+    let (_, value) = headers.iter().find(|(name, _)| name == wanted)?;
+    std::str::from_utf8(value).ok()?.trim_ascii().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_age_counts_from_when_the_response_was_made() {
+        for (name, value, now_s, age) in [
+            (AGE, "7", 1003, "10"),
+            (AGE, "old", 1003, "3"),
+            (AGE, "0", 990, "0"),
+            (MADE_AT_HEADER, "1", 1003, "3"),
+        ] {
+            let mut headers = vec![(name.to_owned(), value.into())];
+            note_arrival(&mut headers, 1000);
+            set_age(&mut headers, now_s);
+            assert_eq!(headers, [(AGE.to_owned(), age.into())], "{name}: {value}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Gives a client its own key back where the service repeats the derived key.
+//!
+//! Some services repeat the key for clients to verify (Adyen, "API idempotency"). The service got the derived
+//! key, which the client has never seen. Only headers for keys change: in `Location`, in `X-Payment-Id` or in
+//! the body, the derived key may be the name of what the service has made.
+
+use crate::http::syntax::is_valid;
+
+/// The two keys of one request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KeyEcho {
+    /// What the service got.
+    pub derived: String,
+    /// The headers in which the rule reads keys.
+    pub headers: Vec<String>,
+    /// What the client sent, in its own spelling.
+    pub sent: Vec<u8>,
+}
+
+impl KeyEcho {
+    /// Puts the client's key into the headers of a response. Returns the names of those that have changed.
+    pub fn restore(&self, headers: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
+        let mut changed = Vec::new();
+        headers.retain_mut(|(name, value)| {
+            if !self.is_for_keys(name) || !self.is_derived(value) {
+                return true;
+            }
+            changed.push(name.clone());
+            value.clone_from(&self.sent);
+            // A key from a body may not fit into a header.
+            is_valid(name, value)
+        });
+        changed.sort_unstable();
+        changed.dedup();
+        changed
+    }
+
+    /// Services also use names such as `X-Idempotency-Key` and `Idempotent-Key`.
+    fn is_for_keys(&self, name: &str) -> bool {
+        name.contains("idempoten") || self.headers.iter().any(|header| header == name)
+    }
+
+    /// A service may add quotes, or print the UUID in capitals. Envoy may join two lines with a comma.
+    fn is_derived(&self, line: &[u8]) -> bool {
+        line.split(|byte| b"\",; \t".contains(byte))
+            .any(|word| !word.is_empty() && word.eq_ignore_ascii_case(self.derived.as_bytes()))
+    }
+
+    /// As bytes, which Envoy keeps with a request through its redirects.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [self.derived.as_bytes(), self.headers.join(",").as_bytes(), &self.sent].join(&b'\n')
+    }
+
+    /// Reads what [`Self::to_bytes`] has written.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let mut lines = bytes.splitn(3, |byte| *byte == b'\n');
+        let derived = std::str::from_utf8(lines.next()?).ok()?.to_owned();
+        let headers = std::str::from_utf8(lines.next()?).ok()?.split_terminator(',');
+        Some(Self {
+            derived,
+            headers: headers.map(str::to_owned).collect(),
+            sent: lines.next()?.to_vec(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn echo(sent: &str) -> KeyEcho {
+        let headers = vec!["paypal-request-id".to_owned()];
+        KeyEcho { derived: "ab-12".to_owned(), headers, sent: sent.into() }
+    }
+
+    #[test]
+    fn only_the_derived_key_in_a_header_for_keys_is_replaced() {
+        for (name, value, wanted) in [
+            ("idempotency-key", "ab-12", "k1"),
+            ("x-idempotency-key", "\"AB-12\"", "k1"),
+            ("paypal-request-id", "ab-12,ab-12", "k1"),
+            ("idempotency-key", "ab-123", "ab-123"),
+            ("x-payment-id", "ab-12", "ab-12"),
+            ("location", "/payments/ab-12", "/payments/ab-12"),
+        ] {
+            let mut headers = vec![(name.to_owned(), value.into())];
+            let changed = echo("k1").restore(&mut headers);
+            assert_eq!(headers, [(name.to_owned(), wanted.into())]);
+            assert_eq!(changed.is_empty(), value == wanted);
+        }
+    }
+
+    #[test]
+    fn a_key_that_no_header_can_hold_is_left_out() {
+        let echo = KeyEcho::from_bytes(&echo("a\nb").to_bytes()).unwrap();
+        assert_eq!((echo.sent.as_slice(), echo.headers.len()), (&b"a\nb"[..], 1));
+        let mut headers = vec![("idempotency-key".to_owned(), b"ab-12".to_vec())];
+        assert_eq!(echo.restore(&mut headers), ["idempotency-key"]);
+        assert!(headers.is_empty());
+    }
+}
