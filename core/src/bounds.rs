@@ -68,8 +68,9 @@ pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 /// The most candidates that a rule may ask for: two fingerprint versions under four secrets.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The most candidates that a claim may carry: each with and without the headers of an account.
-pub(crate) const CLAIM_CANDIDATES_MAX: usize = 2 * CANDIDATES_MAX;
+/// The most candidates that a claim may carry: each with and without the headers of an account, and in
+/// both ways to compare multipart bodies.
+pub(crate) const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
 /// The most other names that a claim may carry.
 pub const PREVIOUS_MAX: usize = 7;

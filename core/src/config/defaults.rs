@@ -64,9 +64,9 @@ fn complete_previous(
 /// A profile or source knows which requests lack its own key. That says nothing about a key that the rule
 /// names, so such a key is required. A rule that passes requests during an outage cannot require one.
 fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
-    let raw::Key { header, also, body, parts, fallback, .. } = &rule.key;
+    let raw::Key { header, also, body, query, parts, fallback, .. } = &rule.key;
     let has_no_list = also.is_empty() && parts.is_empty() && fallback.is_empty();
-    let names_key = header.is_some() || body.is_some() || !has_no_list;
+    let names_key = header.is_some() || body.is_some() || query.is_some() || !has_no_list;
     if names_key
         && rule.on_state_failure != OnStateFailure::Pass
         && let Some(key) = defaults.get_mut("key").and_then(Value::as_object_mut)
@@ -79,7 +79,7 @@ fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
 fn keep_own_key(own: Option<&Value>, defaults: &mut Value, source: Option<Source>) -> Option<()> {
     let (own, key) = (own?, defaults.get_mut("key")?.as_object_mut()?);
     let has = |name| own.get(name).is_some_and(|it| !it.is_null() && *it != json!([]));
-    if ["header", "also", "body", "parts"].into_iter().any(has) {
+    if ["header", "also", "body", "query", "parts"].into_iter().any(has) {
         key.remove("parts")?;
         key.remove("fallback");
     }

@@ -102,7 +102,8 @@ pub struct KeyRule {
     pub headers: Vec<String>,
     /// The path of the body's field that has the key instead.
     pub body: Option<Vec<String>>,
-    /// The lists of parts that can be the key instead. The first complete one counts.
+    /// The lists of parts that can be the key instead. The first complete one counts. `key.query` is one
+    /// list with one part.
     pub forms: Vec<Vec<Part>>,
     /// Where 0.2.0 read the key of this rule's source.
     pub first_id: Option<Part>,
@@ -123,6 +124,8 @@ pub struct KeyRule {
 pub enum Part {
     /// A header, in lower case.
     Header(String),
+    /// A parameter of the query, by its name without escapes.
+    Query(String),
     /// The body's field at this path.
     Field(Vec<String>),
     /// The whole body.
@@ -342,7 +345,8 @@ impl KeyRule {
     /// Whether the key can depend on the body.
     #[must_use]
     pub fn reads_body(&self) -> bool {
-        self.body.is_some() || self.forms.iter().flatten().any(|it| !matches!(it, Part::Header(_)))
+        let is_in_body = |part: &Part| matches!(part, Part::Field(_) | Part::Body);
+        self.body.is_some() || self.forms.iter().flatten().any(is_in_body)
     }
 }
 

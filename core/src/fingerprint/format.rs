@@ -1,7 +1,8 @@
 //! Removes what an encoder chooses freely each time that it writes the same body.
 
 use super::json::media_type;
-use super::query::decoded;
+use super::query::{decoded, field_names};
+use super::{Parts, multipart};
 
 /// The worker's other requests wait while a form is sorted, or an upload is searched.
 const FORM_MAX_BYTES: usize = 64 * 1024;
@@ -16,10 +17,14 @@ const MULTIPART_MAX_BYTES: usize = 4 * 1024 * 1024;
 pub enum Format {
     /// The time stamp, file name and operating system in a gzip header can differ.
     Gzip,
-    /// The boundary can differ, in bodies of up to 4 MiB.
+    /// Boundaries can differ, in every kind of multipart body, and also in nested ones.
     Multipart,
     /// The order and the escapes of fields can differ, in forms of up to 64 KiB.
     Form,
+    /// `Multipart` alone handles only flat uploads, as in 0.3.0. This handles every multipart body. Rules
+    /// cannot name it: see [`super::Recipe::variants`].
+    #[serde(skip)]
+    MultipartByParts,
 }
 
 impl Format {
@@ -35,8 +40,13 @@ impl Format {
         let body = match self {
             Self::Gzip if coding.eq_ignore_ascii_case(b"gzip") => gzip(body)?,
             Self::Form if is(b"application/x-www-form-urlencoded") => form(body, excluded)?,
-            Self::Multipart if is(b"multipart/form-data") => return multipart(content_type, body),
-            Self::Gzip | Self::Form | Self::Multipart => return None,
+            Self::Multipart if is(b"multipart/form-data") => return upload(content_type, body),
+            Self::MultipartByParts if coding.is_empty() => {
+                let digest = multipart::digest(content_type, body, excluded)?;
+                // No header has a NUL, so this never equals a request that counts by its bytes.
+                return Some((b"\0multipart".to_vec(), digest.to_vec()));
+            }
+            Self::Gzip | Self::Form | Self::Multipart | Self::MultipartByParts => return None,
         };
         Some((content_type.to_vec(), body))
     }
@@ -68,12 +78,8 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
         (halves.next().unwrap_or_default(), halves.next())
     };
     let mut fields: Vec<_> = body.split(|byte| *byte == b'&').map(field).collect();
-    let nested: Vec<_> = excluded
-        .iter()
-        .filter_map(|it| it.split_once('.'))
-        .map(|(first, rest)| format!("{first}[{}]", rest.replace('.', "][")))
-        .collect();
-    fields.retain(|(name, _)| !excluded.iter().chain(&nested).any(|it| it.as_bytes() == name));
+    let excluded = field_names(excluded);
+    fields.retain(|(name, _)| !excluded.iter().any(|it| it.as_bytes() == name));
     // In `items[][id]=1&items[][count]=2`, the order says which fields belong together.
     if !fields.iter().any(|(name, _)| name.windows(2).any(|it| it == b"[]")) {
         fields.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -91,20 +97,37 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
     Some(out.into_bytes())
 }
 
-/// Each line says whether it began with the boundary (RFC 2046 §5.1.1), so content cannot pass for one.
-fn multipart(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+/// Whether [`Format::Multipart`] would leave something of the wrapping in the request.
+pub(super) fn needs_parts(request: &Parts<'_>, excluded: &[String]) -> bool {
+    let Parts { content_type, content_encoding, body, .. } = *request;
+    let media_type = media_type(content_type);
+    if !media_type.starts_with(b"multipart/") || !content_encoding.is_empty() {
+        return false;
+    }
+    let is_upload =
+        media_type == b"multipart/form-data" && upload_type(content_type, body).is_some();
+    !is_upload || !multipart::is_flat(content_type, body, excluded)
+}
+
+/// The content type of an upload without its boundary, and the delimiter of its parts.
+fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
     let (before, rest) = std::str::from_utf8(content_type).ok()?.split_once("boundary=")?;
     let (boundary, after) = rest.split_once(';').unwrap_or((rest, ""));
     if body.len() > MULTIPART_MAX_BYTES || !before.trim_ascii_end().ends_with(';') {
         return None;
     }
-    let delimiter = format!("--{}", boundary.trim_ascii().trim_matches('"'));
+    // No header has a NUL, so this never equals a request that counts by its bytes.
+    Some((format!("{before}\0{after}"), format!("--{}", boundary.trim_ascii().trim_matches('"'))))
+}
+
+/// Each line says whether it began with the boundary (RFC 2046 §5.1.1), so content cannot pass for one.
+fn upload(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+    let (content_type, delimiter) = upload_type(content_type, body)?;
     let mut out = Vec::with_capacity(body.len());
     for line in body.split_inclusive(|byte| *byte == b'\n') {
         let rest = line.strip_prefix(delimiter.as_bytes());
         out.push(u8::from(rest.is_some()));
         out.extend_from_slice(rest.unwrap_or(line));
     }
-    // No header has a NUL, so this never equals a request that counts by its bytes.
-    Some((format!("{before}\0{after}").into_bytes(), out))
+    Some((content_type.into_bytes(), out))
 }

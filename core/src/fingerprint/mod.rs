@@ -13,10 +13,13 @@
 mod first;
 mod format;
 mod json;
+pub(crate) mod multipart;
 mod query;
 
 pub use format::Format;
-pub(crate) use query::decoded;
+pub(crate) use query::{decoded, in_brackets};
+
+use std::borrow::Cow;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
@@ -225,6 +228,26 @@ impl Recipe {
         let missing: Vec<_> = missing.map(|name| (*name).to_owned()).collect();
         (!missing.is_empty() && self.body != BodyMode::Ignore)
             .then(|| Self { headers: [self.headers.clone(), missing].concat(), ..self.clone() })
+    }
+
+    /// The recipes that stand for this one. A new key of `request` is stored with the first.
+    ///
+    /// Under `normalize: ["multipart"]`, 0.3.0 compared a batch by its bytes, and its keys must still match.
+    /// So comparing by parts is a second recipe. It comes first only for requests that need it, because a
+    /// filter of 0.3.0 answers 503 to the retries of such keys.
+    #[must_use]
+    pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
+        if !self.normalize.contains(&Format::Multipart) || self.body == BodyMode::Ignore {
+            return vec![Cow::Borrowed(self)];
+        }
+        let mut by_parts = self.clone();
+        by_parts.normalize.retain(|format| *format != Format::Multipart);
+        by_parts.normalize.push(Format::MultipartByParts);
+        if format::needs_parts(request, &self.body_exclude) {
+            vec![Cow::Owned(by_parts), Cow::Borrowed(self)]
+        } else {
+            vec![Cow::Borrowed(self), Cow::Owned(by_parts)]
+        }
     }
 
     /// Tells recipes apart (FNV-1a). It is stored with keys, and never 0.

@@ -14,6 +14,18 @@ pub(super) fn without(query: &[u8], excluded: &[String]) -> Vec<u8> {
     kept.join(&b'&')
 }
 
+/// The names that `paths` can have in a form: `meta.at` itself, and `meta[at]`.
+pub(super) fn field_names(paths: &[String]) -> Vec<String> {
+    let nested = paths.iter().filter_map(|path| in_brackets(path));
+    paths.iter().cloned().chain(nested).collect()
+}
+
+/// `a[b][c]` for `a.b.c`, as Rails, PHP and Stripe write nested fields. `None` if `path` has no dot.
+pub(crate) fn in_brackets(path: &str) -> Option<String> {
+    let (first, rest) = path.split_once('.')?;
+    Some(format!("{first}[{}]", rest.replace('.', "][")))
+}
+
 /// Decodes `%xx` and `+`. Invalid escapes stay unchanged.
 pub(crate) fn decoded(name: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(name.len());

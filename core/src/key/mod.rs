@@ -92,12 +92,12 @@ pub enum KeyError {
          operation, such as a UUID"
     )]
     Placeholder(&'static str),
-    /// The body's field cannot be read.
+    /// The field of the body or the query cannot be read.
     #[error("{0}")]
     Field(#[from] FieldError),
 }
 
-/// Why a body's field is not read.
+/// Why a field of the body or the query is not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FieldError {
     /// The body is not what its content type says, or the field is no text.
@@ -106,6 +106,21 @@ pub enum FieldError {
     /// Servers could read either of them.
     #[error("the body has this field more than once. Send it once")]
     Twice,
+    /// Servers could read either of them.
+    #[error("the query has this parameter more than once. Send it once")]
+    TwiceInQuery,
+    /// The body is not what its content type says, so it may have a key that only the service finds.
+    #[error("the body is not valid JSON, a valid form or valid multipart. Correct the body")]
+    Malformed,
+    /// The filter cannot decompress the body.
+    #[error(
+        "the body is damaged, or is compressed with something else than gzip or deflate. Send it \
+         uncompressed"
+    )]
+    Compressed,
+    /// The filter has stopped decompressing the body.
+    #[error("the body has more than 4 MiB after decompression. Send it uncompressed")]
+    TooLarge,
 }
 
 /// Reads the key from the values of the field's lines.

@@ -33,7 +33,7 @@ fn advice(reason: &str) -> &'static str {
             "The ID or another part of the key is missing. Compare the rule with the sender's request."
         }
         "key_invalid" => {
-            "The ID is repeated, too long or a placeholder. Check the sender's request."
+            "The ID is repeated, too long or a placeholder, or the body is unreadable. Check the sender's request."
         }
         "client_unknown" => {
             "The sender has no name. Check its authentication, or set client.fixed."

@@ -42,10 +42,11 @@ impl Digests {
         for name in names {
             let mut indexes = Vec::new();
             // New keys get the first recipe. Those without the account recognise older keys.
-            let with_account = name.iter().map(|it| {
-                it.with_headers(rule.account_headers).map_or(Cow::Borrowed(*it), Cow::Owned)
+            let variants: Vec<_> = name.iter().flat_map(|it| it.variants(request)).collect();
+            let with_account = variants.iter().map(|it| {
+                it.with_headers(rule.account_headers).map_or_else(|| it.clone(), Cow::Owned)
             });
-            for recipe in with_account.chain(name.iter().map(|it| Cow::Borrowed(*it))) {
+            for recipe in with_account.chain(variants.iter().cloned()) {
                 let at = recipes.iter().position(|it| *it == recipe).unwrap_or(recipes.len());
                 if at == recipes.len() {
                     recipes.push(recipe);

@@ -375,6 +375,7 @@ fn name(key: &KeyRule) -> String {
     let field = |path: &[String]| format!("`{}` in the body", path.join("."));
     let part = |part: &Part| match part {
         Part::Header(name) => format!("the header `{name}`"),
+        Part::Query(name) => format!("`{name}` in the query"),
         Part::Field(path) => field(path),
         Part::Body => "a body".to_owned(),
     };

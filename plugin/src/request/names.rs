@@ -41,11 +41,13 @@ impl Plan {
             },
         );
         let namings: Vec<_> = [present].into_iter().chain(previous).collect();
-        let with_one_part: Vec<_> =
-            namings.iter().filter_map(|(key, rest)| Some((key.with_one_part()?, *rest))).collect();
+        let mut former = Vec::new();
+        for (key, rest) in &namings {
+            former.extend(key.former_names().into_iter().map(|name| (name, *rest)));
+        }
         let label = request.label(&rule.label);
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
-        for (key, (namespace, client, scope, recipes)) in namings.into_iter().chain(with_one_part) {
+        for (key, (namespace, client, scope, recipes)) in namings.into_iter().chain(former) {
             let Some(client) = client.clone() else { continue };
             let subject = Subject {
                 namespace: namespace.clone(),

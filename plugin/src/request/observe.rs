@@ -78,8 +78,12 @@ impl Plan {
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
         let is_known = self.client.is_ok();
         let subject = self.names(config, rule, body).map(|names| names.into_iter().next());
-        let digest =
-            |recipe: &Recipe| secret.fingerprint(&self.with_parts(body, |it| recipe.digest(it)));
+        let digest = |recipe: &Recipe| {
+            let of_new_key = self.with_parts(body, |parts| {
+                recipe.variants(parts).first().map_or(recipe, AsRef::as_ref).digest(parts)
+            });
+            secret.fingerprint(&of_new_key)
+        };
         if let Err(problem) = &subject {
             problem.kind.outcome().clone_into(&mut observation.rejected);
         }

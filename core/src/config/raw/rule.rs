@@ -68,8 +68,9 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) key: Key,
     /// Where your own number for the operation is, such as an order number. Operators can find a key by its
-    /// label. `reference` means the header of that name, or else that field of a JSON or form body.
-    /// `body:order.id` means only the field. Latchkey stores the first 128 bytes, unencrypted.
+    /// label. `reference` means the header of that name, or else that field of the body.
+    /// `body:order.id` means only the field, and `query:order` a query parameter. Latchkey stores the first
+    /// 128 bytes, unencrypted.
     ///
     /// ```json
     /// "label": "body:order.id"
@@ -262,18 +263,27 @@ pub(in crate::config) struct Key {
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
     pub(in crate::config) also: Vec<String>,
-    /// The field of a JSON or form body that has the key, instead of a header. `data.id` is the member `id`
-    /// of `data`. Numbers count as they are written, so `1.0` is not `1`. The filter then buffers every
-    /// request that matches the rule.
+    /// The field of a JSON, form or multipart body that has the key, instead of a header. `data.id` is the
+    /// member `id` of `data`. Numbers count as they are written, so `1.0` is not `1`. The filter then
+    /// buffers every request that matches the rule, and rejects bodies that it cannot read.
     ///
     /// ```json
     /// "key": { "body": "data.id" }
     /// ```
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) body: Option<String>,
-    /// Builds the key from up to 8 values, instead of one header. A part is the name of a header, a field
-    /// such as `body:items.0.id`, or `body` for the whole body. Put the id that operators search for last.
-    /// A request that lacks a part has no key.
+    /// The query parameter that has the key, instead of a header. Do not escape its name. Your service gets
+    /// the query unchanged.
+    ///
+    /// ```json
+    /// "key": { "query": "requestid" }
+    /// ```
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) query: Option<String>,
+    /// Builds the key from up to 8 values, instead of one header. A part is the name of a header, a query
+    /// parameter such as `query:requestid`, a field such as `body:items.0.id`, or `body` for the whole body.
+    /// Put the id that operators search for last. A request that lacks a part has no key.
     ///
     /// ```json
     /// "key": { "parts": ["x-depot", "body:event.id"] }
@@ -379,8 +389,8 @@ pub(in crate::config) struct Fingerprint {
     /// Up to 32 fields of the body that can differ in a retry. `meta.sentAt` is the member `sentAt` of
     /// `meta`. If `meta` or the body itself is an array, the name applies to each item.
     ///
-    /// For JSON, also set `body` to `json` or `json_values`. For forms, add `form` to `normalize`. You
-    /// cannot exclude the fields of a multipart body.
+    /// For JSON, also set `body` to `json` or `json_values`. For forms, add `form` to `normalize`, and
+    /// `multipart` for forms with uploads.
     ///
     /// ```json
     /// "fingerprint": { "body": "json", "body_exclude": ["meta.sentAt"] }
@@ -583,7 +593,8 @@ pub(in crate::config) struct Store {
     /// When the client gets the first response.
     pub(in crate::config) answer: AnswerWhen,
     /// Whether operators see the method, path and id of a request, and the other parts of an event's key.
-    /// Set it to `false` if any of these holds a secret. Latchkey never stores the query.
+    /// Set it to `false` if any of these holds a secret. Of the query, Latchkey stores only what `key`
+    /// or `label` names.
     pub(in crate::config) request: bool,
 }
 
@@ -644,6 +655,7 @@ impl Default for Key {
             header: None,
             also: Vec::new(),
             body: None,
+            query: None,
             parts: Vec::new(),
             fallback: Vec::new(),
             scope: KeyScope::Client,

@@ -1,11 +1,13 @@
-//! Finds a request's key: in a header, in a field of its body, or in several parts.
+//! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
+
+use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use super::body_fields;
-use super::body_fields::Field;
+use super::body_fields::{Body, Field, Fields, Reading, pairs};
 use super::headers::ours;
 use crate::config::{KeyRule, Part};
+use crate::fingerprint::decoded;
 use crate::key::identity::framed_digest;
 use crate::key::{FieldError, Key, KeyError, checked, parse, printable};
 
@@ -32,11 +34,14 @@ pub struct Found {
     within: Option<[u8; 32]>,
     /// Whether 0.2.0 stored this event under its last part alone.
     had_one_part: bool,
+    /// The key as 0.3.0 read it, if that was another one. It could read fewer bodies, and then used a
+    /// later list of parts.
+    former: Option<Box<Self>>,
 }
 
 impl Found {
     const fn alone(key: Key) -> Self {
-        Self { key, other_parts: String::new(), within: None, had_one_part: false }
+        Self { key, other_parts: String::new(), within: None, had_one_part: false, former: None }
     }
 
     /// The digest of what the key belongs to: its rule's `scope`, and its other parts.
@@ -48,10 +53,18 @@ impl Found {
         }
     }
 
-    /// The key as 0.2.0 read it, if that gave it another name.
+    /// The key as earlier releases read it, where that gave it another name.
     #[must_use]
-    pub fn with_one_part(&self) -> Option<Self> {
+    pub fn former_names(&self) -> Vec<Self> {
+        self.former.as_deref().cloned().into_iter().chain(self.with_one_part()).collect()
+    }
+
+    fn with_one_part(&self) -> Option<Self> {
         self.had_one_part.then(|| Self::alone(self.key.clone()))
+    }
+
+    fn has_name_of(&self, other: &Self) -> bool {
+        self.key == other.key && self.within == other.within
     }
 }
 
@@ -59,31 +72,34 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The key by this rule, or `None` if the request has none.
     ///
     /// # Errors
-    /// If it has an invalid one, or one that servers could read differently.
+    /// If it has an invalid one, one that servers could read differently, or a body that may hide one.
     pub fn key(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         if !rule.forms.is_empty() {
             // If the headers name the request, a large body is not read.
             let in_headers =
                 rule.forms.iter().take_while(|it| it.iter().all(|it| it.path().is_none()));
             let (first, others) = rule.forms.split_at(in_headers.count());
-            let found = self.key_of_parts(rule, first).transpose();
-            return found.or_else(|| self.key_of_parts(rule, others).transpose()).transpose();
-        }
-        let key = match &rule.body {
-            Some(path) => body_fields::text(self.content_type(), self.body, path)?
-                .map(|text| checked(printable(text.as_bytes())?, rule.length_max))
-                .transpose()?,
-            None => {
-                let mut lines: Vec<_> =
-                    rule.headers.iter().flat_map(|name| self.lines(name)).collect();
-                // A Latchkey in front of this one puts its derived key into several headers.
-                if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
-                    lines.dedup();
+            for forms in [first, others] {
+                let paths: Vec<_> = forms.iter().flatten().filter_map(Part::path).collect();
+                let found = self.key_in(&paths, |fields| self.key_of_parts(rule, forms, fields))?;
+                if found.is_some() {
+                    return Ok(found);
                 }
-                parse(&lines, rule.syntax, rule.length_max)?
             }
-        };
-        Ok(key.map(Found::alone))
+            return if self.has_empty_parameter(rule) { Err(KeyError::Empty) } else { Ok(None) };
+        }
+        if let Some(path) = &rule.body {
+            return self.key_in(&[path], |fields| {
+                let Some(text) = fields.text()? else { return Ok(None) };
+                Ok(Some(Found::alone(checked(printable(text.as_bytes())?, rule.length_max)?)))
+            });
+        }
+        let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
+        // A Latchkey in front of this one puts its derived key into several headers.
+        if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
+            lines.dedup();
+        }
+        Ok(parse(&lines, rule.syntax, rule.length_max)?.map(Found::alone))
     }
 
     /// The id that its sender shows, also if it is invalid or the body is cut short.
@@ -92,11 +108,16 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let plain = rule.headers.iter().cloned().map(Part::Header);
         let last = rule.forms.iter().filter_map(|form| form.last().cloned());
         let ids: Vec<_> = plain.chain(rule.body.clone().map(Part::Field)).chain(last).collect();
-        let (mut fields, _) = self.fields(ids.iter());
-        ids.iter().find_map(|id| match (id, fields.next()?) {
-            (Part::Header(name), _) => self.lines(name).next().map(escaped),
-            (Part::Field(_), Field::Text(text)) => Some(escaped(text.as_bytes())),
-            (Part::Field(_) | Part::Body, _) => None,
+        let paths: Vec<_> = ids.iter().filter_map(Part::path).collect();
+        let mut fields = self.with_body(|body| body.read(&paths).values).into_iter();
+        ids.iter().find_map(|id| match id {
+            Part::Header(name) => self.lines(name).next().map(escaped),
+            Part::Query(name) => self.parameters(name).next().as_deref().map(escaped),
+            Part::Field(_) => match fields.next()? {
+                Field::Text(text) => Some(escaped(text.as_bytes())),
+                Field::Missing | Field::Flag(_) | Field::Unread(_) => None,
+            },
+            Part::Body => None,
         })
     }
 
@@ -104,9 +125,10 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     #[must_use]
     pub fn label(&self, parts: &[Part]) -> String {
         let value = |part: &Part| {
-            let (mut fields, _) = self.fields([part].into_iter());
-            let field = fields.next()?;
-            let value = self.value(part, &field)?.ok()?.trim_ascii();
+            let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
+            let field = field.unwrap_or_default();
+            let value = self.value(part, &field, self.body)?.ok()?;
+            let value = value.trim_ascii();
             let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
             let mut text = text.replace(char::is_control, " ");
             text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
@@ -115,56 +137,110 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         parts.iter().find_map(value).unwrap_or_default()
     }
 
-    fn key_of_parts(&self, rule: &KeyRule, forms: &[Vec<Part>]) -> Result<Option<Found>, KeyError> {
-        let (mut fields, is_valid) = self.fields(forms.iter().flatten());
+    /// The key that `find` makes of the fields at `paths`. A request that had a key in 0.3.0 keeps it, at
+    /// least as a former name.
+    fn key_in(
+        &self,
+        paths: &[&[String]],
+        find: impl Fn(&Fields<'_>) -> Result<Option<Found>, KeyError>,
+    ) -> Result<Option<Found>, KeyError> {
+        self.with_body(|body| {
+            let fields = body.read(paths);
+            let found = find(&fields);
+            if fields.is_plain {
+                return found;
+            }
+            let Ok(Some(former)) = find(&body.read_plain(paths)) else { return found };
+            match found {
+                Ok(Some(found)) if !found.has_name_of(&former) => {
+                    Ok(Some(Found { former: Some(Box::new(former)), ..found }))
+                }
+                Ok(_) | Err(_) => Ok(Some(former)),
+            }
+        })
+    }
+
+    /// `fields` has a value for each field in `forms`.
+    fn key_of_parts(
+        &self,
+        rule: &KeyRule,
+        forms: &[Vec<Part>],
+        fields: &Fields<'_>,
+    ) -> Result<Option<Found>, KeyError> {
+        let mut next_fields = fields.values.iter();
         for form in forms {
-            let fields: Vec<_> = fields.by_ref().take(form.len()).collect();
-            let has_id = !matches!(fields.last(), Some(Field::Flag(_)));
-            let fields = fields.iter().map(|it| if is_valid { it } else { &Field::Missing });
-            let values = form.iter().zip(fields).map(|(part, field)| self.value(part, field));
-            if let Some(values) = values.collect::<Option<Vec<_>>>().filter(|_| has_id) {
-                return found(rule, form, &values.into_iter().collect::<Result<Vec<_>, _>>()?);
+            // Compressing the same event again can give other bytes.
+            let has_fields = form.iter().any(|part| part.path().is_some());
+            let body = if has_fields { &*fields.content } else { self.body };
+            let mut values = Vec::new();
+            let mut has_id = true;
+            for part in form {
+                let field = part.path().and_then(|_| next_fields.next());
+                let field = field.filter(|_| fields.reading == Reading::Complete);
+                has_id = !matches!(field, Some(Field::Flag(_)));
+                values.extend(self.value(part, field.unwrap_or(&Field::Missing), body));
+            }
+            if has_id && values.len() == form.len() {
+                let values = values.into_iter().collect::<Result<Vec<_>, _>>()?;
+                return found(rule, form, &values.iter().map(|it| &**it).collect::<Vec<_>>());
             }
         }
-        Ok(None)
+        match fields.reading {
+            Reading::Unreadable(error) => Err(error.into()),
+            Reading::Complete | Reading::OtherFormat => Ok(None),
+        }
     }
 
     /// `None` if the part is missing or empty.
-    fn value<'a>(&'a self, part: &'a Part, field: &'a Field) -> Option<Result<&'a [u8], KeyError>> {
-        let value: &[u8] = match (part, field) {
+    fn value<'a>(
+        &'a self,
+        part: &'a Part,
+        field: &'a Field,
+        body: &'a [u8],
+    ) -> Option<Result<Cow<'a, [u8]>, KeyError>> {
+        let value: Cow<'a, [u8]> = match (part, field) {
             (Part::Header(name), _) => match self.lines(name).count() {
-                0 | 1 => self.lines(name).next()?.trim_ascii(),
+                0 | 1 => self.lines(name).next()?.trim_ascii().into(),
                 lines => return Some(Err(KeyError::SeveralLines(lines))),
             },
-            (Part::Body, _) => self.body,
-            (Part::Field(_), Field::Text(text)) => text.as_bytes(),
-            (Part::Field(_), Field::Flag(true)) => b"true",
-            (Part::Field(_), Field::Flag(false)) => b"false",
+            (Part::Query(name), _) => match self.parameters(name).count() {
+                0 | 1 => self.parameters(name).next()?.into(),
+                _ => return Some(Err(FieldError::TwiceInQuery.into())),
+            },
+            (Part::Body, _) => body.into(),
+            (Part::Field(_), Field::Text(text)) => text.as_bytes().into(),
+            (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
             (Part::Field(_), Field::Missing | Field::Unread(FieldError::Invalid)) => return None,
             (Part::Field(_), Field::Unread(error)) => return Some(Err((*error).into())),
         };
         (!value.is_empty()).then_some(Ok(value))
     }
 
-    /// One field for each of `parts`, and whether the body is valid.
-    fn fields<'p>(
-        &self,
-        parts: impl Iterator<Item = &'p Part> + Clone,
-    ) -> (impl Iterator<Item = Field>, bool) {
-        let paths: Vec<_> = parts.clone().filter_map(Part::path).collect();
-        let body = if paths.is_empty() { &[] } else { self.body };
-        let (fields, is_valid) = body_fields::read(self.content_type(), body, &paths);
-        let mut fields = fields.into_iter();
-        (parts.map(move |it| it.path().and_then(|_| fields.next()).unwrap_or_default()), is_valid)
+    /// A client that sends `?requestid=` has failed to make its key, and must not pass unguarded.
+    fn has_empty_parameter(&self, rule: &KeyRule) -> bool {
+        rule.forms.iter().any(|form| match form.last() {
+            Some(Part::Query(name)) => self.parameters(name).any(|value| value.is_empty()),
+            Some(Part::Header(_) | Part::Field(_) | Part::Body) | None => false,
+        })
+    }
+
+    /// The values of the query parameter `name`, without their escapes.
+    fn parameters<'a>(&'a self, name: &'a str) -> impl Iterator<Item = Vec<u8>> {
+        let target = self.lines(":path").next().unwrap_or_default();
+        let target = target.split(|byte| *byte == b'#').next().unwrap_or_default();
+        let query = target.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
+        pairs(query).filter(move |(it, _)| it == name.as_bytes()).map(|(_, value)| decoded(value))
+    }
+
+    fn with_body<R>(&self, then: impl FnOnce(Body<'_>) -> R) -> R {
+        let content_type = self.lines("content-type").next().unwrap_or_default();
+        let codings = self.lines("content-encoding").collect::<Vec<_>>().join(&b',');
+        then(Body { content_type, codings: &codings, bytes: self.body })
     }
 
     fn lines<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         let named = self.headers.iter().filter(move |(it, _)| it.as_ref() == name.as_bytes());
         named.map(|(_, value)| value.as_ref())
-    }
-
-    fn content_type(&self) -> &[u8] {
-        self.lines("content-type").next().unwrap_or_default()
     }
 }
 
@@ -187,7 +263,7 @@ fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found
     let within =
         (!digests.is_empty()).then(|| framed_digest(digests.iter().map(|it| &it.as_bytes()[..])));
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
-    Ok(key.map(|key| Found { key, other_parts, within, had_one_part }))
+    Ok(key.map(|key| Found { key, other_parts, within, had_one_part, former: None }))
 }
 
 /// With `%XX` for bytes that keys cannot have, as `CloudEvents` writes an id in a header (HTTP binding,

@@ -87,9 +87,7 @@ fn the_first_complete_form_names_the_request() {
     assert_eq!(find(&key, &headers, "<xml/>"), Ok(in_headers.clone()));
     let incomplete = [("x-source", ""), ("x-id", "2")];
     assert_eq!(find(&key, &incomplete, r#"{"source": "/a", "id": "1"}"#), Ok(in_headers));
-    for body in
-        [r#"{"id": "1"}"#, r#"{"source": "/a", "id": true}"#, r#"{"source": "/a", "id": "1""#]
-    {
+    for body in [r#"{"id": "1"}"#, r#"{"source": "/a", "id": true}"#] {
         assert_eq!(find(&key, &[], body), Ok(None), "{body}");
     }
 }
@@ -135,6 +133,70 @@ fn operators_see_the_id_of_a_body_that_is_cut_short() {
     assert_eq!(shown(&[], "{}"), None);
 }
 
+#[test]
+fn a_key_can_be_in_the_query() {
+    let key = json!({ "query": "request-id", "required": false });
+    let of = |path| find(&key, &[(":path", path)], "");
+    let in_header = find(&json!({}), &[("idempotency-key", "a/b c")], "");
+    for path in ["/pay?request-id=a/b+c", "/pay?x=?&request%2Did=a%2Fb%20c&y#request-id=d"] {
+        assert_eq!(of(path), in_header, "{path}");
+    }
+    for path in ["/pay", "/pay?", "/request-id=a", "/pay?my-request-id=a"] {
+        assert_eq!(of(path), Ok(None), "{path}");
+    }
+    assert_eq!(of("/pay?request-id="), Err(KeyError::Empty));
+    assert_eq!(of("/pay?request-id=a&request%2Did=a"), Err(FieldError::TwiceInQuery.into()));
+    assert!(matches!(of("/pay?request-id=undefined"), Err(KeyError::Placeholder(_))));
+    assert!(!rule(json!({ "key": key })).reads_body());
+}
+
+#[test]
+fn a_parameter_can_be_a_part_or_a_label() {
+    let key = json!({ "parts": ["query:shop", "body:id"] });
+    let of = |path| find(&key, &[(":path", path)], r#"{"id": 1}"#).unwrap().unwrap();
+    assert_ne!(of("/?shop=a"), of("/?shop=b"));
+    let label = whole_rule(json!({ "label": "query:order" })).unwrap().label;
+    assert_eq!(Request { headers: &[(":path", "/?order=A%201")], body: b"" }.label(&label), "A 1");
+    let own = rule(json!({ "source": "slack", "key": { "query": "id" } }));
+    assert_eq!((own.forms, own.required), (vec![vec![Part::Query("id".to_owned())]], true));
+    for key in
+        [json!({ "query": "?id" }), json!({ "query": "" }), json!({ "query": "a", "body": "a" })]
+    {
+        assert_eq!(whole_rule(json!({ "key": key })), None, "{key}");
+    }
+}
+
+#[test]
+fn an_unreadable_body_is_not_a_body_without_a_key() {
+    let key = json!({ "parts": ["body:id"], "fallback": [["x-id"]], "required": false });
+    for body in [r#"{"id": "1""#, r#"{"id": "1", "rate": NaN}"#, r#"[{"id": 1},]"#] {
+        assert_eq!(find(&key, &[], body), Err(FieldError::Malformed.into()), "{body}");
+        assert!(matches!(find(&key, &[("x-id", "1")], body), Ok(Some(_))), "{body}");
+    }
+    let brotli = [("content-encoding", "br")];
+    assert_eq!(find(&key, &brotli, "\x0b\x03"), Err(FieldError::Compressed.into()));
+    for body in ["", "{}", "<soap/>"] {
+        assert_eq!(find(&key, &[], body), Ok(None), "{body}");
+    }
+}
+
+#[test]
+fn a_body_that_the_last_release_could_not_read_keeps_its_name_too() {
+    let key = json!({ "parts": ["body:id"], "fallback": [["x-id"]] });
+    let of = |body| find(&key, &[("x-id", "delivery")], body).unwrap().unwrap();
+    let marked = of("\u{feff}{\"id\": \"event\"}");
+    assert_eq!((marked.key.as_str(), marked.former_names()), ("event", vec![of("{}")]));
+    assert_eq!(of(r#"{"id": "event"}"#).former_names(), []);
+}
+
+#[test]
+fn ids_in_latin_1_stay_apart() {
+    let form = [("content-type", "application/x-www-form-urlencoded")];
+    let of = |body| find(&json!({ "parts": ["body:id"] }), &form, body).unwrap().unwrap();
+    assert_ne!(of("id=M%FCller").key, of("id=M%F6ller").key);
+    assert_eq!(of("id=M%FCller").former_names(), [of("id=M%EF%BF%BDller")]);
+}
+
 /// JSON with so few names that most paths lead somewhere.
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
@@ -160,9 +222,10 @@ proptest! {
         paths in vec(vec("[a01]", 1..4), 1..6),
     ) {
         let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
-        let (fields, is_valid) = body_fields::read(b"", body.to_string().as_bytes(), &paths);
-        prop_assert!(is_valid);
-        for (path, field) in paths.iter().zip(fields) {
+        let json = body.to_string();
+        let fields = Body { content_type: b"", codings: b"", bytes: json.as_bytes() }.read(&paths);
+        prop_assert_eq!(fields.reading, Reading::Complete);
+        for (path, field) in paths.iter().zip(fields.values) {
             let expected = match body.pointer(&format!("/{}", path.join("/"))) {
                 Some(Value::String(text)) => Some(Field::Text(text.clone())),
                 Some(Value::Number(number)) => Some(Field::Text(number.to_string())),

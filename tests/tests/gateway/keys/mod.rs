@@ -5,6 +5,7 @@ pub(crate) mod clients;
 mod fingerprints;
 mod free_keys;
 mod identity;
+mod key_places;
 mod key_values;
 pub(crate) mod rotation;
 mod upstream_keys;

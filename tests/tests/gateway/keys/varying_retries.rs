@@ -104,6 +104,29 @@ async fn forms_count_by_their_content() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_kind_of_multipart_can_have_new_boundaries() {
+    let wrap = |boundary: &str, part: &str| format!("--{boundary}\r\n{part}\r\n--{boundary}--\r\n");
+    let related = |(boundary, amount): (&str, u32)| {
+        let content_type = format!("Multipart/Related; Boundary={boundary}; type=\"text/xml\"");
+        post(&content_type, wrap(boundary, &format!("\r\n<pay>{amount}</pay>")))
+    };
+    let batch = |(boundary, amount): (&str, u32)| {
+        let inner = format!("changes_{boundary}");
+        let changes = wrap(&inner, &format!("\r\nPOST /charges/{amount} HTTP/1.1\r\n"));
+        let part = format!("content-type: multipart/mixed; boundary={inner}\r\n\r\n{changes}");
+        post(&format!("multipart/mixed; boundary={boundary}"), wrap(boundary, &part))
+    };
+    let reloaded_form = |(token, amount): (&str, u32)| {
+        let head = |name: &str| format!("content-disposition: form-data; name=\"{name}\"\r\n\r\n");
+        let fields = format!("{}{token}\r\n--x\r\n{}{amount}", head("_csrf"), head("amount"));
+        post("multipart/form-data; boundary=x", wrap("x", &fields))
+    };
+    let attempts = [("one", 1), ("other", 1), ("one", 2)];
+    let cases = [attempts.map(related), attempts.map(batch), attempts.map(reloaded_form)];
+    compare(json!({ "normalize": ["multipart"], "body_exclude": ["_csrf"] }), &cases).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn stored_keys_need_their_fingerprint_in_previous() {
     let dynamic = |setup: &mut Setup| {
         setup.dynamic_listeners = true;

@@ -9,7 +9,7 @@ use crate::key::{KEY_HEADER, KEY_LENGTH_MAX_BYTES};
 pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> KeyRule {
     let field = rule.at("key");
     field.at("length_max").range(raw.length_max, 1, KEY_LENGTH_MAX_BYTES);
-    let (mut headers, forms) = (headers(&field, raw), forms(&field, raw));
+    let (mut headers, mut forms) = (headers(&field, raw), forms(&field, raw));
     let names_header = raw.header.is_some() || !raw.also.is_empty();
     if let Some(body) = &raw.body {
         field.at("body").name(body);
@@ -20,6 +20,14 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
     if !forms.is_empty() && (names_header || raw.body.is_some()) {
         let reason = "does not work with `header`, `also` and `body`. Move them to `fallback`";
         field.at("parts").error(reason);
+    }
+    if let Some(query) = &raw.query {
+        if names_header || raw.body.is_some() || !forms.is_empty() {
+            let reason = "does not work with `header`, `also`, `body` and `parts`. For several \
+                          places, use `parts` and `fallback`, with a part such as `query:requestid`";
+            field.at("query").error(reason);
+        }
+        forms = vec![vec![parameter(&field.at("query"), query)]];
     }
     if !forms.is_empty() || raw.body.is_some() {
         headers.clear();
@@ -43,7 +51,7 @@ pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
     if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
         field.error("is a secret, and all operators see labels. Use an order number");
     }
-    if text.starts_with("body:") {
+    if text.starts_with("body:") || text.starts_with("query:") {
         return vec![part(field, text)];
     }
     let header = is_header(text).then_some(Part::Header(lower));
@@ -94,6 +102,9 @@ fn part(field: &Field<'_>, text: &str) -> Part {
     if text == "body" {
         return Part::Body;
     }
+    if let Some(name) = text.strip_prefix("query:") {
+        return parameter(field, name);
+    }
     // Headers and fields can have the names that are refused here, but most likely they are another
     // notation.
     let Some(in_body) = text.strip_prefix("body:") else {
@@ -108,6 +119,14 @@ fn part(field: &Field<'_>, text: &str) -> Part {
     }
     field.name(in_body);
     Part::Field(steps(in_body))
+}
+
+fn parameter(field: &Field<'_>, name: &str) -> Part {
+    field.name(name);
+    if name.contains(['?', '&', '=']) {
+        field.error("write only the parameter's name, such as `requestid`");
+    }
+    Part::Query(name.to_owned())
 }
 
 fn steps(field: &str) -> Vec<String> {

@@ -257,9 +257,9 @@ fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
             item.name(&excluded);
         }
     }
-    if !body_exclude.is_empty() && body == BodyMode::Raw && !normalize.contains(&Format::Form) {
-        let reason =
-            "has no effect on raw bodies. Set `body` to `json`, or add `form` to `normalize`";
+    let reads_forms = normalize.contains(&Format::Form) || normalize.contains(&Format::Multipart);
+    if !body_exclude.is_empty() && body == BodyMode::Raw && !reads_forms {
+        let reason = "has no effect on raw bodies. Set `body` to `json`, or add `form` or `multipart` to `normalize`";
         field.at("body_exclude").error(reason);
     }
     // Another order is the same recipe.

@@ -1,0 +1,80 @@
+//! Compares multipart bodies by their parts.
+//!
+//! In every subtype of `multipart`, an encoder chooses the boundary freely, and receivers ignore the text
+//! before the first part and after the last (RFC 2046 §5.1.1). That also holds for a multipart body in a
+//! part, such as a change set in a batch. Everything else counts: the subtype, its other parameters, and
+//! the order, headers and content of the parts. So does a `Content-ID`, because responses refer to it.
+
+mod split;
+
+pub(crate) use split::{BodyPart, HeaderValue, parts};
+
+use super::query::field_names;
+
+/// Deeper parts count by their bytes. Each level searches the body once more.
+const DEPTH_MAX: usize = 4;
+
+/// The digest of what counts, without the `excluded` fields. `None` if the body counts by its bytes.
+pub(super) fn digest(content_type: &[u8], body: &[u8], excluded: &[String]) -> Option<[u8; 32]> {
+    digest_at(0, &HeaderValue::parse(content_type), body, &field_names(excluded))
+}
+
+/// Whether `body` has neither a multipart body in a part nor an `excluded` field.
+pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> bool {
+    let excluded = field_names(excluded);
+    let is_plain = |part: &BodyPart<'_>| {
+        let is_nested = HeaderValue::parse(part.header("content-type")).is_multipart();
+        !is_nested && !is_excluded(part, &excluded)
+    };
+    // An invalid body has no parts to compare.
+    parts(&HeaderValue::parse(content_type), body).unwrap_or_default().iter().all(is_plain)
+}
+
+fn digest_at(
+    depth: usize,
+    content_type: &HeaderValue,
+    body: &[u8],
+    excluded: &[String],
+) -> Option<[u8; 32]> {
+    if depth >= DEPTH_MAX {
+        return None;
+    }
+    let parts = parts(content_type, body)?;
+    let mut hash = blake3::Hasher::new();
+    // The tag and the length keep one thing from passing for another.
+    let mut add = |tag: u8, bytes: &[u8]| {
+        hash.update(&[tag]).update(&(bytes.len() as u64).to_be_bytes()).update(bytes);
+    };
+    add(b't', &content_type.kind);
+    let mut parameters: Vec<_> =
+        content_type.parameters.iter().filter(|it| it.name != b"boundary").collect();
+    parameters.sort_by(|one, other| one.name.cmp(&other.name));
+    for parameter in parameters {
+        add(b'p', &parameter.name);
+        add(b'v', &parameter.value);
+    }
+    for part in parts.iter().filter(|part| !is_excluded(part, excluded)) {
+        let inner_type = HeaderValue::parse(part.header("content-type"));
+        let nested = digest_at(depth + 1, &inner_type, part.content, &[]);
+        for header in &part.headers {
+            let is_wrapping = header.name == b"content-type" || header.name == b"content-length";
+            if nested.is_none() || !is_wrapping {
+                add(b'h', &header.name);
+                add(b'v', header.value);
+            }
+        }
+        match nested {
+            Some(digest) => add(b'm', &digest),
+            None => add(b'c', part.content),
+        }
+    }
+    Some(hash.finalize().into())
+}
+
+fn is_excluded(part: &BodyPart<'_>, excluded: &[String]) -> bool {
+    !excluded.is_empty()
+        && part.name().is_some_and(|name| excluded.iter().any(|it| it.as_bytes() == name))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,156 @@
+//! Splits a multipart body into its parts. All subtypes have one syntax (RFC 2046 §5.1.1).
+
+use memchr::memmem;
+
+/// The most parts of one body. The worker's other requests wait while they are read.
+const PARTS_MAX: usize = 10_000;
+
+/// The most bytes of one part's headers.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
+
+/// A `Content-Type` or `Content-Disposition`, such as `form-data; name="amount"`.
+pub(crate) struct HeaderValue {
+    /// What comes before the parameters, in lower case.
+    pub(crate) kind: Vec<u8>,
+    pub(super) parameters: Vec<Parameter>,
+}
+
+/// A parameter of a [`HeaderValue`] (RFC 9110 §5.6.6).
+pub(super) struct Parameter {
+    /// In lower case.
+    pub(super) name: Vec<u8>,
+    /// Without quotes and escapes.
+    pub(super) value: Vec<u8>,
+}
+
+/// One part of a multipart body.
+pub(crate) struct BodyPart<'a> {
+    pub(super) headers: Vec<Header<'a>>,
+    pub(crate) content: &'a [u8],
+}
+
+/// A header of a [`BodyPart`].
+pub(super) struct Header<'a> {
+    /// In lower case.
+    pub(super) name: Vec<u8>,
+    pub(super) value: &'a [u8],
+}
+
+impl HeaderValue {
+    pub(crate) fn parse(value: &[u8]) -> Self {
+        let mut pieces = Vec::new();
+        let mut piece = Vec::new();
+        let mut is_quoted = false;
+        let mut bytes = value.iter().copied();
+        while let Some(byte) = bytes.next() {
+            match byte {
+                b'"' => is_quoted = !is_quoted,
+                b'\\' if is_quoted => piece.extend(bytes.next()),
+                b';' if !is_quoted => pieces.push(std::mem::take(&mut piece)),
+                _ => piece.push(byte),
+            }
+        }
+        pieces.push(piece);
+        let mut pieces = pieces.iter().map(|piece| piece.trim_ascii());
+        let kind = pieces.next().unwrap_or_default().to_ascii_lowercase();
+        let mut parameters = Vec::new();
+        for piece in pieces.filter(|piece| !piece.is_empty()) {
+            let mut halves = piece.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
+            let name = halves.next().unwrap_or_default().to_ascii_lowercase();
+            parameters.push(Parameter { name, value: halves.next().unwrap_or_default().to_vec() });
+        }
+        Self { kind, parameters }
+    }
+
+    pub(crate) fn is_multipart(&self) -> bool {
+        self.kind.starts_with(b"multipart/")
+    }
+
+    /// `None` also if the parameter is repeated, because servers could read either.
+    pub(crate) fn parameter(&self, name: &str) -> Option<&[u8]> {
+        let mut named = self.parameters.iter().filter(|it| it.name == name.as_bytes());
+        let first = named.next()?;
+        named.next().is_none().then_some(first.value.as_slice())
+    }
+}
+
+impl<'a> BodyPart<'a> {
+    fn parse(part: &'a [u8]) -> Option<Self> {
+        let mut headers = Vec::new();
+        let mut rest = part;
+        while !rest.is_empty() {
+            if let Some(content) = after_line_break(rest) {
+                return Some(Self { headers, content });
+            }
+            let (line, after) = rest.split_at_checked(header_length(rest))?;
+            if part.len() - after.len() > HEAD_BYTES_MAX {
+                return None;
+            }
+            let mut halves = line.splitn(2, |byte| *byte == b':').map(<[u8]>::trim_ascii);
+            let name = halves.next()?.to_ascii_lowercase();
+            headers.push(Header { name, value: halves.next()? });
+            rest = after;
+        }
+        Some(Self { headers, content: &[] })
+    }
+
+    /// The value of its first header with this name. Empty if it has none.
+    pub(crate) fn header(&self, name: &str) -> &'a [u8] {
+        let header = self.headers.iter().find(|it| it.name == name.as_bytes());
+        header.map_or(&[], |it| it.value)
+    }
+
+    /// Its name as a field of a form (RFC 7578 §4.2).
+    pub(crate) fn name(&self) -> Option<Vec<u8>> {
+        HeaderValue::parse(self.header("content-disposition")).parameter("name").map(<[u8]>::to_vec)
+    }
+}
+
+/// The parts of `body`. `None` if it is not multipart, is invalid, or has too many parts.
+pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Vec<BodyPart<'a>>> {
+    let boundary = content_type.parameter("boundary")?;
+    if !content_type.is_multipart() || boundary.is_empty() {
+        return None;
+    }
+    let delimiter = [b"--", boundary].concat();
+    let mut parts = Vec::new();
+    let mut part_start = None;
+    // Hand-written bodies often end their lines without a CR. There, a CR belongs to the content.
+    let mut line_break: &[u8] = b"\r\n";
+    for at in memmem::find_iter(body, &delimiter) {
+        let (before, after) = (body.get(..at)?, body.get(at + delimiter.len()..)?);
+        let (is_last, after) = after.strip_prefix(b"--").map_or((false, after), |it| (true, it));
+        let padding = after.iter().take_while(|byte| matches!(byte, b' ' | b'\t')).count();
+        let after = after.get(padding..)?;
+        let is_line_start = before.is_empty() || before.ends_with(b"\n");
+        let next_line = after_line_break(after).or((is_last && after.is_empty()).then_some(after));
+        let Some(next_line) = next_line.filter(|_| is_line_start) else {
+            // In a part, this is content. Before the first part, a lenient server could start here.
+            part_start?;
+            continue;
+        };
+        if let Some(start) = part_start {
+            parts.push(BodyPart::parse(before.get(start..)?.strip_suffix(line_break)?)?);
+        } else if after.starts_with(b"\n") {
+            line_break = b"\n";
+        }
+        if parts.len() > PARTS_MAX {
+            return None;
+        }
+        if is_last {
+            return memmem::find(next_line, &delimiter).is_none().then_some(parts);
+        }
+        part_start = Some(body.len() - next_line.len());
+    }
+    None
+}
+
+fn after_line_break(text: &[u8]) -> Option<&[u8]> {
+    text.strip_prefix(b"\r\n").or_else(|| text.strip_prefix(b"\n"))
+}
+
+/// A header goes on in each line that begins with white space (RFC 5322 §2.2.3).
+fn header_length(head: &[u8]) -> usize {
+    let mut line_ends = memchr::memchr_iter(b'\n', head).map(|at| at + 1);
+    line_ends.find(|end| !matches!(head.get(*end), Some(b' ' | b'\t'))).unwrap_or(head.len())
+}

@@ -1,0 +1,92 @@
+//! Undoes a body's compression and its character encoding.
+
+use std::borrow::Cow;
+use std::io::Read;
+
+use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
+
+use crate::key::FieldError;
+
+/// A few kilobytes can expand to this much, and the worker's other requests wait meanwhile.
+const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// The most codings of one body.
+const CODINGS_MAX: usize = 2;
+
+/// `body` without the codings that its `Content-Encoding` lists (RFC 9110 §8.4).
+pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [u8]>, FieldError> {
+    let codings = codings.to_ascii_lowercase();
+    let codings = codings.rsplit(|byte| *byte == b',').map(<[u8]>::trim_ascii);
+    let mut content = Cow::Borrowed(body);
+    for (count, coding) in codings.filter(|it| !matches!(*it, b"" | b"identity")).enumerate() {
+        let inflated = match coding {
+            _ if count >= CODINGS_MAX => Err(FieldError::Compressed),
+            b"gzip" | b"x-gzip" => inflate(MultiGzDecoder::new(&*content)),
+            // Some senders leave out the zlib header (RFC 9110 §8.4.1.2).
+            b"deflate" => match inflate(ZlibDecoder::new(&*content)) {
+                Err(FieldError::Compressed) => inflate(DeflateDecoder::new(&*content)),
+                result => result,
+            },
+            _ => Err(FieldError::Compressed),
+        };
+        match inflated {
+            Ok(inflated) => content = Cow::Owned(inflated),
+            // Some senders write `Content-Encoding: UTF-8`, and compress nothing.
+            Err(_) if is_plain_text(body) => return Ok(Cow::Borrowed(body)),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(content)
+}
+
+fn inflate(decoder: impl Read) -> Result<Vec<u8>, FieldError> {
+    let mut content = Vec::new();
+    let result = decoder.take(INFLATED_BYTES_MAX as u64 + 1).read_to_end(&mut content);
+    match result {
+        Ok(length) if length > INFLATED_BYTES_MAX => Err(FieldError::TooLarge),
+        Ok(_) => Ok(content),
+        Err(_) => Err(FieldError::Compressed),
+    }
+}
+
+fn is_plain_text(body: &[u8]) -> bool {
+    let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    !body.iter().any(is_binary) && std::str::from_utf8(body).is_ok()
+}
+
+/// `bytes` as text, without a byte order mark (RFC 8259 §8.1).
+///
+/// The bytes decide, because a declared `charset` is often missing or wrong. Without a mark, the zeros of
+/// the first character show UTF-16 and UTF-32 (RFC 4627 §3).
+pub(super) fn text(bytes: &[u8]) -> Cow<'_, str> {
+    let wide = match bytes {
+        [0xef, 0xbb, 0xbf, rest @ ..] => return narrow(rest),
+        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
+        [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
+        _ => None,
+    };
+    match wide {
+        Some(text) => Cow::Owned(text.trim_start_matches('\u{feff}').to_owned()),
+        None => narrow(bytes),
+    }
+}
+
+/// UTF-8, or else Latin-1. That reads ASCII right in all similar charsets, and keeps other ids apart.
+pub(super) fn narrow(bytes: &[u8]) -> Cow<'_, str> {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => Cow::Borrowed(text),
+        Err(_) => bytes.iter().copied().map(char::from).collect(),
+    }
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (units, []) = bytes.as_chunks::<2>() else { return None };
+    char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect()
+}
+
+fn utf32(bytes: &[u8], unit: fn([u8; 4]) -> u32) -> Option<String> {
+    let (units, []) = bytes.as_chunks::<4>() else { return None };
+    units.iter().copied().map(unit).map(char::from_u32).collect()
+}

@@ -1,0 +1,27 @@
+//! What a body has at a path.
+
+use crate::key::FieldError;
+
+pub(super) const TWICE: Field = Field::Unread(FieldError::Twice);
+pub(super) const INVALID: Field = Field::Unread(FieldError::Invalid);
+
+/// What a body has at a path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Field {
+    #[default]
+    Missing,
+    /// A string, or a number as it is written.
+    Text(String),
+    /// It can tell two operations apart, but cannot name one.
+    Flag(bool),
+    Unread(FieldError),
+}
+
+impl Field {
+    /// The body has `other` at the same path.
+    pub(super) fn add(&mut self, other: Self) {
+        if other != Self::Missing {
+            *self = if *self == Self::Missing { other } else { TWICE };
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Reads fields of forms, whether they are URL-encoded or multipart.
+
+use super::field::Field;
+use super::{decode, json};
+use crate::fingerprint::multipart::{self, BodyPart, HeaderValue};
+use crate::fingerprint::{decoded, in_brackets};
+use crate::key::FieldError;
+
+/// The names and values of a URL-encoded form or a query. The names are without escapes.
+pub(in crate::request) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &[u8])> {
+    form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).map(|pair| {
+        let mut halves = pair.splitn(2, |byte| *byte == b'=');
+        (decoded(halves.next().unwrap_or_default()), halves.next().unwrap_or_default())
+    })
+}
+
+pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>, FieldError> {
+    let mut search = Search::new(paths);
+    for (name, value) in pairs(form) {
+        if search.wants(&name) {
+            search.add(&name, &decode::narrow(&decoded(value)))?;
+        }
+    }
+    Ok(search.fields)
+}
+
+/// The fields of a multipart body. `None` if its parts have no names, as in a batch.
+pub(super) fn multipart(
+    content_type: &HeaderValue,
+    body: &[u8],
+    paths: &[&[String]],
+) -> Result<Option<Vec<Field>>, FieldError> {
+    let parts = multipart::parts(content_type, body).ok_or(FieldError::Malformed)?;
+    let mut search = Search::new(paths);
+    let mut has_fields = content_type.kind == b"multipart/form-data";
+    for part in &parts {
+        let Some(name) = part.name() else { continue };
+        has_fields = true;
+        if search.wants(&name) {
+            search.add(&name, &decode::text(content(part)?))?;
+        }
+    }
+    if let Some(root) = root(content_type, &parts) {
+        let text = decode::text(content(root)?);
+        if json::is_likely(text.as_bytes()) {
+            has_fields = true;
+            for (field, path) in search.fields.iter_mut().zip(paths) {
+                field.add(json_field(&text, path)?);
+            }
+        }
+    }
+    Ok(has_fields.then_some(search.fields))
+}
+
+/// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387 §3.2).
+fn root<'p, 'b>(content_type: &HeaderValue, parts: &'p [BodyPart<'b>]) -> Option<&'p BodyPart<'b>> {
+    if content_type.kind != b"multipart/related" {
+        return None;
+    }
+    match content_type.parameter("start") {
+        Some(start) => parts.iter().find(|part| part.header("content-id") == start),
+        None => parts.first(),
+    }
+}
+
+/// HTTP has no use for base64 in parts, and only some servers decode it (RFC 7578 §4.7).
+fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
+    match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
+        b"" | b"7bit" | b"8bit" | b"binary" => Ok(part.content),
+        _ => Err(FieldError::Malformed),
+    }
+}
+
+fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
+    let (mut fields, is_valid) = json::read(text.as_bytes(), &[path]);
+    fields.pop().filter(|_| is_valid).ok_or(FieldError::Malformed)
+}
+
+/// Collects the values of some paths from the fields of a form.
+struct Search<'a> {
+    places: Vec<Place<'a>>,
+    fields: Vec<Field>,
+}
+
+/// A field of a form in which the value of a path can be. For `data.id`, these are `data.id`, `data[id]`,
+/// and `data` with JSON in it.
+struct Place<'a> {
+    /// The index of the path.
+    index: usize,
+    name: String,
+    /// The rest of the path, in the field's JSON. Empty if the field is the value.
+    in_json: &'a [String],
+}
+
+impl<'a> Search<'a> {
+    fn new(paths: &[&'a [String]]) -> Self {
+        let mut places = Vec::new();
+        for (index, path) in paths.iter().enumerate() {
+            let name = path.join(".");
+            if let (Some(nested), Some((first, in_json))) = (in_brackets(&name), path.split_first())
+            {
+                places.push(Place { index, name: nested, in_json: &[] });
+                places.push(Place { index, name: first.clone(), in_json });
+            }
+            places.push(Place { index, name, in_json: &[] });
+        }
+        Self { places, fields: vec![Field::Missing; paths.len()] }
+    }
+
+    fn wants(&self, name: &[u8]) -> bool {
+        self.places.iter().any(|place| place.name.as_bytes() == name)
+    }
+
+    fn add(&mut self, name: &[u8], value: &str) -> Result<(), FieldError> {
+        for place in self.places.iter().filter(|place| place.name.as_bytes() == name) {
+            let Some(field) = self.fields.get_mut(place.index) else { continue };
+            if place.in_json.is_empty() {
+                field.add(Field::Text(value.to_owned()));
+            } else if json::is_likely(value.as_bytes()) {
+                field.add(json_field(value, place.in_json)?);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,180 @@
+use std::io::Read as _;
+
+use flate2::Compression;
+use flate2::read::{DeflateEncoder, GzEncoder, ZlibEncoder};
+
+use super::field::{INVALID, TWICE};
+use super::*;
+
+fn text(content_type: &[u8], bytes: &[u8], path: &[String]) -> Result<Option<String>, FieldError> {
+    Body { content_type, codings: b"", bytes }.read(&[path]).text()
+}
+
+fn json(body: &str, path: &str) -> Result<Option<String>, FieldError> {
+    let path: Vec<_> = path.split('.').map(str::to_owned).collect();
+    text(b"application/json", body.as_bytes(), &path)
+}
+
+#[test]
+fn finds_members_at_any_depth() {
+    let found = |text: &str| Ok(Some(text.to_owned()));
+    assert_eq!(json(r#"{"a": [1, {"id": "no"}], "id": "yes"}"#, "id"), found("yes"));
+    let pushed = r#"{"message": {"data": "", "messageId": "17"}, "messageId": "no"}"#;
+    assert_eq!(json(pushed, "message.messageId"), found("17"));
+    assert_eq!(json(r#"{"i\u0064": "escaped"}"#, "id"), found("escaped"));
+}
+
+#[test]
+fn numbers_are_taken_as_written() {
+    for number in ["600000000001", "123456789012345678901234567890", "-1.50", "1e3"] {
+        assert_eq!(json(&format!(r#"{{"id": {number} }}"#), "id"), Ok(Some(number.to_owned())));
+    }
+}
+
+#[test]
+fn a_number_in_a_path_is_an_index_or_a_name() {
+    let found = |text: &str| Ok(Some(text.to_owned()));
+    assert_eq!(json(r#"[{"id": "a"}, {"id": "b"}, 7]"#, "1.id"), found("b"));
+    assert_eq!(json(r#"{"1": {"id": "b"}}"#, "1.id"), found("b"));
+    assert_eq!(json(r#"[{"id": "a"}]"#, "1.id"), Ok(None));
+}
+
+#[test]
+fn paths_that_fail_do_not_affect_the_others() {
+    let paths = ["a", "a.id", "b.id", "c", "c.id", "d"];
+    let paths = paths.map(|it| it.split('.').map(str::to_owned).collect::<Vec<_>>());
+    let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
+    let body = br#"{"a": {"id": 1}, "b": 2, "c": false, "d": 1, "d": 2, "d": 3}"#;
+    let one = Field::Text("1".to_owned());
+    let expected = vec![INVALID, one, INVALID, Field::Flag(false), INVALID, TWICE];
+    assert_eq!(super::json::read(body, &paths), (expected, true));
+}
+
+#[test]
+fn a_missing_field_is_no_key() {
+    for body in ["{}", "", r#"{"id": null}"#, r#"{"other": {"id": "x"}}"#] {
+        assert_eq!(json(body, "id"), Ok(None), "{body}");
+    }
+}
+
+#[test]
+fn rejects_what_servers_could_read_differently() {
+    assert_eq!(json(r#"{"id": "a", "id": "b"}"#, "id"), Err(FieldError::Twice));
+    for body in [r#"{"id": true}"#, "[]"] {
+        assert_eq!(json(body, "id"), Err(FieldError::Invalid), "{body}");
+    }
+    for body in [r#"{"id": "a"} {}"#, r#"{"id": "a",}"#, "id=a"] {
+        assert_eq!(json(body, "id"), Err(FieldError::Malformed), "{body}");
+    }
+}
+
+#[test]
+fn reads_forms() {
+    let form = |body: &str| {
+        let path = ["idempotency_key".to_owned()];
+        text(b"application/x-www-form-urlencoded; charset=utf-8", body.as_bytes(), &path)
+    };
+    assert_eq!(form("a=1&idempotency%5Fkey=k%201"), Ok(Some("k 1".to_owned())));
+    assert_eq!(form("a=1"), Ok(None));
+    assert_eq!(form(r#"{"idempotency_key": "k"}"#), Ok(Some("k".to_owned())), "sent by curl -d");
+    assert_eq!(form("idempotency_key=1&idempotency_key=1"), Err(FieldError::Twice));
+}
+
+/// The field `a.id`.
+fn id(content_type: &str, codings: &str, bytes: &[u8]) -> Result<Option<String>, FieldError> {
+    let body = Body { content_type: content_type.as_bytes(), codings: codings.as_bytes(), bytes };
+    body.read(&[&["a".to_owned(), "id".to_owned()]]).text()
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packed = Vec::new();
+    GzEncoder::new(bytes, Compression::fast()).read_to_end(&mut packed).unwrap();
+    packed
+}
+
+const JSON: &str = "application/json";
+const DOCUMENT: &str = r#"{"é": 1, "a": {"id": "ké"}}"#;
+
+#[test]
+fn reads_every_encoding_of_text_with_and_without_a_byte_order_mark() {
+    for (content_type, document) in [(JSON, DOCUMENT), ("", DOCUMENT), (FORM, "a.id=k%C3%A9")] {
+        let mut bodies = vec![document.chars().map(|it| it as u8).collect::<Vec<_>>()];
+        for text in [document.to_owned(), format!("\u{feff}{document}")] {
+            bodies.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+            bodies.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+            bodies.push(text.chars().flat_map(|it| u32::from(it).to_le_bytes()).collect());
+            bodies.push(text.chars().flat_map(|it| u32::from(it).to_be_bytes()).collect());
+            bodies.push(text.into_bytes());
+        }
+        for body in bodies {
+            assert_eq!(id(content_type, "", &body), Ok(Some("ké".to_owned())), "{body:?}");
+        }
+    }
+}
+
+#[test]
+fn reads_compressed_bodies() {
+    let plain = DOCUMENT.as_bytes();
+    let (mut zlib, mut bare) = (Vec::new(), Vec::new());
+    ZlibEncoder::new(plain, Compression::fast()).read_to_end(&mut zlib).unwrap();
+    DeflateEncoder::new(plain, Compression::fast()).read_to_end(&mut bare).unwrap();
+    for (codings, body) in [
+        ("GZIP", gzip(plain)),
+        ("x-gzip", [gzip(&plain[..5]), gzip(&plain[5..])].concat()),
+        ("deflate, gzip", gzip(&zlib)),
+        ("deflate", zlib),
+        ("deflate", bare),
+        ("identity", plain.to_vec()),
+        ("UTF-8", plain.to_vec()),
+    ] {
+        assert_eq!(id(JSON, codings, &body), Ok(Some("ké".to_owned())), "{codings}");
+    }
+}
+
+#[test]
+fn a_body_that_cannot_be_decompressed_is_an_error() {
+    let packed = gzip(b"a.id=k");
+    assert_eq!(id(FORM, "br", &packed), Err(FieldError::Compressed));
+    assert_eq!(id(FORM, "gzip", &packed[..packed.len() - 9]), Err(FieldError::Compressed));
+    assert_eq!(id(FORM, "gzip,gzip,gzip", &gzip(&gzip(&packed))), Err(FieldError::Compressed));
+    assert_eq!(id(FORM, "gzip", &gzip(&vec![b'a'; 4 << 20])), Ok(None));
+    assert_eq!(id(FORM, "gzip", &gzip(&vec![b'a'; (4 << 20) + 1])), Err(FieldError::TooLarge));
+}
+
+#[test]
+fn a_path_leads_into_brackets_and_into_the_json_of_a_field() {
+    for body in ["a[id]=k%E9", "a%5Bid%5D=k%C3%A9", "b=1&a=%7B%22id%22:%22ké%22%7D"] {
+        assert_eq!(id(FORM, "", body.as_bytes()), Ok(Some("ké".to_owned())), "{body}");
+    }
+    assert_eq!(id(FORM, "", b"a=1"), Ok(None));
+    assert_eq!(id(FORM, "", b"a[id]=1&a.id=2"), Err(FieldError::Twice));
+}
+
+#[test]
+fn reads_multipart_bodies() {
+    let of = |subtype: &str, parts: &[&str]| {
+        let parts: Vec<_> = parts.iter().map(|part| format!("--x\r\n{part}\r\n")).collect();
+        let body = format!("{}--x--\r\n", parts.concat());
+        id(&format!("multipart/{subtype}; boundary=x"), "", body.as_bytes())
+    };
+    let found = Ok(Some("k".to_owned()));
+    let field = "Content-Disposition: form-data; name=\"a[id]\"\r\n\r\nk";
+    let file = "content-disposition: form-data; filename=\"; name=a.id\"; name=f\r\n\r\nno";
+    let request = "content-disposition: form-data; name=a\r\n\r\n{\"id\": \"k\"}";
+    let root = "content-id: <r>\r\n\r\n{\"a\": {\"id\": \"k\"}}";
+    assert_eq!(of("form-data", &[file, field]), found);
+    assert_eq!(of("form-data", &[request, file]), found);
+    assert_eq!(of("related", &[root, "\r\nfile"]), found);
+    assert_eq!(of("related; start=\"<r>\"", &["\r\nfile", root]), found);
+    assert_eq!(of("form-data", &[file]), Ok(None));
+    assert_eq!(of("form-data", &[]), Ok(None));
+    assert_eq!(of("form-data", &[field, field]), Err(FieldError::Twice));
+    assert_eq!(of("mixed", &[root]), Err(FieldError::Invalid), "a batch has no fields");
+    let encoded = format!("content-transfer-encoding: base64\r\n{field}");
+    assert_eq!(of("form-data", &[&encoded]), Err(FieldError::Malformed));
+    let cut = format!("--x\r\n{field}");
+    assert_eq!(
+        id("multipart/form-data; boundary=x", "", cut.as_bytes()),
+        Err(FieldError::Malformed)
+    );
+}
