@@ -3,4 +3,5 @@
 pub mod classify;
 pub mod problem;
 pub mod retry_after;
+pub mod rpc;
 pub mod syntax;

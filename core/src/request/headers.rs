@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use crate::config::{ClientName, KeyRule, Part, Rule, UpstreamKey};
+use crate::http::rpc::{ACCEPTED_ENCODINGS, DEADLINES};
 
 /// Headers that Latchkey sets. Values from clients and upstreams never pass.
 pub mod ours {
@@ -196,7 +197,8 @@ pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
         return keeps_key(key);
     }
-    is_end_to_end(name)
+    // The call outlives its client, so the client's deadline must not cancel it.
+    is_end_to_end(name) && !DEADLINES.contains(&name)
 }
 
 /// Whether the request header `name` is for the upstream, and not for Envoy or Latchkey.
@@ -204,6 +206,7 @@ pub fn forwarded(name: &str, key: &KeyRule) -> bool {
 pub fn is_end_to_end(name: &str) -> bool {
     !(name.starts_with(':')
         || name == "accept-encoding"
+        || ACCEPTED_ENCODINGS.contains(&name)
         || name == "content-length"
         || name == "expect"
         || name.starts_with("x-envoy-") && !ENVOY_FACTS.contains(&name)
@@ -219,6 +222,7 @@ pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
         return keeps_key(key);
     }
     !(name == "accept-encoding"
+        || ACCEPTED_ENCODINGS.contains(&name)
         || name == SENT_ONCE.0
         || RETRY_CONTROLS.contains(&name)
         || ENVOY_CONTROLS.contains(&name)

@@ -195,8 +195,8 @@ lints! {
          then rejects gRPC calls of these methods.";
     GrpcExhausted = ("grpc-exhausted-retried", Note):
         "A gRPC service fails with RESOURCE_EXHAUSTED after its work if the response is too large. \
-         The transcoder turns that into 429, so the retry runs again."
-        => "Add 429 to the rule's `outcomes.ambiguous`.";
+         The transcoder turns that into 429, and the rule lets a retry run after every 429."
+        => "Remove 429 from the rule's `outcomes.retryable`. Other 429s stay safe to retry.";
     StopIterationNotAllowed = ("stop-iteration-not-allowed", Error):
         "The filter holds the headers until its claim is answered. Without this setting it never \
          sees a body, and guarded requests with a body hang."

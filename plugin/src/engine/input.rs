@@ -4,6 +4,7 @@ use latchkey_core::http::classify::{
     ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
     SERVICE_TIME_HEADER, UpstreamResponse,
 };
+use latchkey_core::http::rpc::Ending;
 use latchkey_core::request::redirect::Delivery;
 
 use crate::request::{Guarded, size_of};
@@ -136,6 +137,12 @@ impl CallResult {
         UpstreamResponse { follows_payment: has_payment, changes_transport, ..self.classified() }
     }
 
+    /// How a call with gRPC's codes has ended, if its status does not tell.
+    pub(crate) fn rpc_ending(&self, is_whole: bool) -> Option<Ending> {
+        let Self::Ended { status, headers, body } = self else { return None };
+        Ending::of((*status)?, headers, is_whole.then_some(body.as_slice()))
+    }
+
     /// The parts that tell what an answer means.
     pub(super) fn classified(&self) -> UpstreamResponse<'_> {
         match self {
@@ -157,6 +164,7 @@ impl CallResult {
                     changes_transport: false,
                     advice: Advice::of(first),
                     follows_unknown: false,
+                    ending: None,
                     body,
                 }
             }

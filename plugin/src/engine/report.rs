@@ -120,7 +120,7 @@ impl Execution {
         // The record's policy counts, which may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
-        let (origin, meaning) = self.classify(rule, &answer, on_ambiguous);
+        let (origin, meaning) = self.classify(rule, &answer, arrival, on_ambiguous);
         let (status, mut headers, body) = match answer {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
@@ -136,8 +136,8 @@ impl Execution {
                 None => Ending::unknown(None, on_ambiguous, next_attempt, rule),
             },
             Meaning::Failed(kind) => match (origin, status) {
-                (Origin::Upstream(status) | Origin::Filter(status), _) => {
-                    Ending::failed(kind, status, &headers, body, rule, arrival)
+                (Origin::Upstream(meant) | Origin::Filter(meant), _) => {
+                    Ending::failed(kind, status.unwrap_or(meant), &headers, body, rule, arrival)
                 }
                 (Origin::NeverSent, None | Some(503)) => {
                     Ending::unreachable(kind, next_attempt, rule)
@@ -149,6 +149,10 @@ impl Execution {
                 (Origin::Unknown, _) => Ending::unknown(status, on_ambiguous, next_attempt, rule),
             },
         };
+
+        if let Origin::Upstream(meant) | Origin::Filter(meant) = origin {
+            ending.record_status(meant);
+        }
 
         let completes = matches!(ending.report, Report::Complete(_));
         let holds_key = ending.report.is_unknown() && on_ambiguous.holds();
@@ -167,9 +171,12 @@ impl Execution {
         &self,
         rule: &Rule,
         answer: &CallResult,
+        arrival: Arrival,
         on_ambiguous: OnAmbiguous,
     ) -> (Origin, Meaning) {
-        let mut response = answer.classified_for(&self.delivery, self.has_payment);
+        let ending = answer.rpc_ending(arrival.is_whole);
+        let mut response =
+            answer.classified_for(&self.delivery, self.has_payment).with_ending(ending);
         response.redirected |= self.redirected;
         response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
         let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
@@ -186,6 +193,16 @@ impl Execution {
 }
 
 impl Ending {
+    /// The state gets the status that the response stands for, such as 503 for gRPC-Web's `UNAVAILABLE`
+    /// in a 200. A whole response keeps its status for replays, and gets the other one when it is sealed.
+    fn record_status(&mut self, meant: u16) {
+        if let Report::Fail { status: Some(status), .. }
+        | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report
+        {
+            *status = meant;
+        }
+    }
+
     /// The response is final. The state stores it, or a tombstone if the body cannot be kept.
     fn completed(
         status: u16,

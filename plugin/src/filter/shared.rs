@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Config, Execute, RuleMode};
 use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::rpc::Protocol;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 use latchkey_core::request::key_echo::KeyEcho;
@@ -73,6 +74,9 @@ pub(super) struct Shared {
     types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
     /// The headers of replays that are on their way through later filters, by stream.
     replayed: RefCell<BTreeMap<u32, HeaderLines>>,
+    /// The guarded streams whose clients need errors in another protocol. Later filters change the
+    /// request's headers, so those cannot tell.
+    protocols: RefCell<BTreeMap<u32, Protocol>>,
     /// What the engine used when it last looked, and what was submitted since.
     memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.
@@ -120,6 +124,7 @@ impl Shared {
             requests,
             types,
             replayed: RefCell::default(),
+            protocols: RefCell::default(),
             memory,
             lot,
             execution: Cell::new(u128::from_be_bytes(first_execution)),
@@ -140,8 +145,22 @@ impl Shared {
     pub(super) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
         let _ = self.take_replayed(stream);
+        if let Ok(mut protocols) = self.protocols.try_borrow_mut() {
+            protocols.remove(&stream);
+        }
         self.timings.forget(stream);
         self.requests.try_borrow_mut().ok()?.remove(&stream)
+    }
+
+    pub(super) fn keep_protocol(&self, stream: u32, protocol: Protocol) {
+        if let Ok(mut protocols) = self.protocols.try_borrow_mut() {
+            protocols.insert(stream, protocol);
+        }
+    }
+
+    /// `answer` in the protocol of the stream's client. `None` if it needs no change.
+    pub(super) fn translated(&self, stream: u32, answer: &HttpResponse) -> Option<HttpResponse> {
+        answer.in_protocol(*self.protocols.try_borrow().ok()?.get(&stream)?)
     }
 
     /// Remembers the content type of an answer that Envoy gets wrong: it takes the type of an

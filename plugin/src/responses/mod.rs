@@ -4,6 +4,7 @@ use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{NoStore, ResponseRule, Rule, StoreRule};
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem, SHOULD_RETRY, should_retry};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter, upstream_us};
+use latchkey_core::http::rpc::{ErrorResponse, Protocol};
 use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::{Outcome, Response};
@@ -31,6 +32,8 @@ pub struct HttpResponse {
     pub outcome: &'static str,
     /// Whether it is the gateway's own error.
     pub is_problem: bool,
+    /// That error, for [`HttpResponse::in_protocol`].
+    pub problem: Option<Box<Problem>>,
 }
 
 const RETRY_AFTER: &str = "retry-after";
@@ -79,7 +82,20 @@ impl HttpResponse {
             echo: rule.echo.clone(),
             outcome: problem.kind.outcome(),
             is_problem: true,
+            // A sender of events needs its 503, whatever it speaks.
+            problem: (!is_event).then(|| Box::new(problem)),
         }
+    }
+
+    /// The gateway's own error for a client that speaks `protocol`. `None` for any other response.
+    #[must_use]
+    pub fn in_protocol(&self, protocol: Protocol) -> Option<Self> {
+        let problem = self.problem.as_ref()?;
+        let drawn = self.headers.iter().find(|(name, _)| name == RETRY_AFTER);
+        let seconds = drawn.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
+        let ErrorResponse { status, mut headers, body } = protocol.error(problem, seconds);
+        headers.extend(self.headers.iter().filter(|(name, _)| name != "content-type").cloned());
+        Some(Self { status, headers, body, ..self.clone() })
     }
 
     /// What the upstream answered to the execution that this client caused.
@@ -100,6 +116,7 @@ impl HttpResponse {
             echo,
             outcome: EXECUTED,
             is_problem: false,
+            problem: None,
         }
     }
 
@@ -117,6 +134,7 @@ impl HttpResponse {
             echo,
             outcome: REPLAYED,
             is_problem: false,
+            problem: None,
         };
         if libraries_retry(status) { answer.without_retry() } else { answer }
     }

@@ -55,6 +55,7 @@ tested_pages! {
     regions: "docs/regions.md",
     removing: "docs/removing.md",
     rollbacks: "docs/rollbacks.md",
+    rpc: "docs/rpc.md",
     rules: "docs/rules.md",
     security: "docs/security.md",
     server: "docs/server.md",

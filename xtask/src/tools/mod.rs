@@ -44,6 +44,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("envoy", envoy),
     ("go", go),
     ("grafana-sdk", grafana_sdk),
+    ("grpc", grpc),
     ("gunicorn", || python::modules("gunicorn")),
     ("helm", helm),
     ("java", java),
@@ -136,6 +137,13 @@ fn packages(name: &str) -> Outcome<PathBuf> {
     folder::filled(name, &source, &format!("{requirements}{}", npm::lock(name)?), |folder| {
         python::install(&requirements, folder)?;
         npm::install(name, folder).map(drop)
+    })
+}
+
+/// A folder with gRPC's server and its clients for browsers, all for Node.js.
+fn grpc() -> Outcome<PathBuf> {
+    folder::filled("grpc", npm::SOURCE, &npm::lock("grpc")?, |folder| {
+        npm::install("grpc", folder).map(drop)
     })
 }
 

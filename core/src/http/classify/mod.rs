@@ -11,6 +11,7 @@ pub(crate) mod status;
 pub use advice::Advice;
 pub use challenge::Challenge;
 
+use super::rpc::{Code, Ending};
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
 
@@ -66,8 +67,18 @@ pub struct UpstreamResponse<'a> {
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
     pub follows_unknown: bool,
+    /// How a call with gRPC's codes has ended. Set it with [`Self::with_ending`].
+    pub ending: Option<Ending>,
     /// The body. In a local reply it is a short text.
     pub body: &'a [u8],
+}
+
+impl UpstreamResponse<'_> {
+    /// The same response, with the status that its `ending` stands for.
+    #[must_use]
+    pub fn with_ending(self, ending: Option<Ending>) -> Self {
+        Self { status: ending.map(Ending::status).or(self.status), ending, ..self }
+    }
 }
 
 /// Who responded, and whether the upstream got the request.
@@ -215,6 +226,9 @@ pub fn meaning(
     } else if let Origin::Filter(500..) = origin {
         // A filter often says 503 if its own call to the service has timed out.
         Meaning::Failed(FailKind::Ambiguous)
+    } else if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
+        // Unlike a 429, this can follow the work: gRPC's libraries send it if a response is too large.
+        status::usual(Code::UNAVAILABLE.status, on_ambiguous)
     } else {
         status::usual(status, on_ambiguous)
     };

@@ -12,6 +12,7 @@ use prost::Message;
 use super::convert::{decode_outcome, encode_outcome};
 use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
+use crate::http::rpc::Ending;
 use crate::key::identity::Identity;
 pub use crate::record::Sealed;
 use crate::record::{Outcome, Response};
@@ -33,7 +34,7 @@ impl Lock<'_> {
     /// Returns `None` if the fingerprint's secret is not in `secrets`.
     #[must_use]
     pub fn seal(self, secrets: &[Secret], salt: [u8; 16], outcome: Outcome) -> Option<Sealed> {
-        let status = outcome.status();
+        let status = recorded_status(&outcome);
         let cipher = self.cipher(secrets, &salt, status)?;
         let mut text = encode_outcome(outcome).encode_to_vec();
         cipher.encrypt_in_place(&Nonce::default(), b"", &mut text).ok()?;
@@ -64,6 +65,17 @@ impl Lock<'_> {
         ]);
         Some(ChaCha20Poly1305::new(&key.into()))
     }
+}
+
+/// The status that operators and labels see. A declined gRPC-Web call has 200, but is no success.
+#[must_use]
+pub fn recorded_status(outcome: &Outcome) -> u16 {
+    if let Outcome::Response(Response { status, headers, body }) = outcome
+        && let Some(Ending::Failed(code)) = Ending::of(*status, headers, Some(body))
+    {
+        return code.status;
+    }
+    outcome.status()
 }
 
 /// What plain bytes belong to, such as an operator's proposal. They open only with all of it.

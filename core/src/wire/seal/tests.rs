@@ -92,3 +92,14 @@ fn plain_bytes_are_stored_as_released_stores_have_them() {
     assert_eq!(BytesLock { purpose: "signed settlement", ..lock }.open(&stored), None);
     assert_eq!(BytesLock { identity: &Identity([2; 32]), ..lock }.open(&stored), None);
 }
+
+#[test]
+fn a_declined_grpc_web_call_is_recorded_as_a_failure_and_replayed_unchanged() {
+    let (secrets, fingerprint) = (secrets(), fingerprint("old"));
+    let lock = Lock { identity: &IDENTITY, key: KEY, fingerprint: &fingerprint };
+    let headers = vec![("grpc-status".to_owned(), b"9".to_vec())];
+    let declined = Outcome::Response(Response { status: 200, headers, body: Vec::new() });
+    let sealed = lock.seal(&secrets, [3; 16], declined.clone()).unwrap();
+    assert_eq!(sealed.status, 400);
+    assert_eq!(lock.open(&secrets, &sealed), Some(declined));
+}

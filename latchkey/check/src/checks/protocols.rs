@@ -11,8 +11,8 @@ const TRANSCODER: &str = "GrpcJsonTranscoder";
 /// What the transcoder makes of `RESOURCE_EXHAUSTED`.
 const EXHAUSTED: u16 = 429;
 
-const MOVE: &str =
-    "put it after the Latchkey filter, and into the internal listener of `execute.cluster`";
+const MOVE: &str = "put it after the Latchkey filter, and into the internal listener of \
+                    `execute.cluster`. For `--into`, put it right before the router, and add `--attached`";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let manager = &case.guard.manager.node;
@@ -108,10 +108,10 @@ fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found
         );
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
-    let statuses = [&rule.statuses.ambiguous, &rule.statuses.retryable, &rule.statuses.finals];
-    if rule.terms.on_ambiguous.holds() && !statuses.iter().any(|it| it.contains(&EXHAUSTED)) {
+    // The filter takes the transcoder's 429 for unknown, unless the rule says otherwise.
+    if rule.terms.on_ambiguous.holds() && rule.statuses.retryable.contains(&EXHAUSTED) {
         let what = format!("the rule `{}` runs a request again after {EXHAUSTED}", rule.name);
-        let instead = format!(r#"`"outcomes": {{ "ambiguous": [{EXHAUSTED}] }}`"#);
+        let instead = format!("`outcomes.retryable` without {EXHAUSTED}");
         found.add(Lint::GrpcExhausted, place(), what, instead);
     }
 }

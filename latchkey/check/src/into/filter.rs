@@ -31,8 +31,11 @@ pub(super) fn place(
 ) -> Result<(), InputError> {
     let all = &target.manager.filters;
     let Some(list) = target.manager.node.get("http_filters") else { return Ok(()) };
-    let translator = all.iter().position(filters::translates).filter(|_| is_attached);
-    let end = translator.unwrap_or(all.len().saturating_sub(1));
+    let router = all.len().saturating_sub(1);
+    // Only the bridges next to the router: authentication may follow an earlier one.
+    let bridges = all[..router].iter().rev().take_while(|it| it.is_grpc_bridge()).count();
+    let translator = all.iter().position(filters::translates).unwrap_or(router);
+    let end = if is_attached { translator.min(router - bridges) } else { router };
     let existing = all.iter().position(|it| it.our_plugin().is_some());
     // An attached filter works in any place, so one that the user has placed stays.
     let is_last = |at: &usize| all[at + 1..].iter().all(|it| it.is_carrier() || it.is_router());

@@ -156,15 +156,13 @@ const CASES: &[Case] = &[
         it.filters(0).insert(2, filter("web", "grpc_web.v3.GrpcWeb"));
         it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay.Pay/"));
     }),
-    ("grpc-unguarded", |it| {
-        transcode_after(it);
-        it.rule(|rule| rule["outcomes"] = json!({ "ambiguous": [429] }));
-    }),
+    ("grpc-unguarded", transcode_after),
     ("grpc-exhausted-retried", |it| {
         transcode_after(it);
         it.rule(|rule| {
             rule["match"] = json!({});
             rule["paths"] = json!(["/payments", "/pay.Pay/Charge"]);
+            rule["outcomes"] = json!({ "retryable": [429] });
         });
     }),
     ("observed-retries", |it| {

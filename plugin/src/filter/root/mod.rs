@@ -342,6 +342,8 @@ impl Running {
         answer.draw(self.shared.lot());
         self.on_stream(stream, &[RequestState::Waiting, RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
+            let mut translated = self.shared.translated(stream, answer);
+            let answer = translated.as_mut().unwrap_or(answer);
             let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);
             self.shared.keep_type(stream, answer);
             log::answered(host, answer.outcome, attempt);
@@ -412,7 +414,9 @@ impl Running {
             if self.host.set_effective_context(*stream) {
                 self.shared.metrics.count(Metric::Rejected);
                 let problem = request::body_unavailable();
-                let mut answer = HttpResponse::problem(&problem, &rule.responses).exposed();
+                let answer = HttpResponse::problem(&problem, &rule.responses).exposed();
+                let mut answer = self.shared.translated(*stream, &answer).unwrap_or(answer);
+                self.shared.keep_type(*stream, &answer);
                 log::answered(self.host.as_ref(), answer.outcome, None);
                 reply::send(self.host.as_ref(), &mut answer);
             }

@@ -15,6 +15,7 @@ use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::retry_after::Backoff;
+use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES, Protocol};
 use latchkey_core::request::age;
 use latchkey_core::request::headers::{
     EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
@@ -77,6 +78,8 @@ pub struct Stream {
     /// Whether its rule lets Envoy's router execute.
     is_attached: bool,
     event: Option<Box<events::Event>>,
+    /// Set if its client speaks gRPC-Web or Connect.
+    protocol: Option<Protocol>,
 }
 
 struct HostAttributes<'a>(&'a dyn Host);
@@ -100,6 +103,7 @@ impl Stream {
             has_origin: false,
             is_attached: false,
             event: None,
+            protocol: None,
         }
     }
 
@@ -119,6 +123,7 @@ impl Stream {
         }
         let headers = Headers(self.host.map(Map::RequestHeaders));
         self.has_origin = headers.first("origin").is_some();
+        self.protocol = Protocol::of_request(|name| headers.first(name));
         if shared.guards {
             self.remove_all(Map::RequestHeaders, &headers.0, |name| {
                 is_forged(name) || is_clients_lookalike(name, &shared.config.rules)
@@ -177,6 +182,9 @@ impl Stream {
         let expect = |bodies: &Bodies| bodies.expect(self.host.as_ref(), self.id, plan.rule());
         if !end_of_stream && bodies.is_some_and(expect) {
             return self.reject(&request::body_unavailable(), Some(rule));
+        }
+        if let (Some(protocol), Some(shared)) = (self.protocol, &self.shared) {
+            shared.keep_protocol(self.id, protocol);
         }
         self.is_attached = rule.execute == Execute::Attached;
         if self.has_origin && self.is_attached {
@@ -313,6 +321,12 @@ impl Stream {
         let like = rule.map_or(&usual, |rule| &rule.responses);
         let mut answer = HttpResponse::problem(problem, like).exposed();
         answer.draw(self.shared.as_ref().map_or(0, |shared| shared.lot()));
+        if let Some(translated) = self.protocol.and_then(|protocol| answer.in_protocol(protocol)) {
+            answer = translated;
+            if let Some(shared) = &self.shared {
+                shared.keep_type(self.id, &answer);
+            }
+        }
         log::answered(self.host.as_ref(), answer.outcome, None);
         self.state = StreamState::Answered(Some(answer.status));
         reply::send(self.host.as_ref(), &mut answer);
@@ -386,6 +400,9 @@ impl Stream {
         if let StreamState::Observed(observed) = &mut self.state {
             observed.note_headers(self.host.as_ref());
         }
+        if let (Some(_), Some(shared)) = (self.protocol, self.shared.clone()) {
+            self.mend_type(&shared);
+        }
         if self.has_origin
             && matches!(self.state, StreamState::Submitted | StreamState::Answered(_))
         {
@@ -422,8 +439,12 @@ impl Stream {
 
     /// Handles the response to a forwarded request. If it is too large to buffer or has no end, it
     /// goes to the client while its outcome is stored.
-    fn respond(&mut self, sent: Sent, end_of_stream: bool) -> Turn {
+    fn respond(&mut self, mut sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
+        if response.status.is_some_and(|status| rpc::depends_on_body(status, &response.headers)) {
+            // The status of a failure is in the body, also if the rule stores no bodies.
+            sent.response_body_max_bytes = sent.response_body_max_bytes.max(LAST_FRAME_MAX_BYTES);
+        }
         let is_stream = responses::is_stream(&response.headers);
         if is_stream && !end_of_stream && !responses::is_event_stream(&response.headers) {
             return self.stream_and_copy(sent, response);

@@ -6,6 +6,7 @@
 use latchkey_core::config::Rule;
 use latchkey_core::http::classify::challenge;
 use latchkey_core::http::problem::Problem;
+use latchkey_core::http::rpc;
 use latchkey_core::observe::note_outcome;
 use latchkey_core::request::redirect::Delivery;
 use latchkey_core::wire::state_v1::Observation;
@@ -33,10 +34,12 @@ impl Observed {
     pub(super) fn note_headers(&mut self, host: &dyn Host) {
         let (status, mut headers) = response(host.map(Map::ResponseHeaders));
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
-        self.headers = headers;
-        if !status.is_some_and(challenge::depends_on_body) {
+        let depends_on_body =
+            |status| challenge::depends_on_body(status) || rpc::depends_on_body(status, &headers);
+        if !status.is_some_and(depends_on_body) {
             self.body = None;
         }
+        self.headers = headers;
     }
 
     /// The next `size` bytes of the response's body pass.
@@ -111,13 +114,15 @@ impl Stream {
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
         let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
+        let has_body = body.is_some();
         let body = body.map(|body| body.bytes.clone()).unwrap_or_default();
         let answer = CallResult::Ended { status, headers, body };
         if let Some(((status, location), secret)) = answer.location().zip(shared.secrets.first()) {
             let redirect = delivery.redirect(status, location, secret);
             observation.redirects = redirect.is_some_and(|it| it.from != it.to);
         }
-        let response = answer.classified_for(&delivery, has_payment);
+        let response =
+            answer.classified_for(&delivery, has_payment).with_ending(answer.rpc_ending(has_body));
         // Until it is sent: when it ended, by this gateway's clock.
         observation.ago_us = self.host.now_us();
         note_outcome(&mut observation, &response, rule);

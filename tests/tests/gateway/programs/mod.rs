@@ -1,5 +1,6 @@
 //! Real clients and services on both sides of the gateway.
 
 pub(crate) mod client_libraries;
+mod grpc;
 mod ordinary;
 mod services;

@@ -1,0 +1,149 @@
+//! Finds the code with which a call has ended.
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::Code;
+use super::frames::{self, END_OF_STREAM, TRAILERS};
+use super::protocol::{GRPC_STATUS, Protocol};
+
+type Headers = [(String, Vec<u8>)];
+
+/// How a call has ended, where its HTTP status does not tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// With this code, which is not OK.
+    Failed(Code),
+    /// The response has no status that can be read, so the call may have been cut off.
+    Missing,
+}
+
+/// The last frame of a Connect stream.
+#[derive(Deserialize)]
+struct EndOfStream {
+    error: Option<StreamError>,
+}
+
+#[derive(Deserialize)]
+struct StreamError {
+    #[serde(default)]
+    code: String,
+}
+
+/// An error of Connect, or `google.rpc.Status`. With any other member, it is some other API's error.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ErrorBody {
+    code: NameOrNumber,
+    #[serde(rename = "message")]
+    _message: Option<IgnoredAny>,
+    #[serde(rename = "details")]
+    _details: Option<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum NameOrNumber {
+    Name(String),
+    Number(u8),
+}
+
+impl Ending {
+    /// Reads a response. Returns `None` if its HTTP `status` says it all.
+    ///
+    /// `body` is `None` if it was too large to keep. The service has then sent a message, so the call
+    /// has run, and only the headers can say more.
+    #[must_use]
+    pub fn of(status: u16, headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
+        match status {
+            200 => Self::inside_success(headers, body),
+            // Of all codes, only this one means something else than its HTTP status.
+            429 => is_exhausted(headers, body).then_some(Self::Failed(Code::RESOURCE_EXHAUSTED)),
+            _ => None,
+        }
+    }
+
+    /// The HTTP status that means the same.
+    #[must_use]
+    pub const fn status(self) -> u16 {
+        match self {
+            Self::Failed(code) => code.status,
+            Self::Missing => 502,
+        }
+    }
+
+    fn inside_success(headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
+        // Envoy takes the content type off a response without a body, so this needs none.
+        let in_headers = first(headers, GRPC_STATUS).map(Code::numbered);
+        if let Some(code) = in_headers.filter(|code| *code != Code::OK) {
+            return Some(Self::Failed(code));
+        }
+        let protocol = framing(headers)?;
+        let body = frames::inflated(body?, first(headers, "content-encoding").unwrap_or_default())?;
+        let in_last_frame = match protocol {
+            Protocol::GrpcWeb(_) => in_trailers(&body, headers),
+            Protocol::GrpcWebText(_) => {
+                frames::from_text(&body).and_then(|bytes| in_trailers(&bytes, headers))
+            }
+            Protocol::ConnectStream(_) => in_end_of_stream(&body, headers),
+            Protocol::ConnectUnary => return None,
+        };
+        match in_last_frame.or(in_headers) {
+            Some(Code::OK) => None,
+            Some(code) => Some(Self::Failed(code)),
+            None => Some(Self::Missing),
+        }
+    }
+}
+
+/// Whether [`Ending::of`] needs the body of such a response.
+#[must_use]
+pub fn depends_on_body(status: u16, headers: &Headers) -> bool {
+    status == Code::RESOURCE_EXHAUSTED.status || (status == 200 && framing(headers).is_some())
+}
+
+fn framing(headers: &Headers) -> Option<Protocol> {
+    Protocol::of_media_type(first(headers, "content-type")?)
+}
+
+fn in_trailers(body: &[u8], headers: &Headers) -> Option<Code> {
+    let encoding = first(headers, "grpc-encoding").unwrap_or_default();
+    let trailers = frames::last(body, TRAILERS, encoding)?;
+    for line in trailers.split(|byte| *byte == b'\n') {
+        let mut halves = line.splitn(2, |byte| *byte == b':');
+        if let (Some(name), Some(value)) = (halves.next(), halves.next())
+            && name.trim_ascii().eq_ignore_ascii_case(GRPC_STATUS.as_bytes())
+        {
+            return Some(Code::numbered(value));
+        }
+    }
+    None
+}
+
+fn in_end_of_stream(body: &[u8], headers: &Headers) -> Option<Code> {
+    let encoding = first(headers, "connect-content-encoding").unwrap_or_default();
+    let json = frames::last(body, END_OF_STREAM, encoding)?;
+    let end: EndOfStream = serde_json::from_slice(&json).ok()?;
+    Some(end.error.map_or(Code::OK, |error| Code::of_error(&error.code)))
+}
+
+fn is_exhausted(headers: &Headers, body: Option<&[u8]>) -> bool {
+    let exhausted = Code::RESOURCE_EXHAUSTED;
+    if let Some(value) = first(headers, GRPC_STATUS) {
+        return Code::numbered(value) == exhausted;
+    }
+    let encoding = first(headers, "content-encoding").unwrap_or_default();
+    let Some(json) = body.and_then(|body| frames::inflated(body, encoding)) else { return false };
+    // Serde would also read an array as a struct.
+    if !json.trim_ascii_start().starts_with(b"{") {
+        return false;
+    }
+    serde_json::from_slice(&json).is_ok_and(|error: ErrorBody| match error.code {
+        NameOrNumber::Name(name) => name == exhausted.name,
+        NameOrNumber::Number(number) => number == exhausted.number,
+    })
+}
+
+fn first<'a>(headers: &'a Headers, wanted: &str) -> Option<&'a [u8]> {
+    headers.iter().find(|(name, _)| name == wanted).map(|(_, value)| value.as_slice())
+}

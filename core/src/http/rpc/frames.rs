@@ -1,0 +1,65 @@
+//! The frames of gRPC-Web and Connect: one byte of flags, four bytes of length, and the content.
+
+use std::borrow::Cow;
+use std::io::Read as _;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use flate2::read::{GzDecoder, ZlibDecoder};
+
+/// Marks gRPC-Web's last frame, which has the trailers.
+pub(super) const TRAILERS: u8 = 0x80;
+
+/// Marks Connect's last frame.
+pub(super) const END_OF_STREAM: u8 = 0x02;
+
+const COMPRESSED: u8 = 0x01;
+
+/// Enough for a failure without a message. gRPC's libraries allow 8 to 16 KiB of trailers.
+pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
+
+/// The most that is decompressed. A few bytes could otherwise fill the gateway's memory.
+const INFLATED_MAX_BYTES: usize = 1024 * 1024;
+
+/// The content of the first frame with the flag `last`. `None` if the body ends before it.
+pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
+    let mut rest = body;
+    loop {
+        let (&[flags, length @ ..], after_prefix) = rest.split_first_chunk::<5>()?;
+        let length = usize::try_from(u32::from_be_bytes(length)).ok()?;
+        let (content, after_frame) = after_prefix.split_at_checked(length)?;
+        if flags & last != 0 {
+            let is_compressed = flags & COMPRESSED != 0;
+            return if is_compressed { inflated(content, encoding) } else { Some(content.into()) };
+        }
+        rest = after_frame;
+    }
+}
+
+/// A frame with these `flags`.
+pub(super) fn frame(flags: u8, content: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(content.len()).unwrap_or(u32::MAX);
+    [&[flags][..], &length.to_be_bytes(), content].concat()
+}
+
+/// Decodes `grpc-web-text`. Its sender pads whenever it flushes, so padding can be anywhere.
+pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
+    let mut bytes = Vec::new();
+    for part in text.split(|byte| *byte == b'=') {
+        STANDARD_NO_PAD.decode_vec(part.trim_ascii(), &mut bytes).ok()?;
+    }
+    Some(bytes)
+}
+
+/// `bytes` without their `encoding`. `None` if that is unknown, or the result is too large.
+pub(super) fn inflated<'a>(bytes: &'a [u8], encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
+    let limit = INFLATED_MAX_BYTES as u64;
+    let mut plain = Vec::new();
+    let read = match encoding.trim_ascii().to_ascii_lowercase().as_slice() {
+        b"" | b"identity" => return Some(bytes.into()),
+        b"gzip" => GzDecoder::new(bytes).take(limit).read_to_end(&mut plain),
+        b"deflate" => ZlibDecoder::new(bytes).take(limit).read_to_end(&mut plain),
+        _ => return None,
+    };
+    (read.ok()? < INFLATED_MAX_BYTES).then_some(plain.into())
+}

@@ -1,0 +1,126 @@
+use std::io::Write as _;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use proptest::prelude::*;
+
+use super::frames::frame;
+use super::*;
+use crate::http::problem::{Kind, Problem};
+
+const WEB: (&str, &str) = ("content-type", "application/grpc-web+proto");
+const TEXT: (&str, &str) = ("content-type", "application/grpc-web-text");
+const STREAM: (&str, &str) = ("content-type", "application/connect+json");
+const UNAVAILABLE: Option<Ending> = Some(Ending::Failed(Code::UNAVAILABLE));
+const UNKNOWN: Option<Ending> = Some(Ending::Failed(Code::UNKNOWN));
+const MISSING: Option<Ending> = Some(Ending::Missing);
+
+fn lines(headers: &[(&str, &str)]) -> Vec<(String, Vec<u8>)> {
+    headers.iter().map(|(name, value)| ((*name).to_owned(), value.as_bytes().to_vec())).collect()
+}
+
+fn ending(status: u16, headers: &[(&str, &str)], body: &[u8]) -> Option<Ending> {
+    Ending::of(status, &lines(headers), Some(body))
+}
+
+fn after_message(flags: u8, last: &[u8]) -> Vec<u8> {
+    [frame(0, b"paid!"), frame(flags, last)].concat()
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+#[test]
+fn a_failure_is_found_in_each_encoding_of_grpc_web() {
+    let trailers = b"grpc-message: grpc-status: 0\r\nGrpc-Status:14\r\n";
+    let binary = after_message(0x80, trailers);
+    for media_type in [WEB.1, "application/grpc-web", "Application/GRPC-Web+thrift; a=b"] {
+        assert_eq!(ending(200, &[("content-type", media_type)], &binary), UNAVAILABLE);
+    }
+    for flushed_at in 0..binary.len() {
+        let (start, end) = binary.split_at(flushed_at);
+        let text = STANDARD.encode(start) + &STANDARD.encode(end);
+        assert_eq!(ending(200, &[TEXT], text.as_bytes()), UNAVAILABLE, "{text}");
+    }
+    let compressed = after_message(0x81, &gzip(trailers));
+    assert_eq!(ending(200, &[WEB, ("grpc-encoding", "gzip")], &compressed), UNAVAILABLE);
+    assert_eq!(ending(200, &[WEB, ("content-encoding", "gzip")], &gzip(&binary)), UNAVAILABLE);
+    assert_eq!(ending(200, &[("grpc-status", "14")], b""), UNAVAILABLE);
+    assert_eq!(ending(200, &[WEB, ("grpc-status", "0")], &binary), UNAVAILABLE);
+}
+
+#[test]
+fn a_message_that_looks_like_trailers_is_no_failure() {
+    let lookalike = frame(0, &frame(0x80, b"grpc-status: 14\r\n"));
+    let body = [lookalike, frame(0x80, b"grpc-status: 0\r\n")].concat();
+    assert_eq!(ending(200, &[WEB], &body), None);
+    let failure = frame(0x80, b"grpc-status: 14\r\n");
+    assert_eq!(ending(200, &[("content-type", "application/grpc-webby")], &failure), None);
+}
+
+#[test]
+fn a_call_without_a_readable_status_is_no_success() {
+    let whole = after_message(0x80, b"grpc-status: 0");
+    for length in 0..whole.len() {
+        assert_eq!(ending(200, &[WEB], &whole[..length]), MISSING, "{length}");
+    }
+    assert_eq!(ending(200, &[TEXT], b"<html>"), MISSING);
+    for value in ["17", "-1", "", "ok", "256"] {
+        assert_eq!(ending(200, &[WEB, ("grpc-status", value)], b""), UNKNOWN, "{value}");
+    }
+    let bomb = after_message(0x81, &gzip(&vec![b'\n'; 2 << 20]));
+    assert_eq!(ending(200, &[WEB, ("grpc-encoding", "gzip")], &bomb), MISSING);
+    assert_eq!(Ending::of(200, &lines(&[WEB]), None), None, "a large message is a result");
+}
+
+#[test]
+fn a_connect_stream_ends_with_its_last_frame() {
+    let ends = |json: &str| ending(200, &[STREAM], &after_message(0x02, json.as_bytes()));
+    assert_eq!(ends("{}"), None);
+    assert_eq!(ends(r#"{"error": null, "metadata": {"error": ["x"]}}"#), None);
+    assert_eq!(ends(r#"{"error": {"code": "unavailable"}}"#), UNAVAILABLE);
+    assert_eq!(ends(r#"{"error": {}}"#), UNKNOWN);
+    assert_eq!(ends(r#"{"error": {"code": "ok"}}"#), UNKNOWN);
+    assert_eq!(ending(200, &[STREAM], &frame(0, b"{}")), MISSING);
+}
+
+#[test]
+fn only_a_429_from_grpc_can_follow_the_work() {
+    let exhausted = Some(Ending::Failed(Code::RESOURCE_EXHAUSTED));
+    assert_eq!(ending(429, &[("grpc-status", "8")], b""), exhausted);
+    for body in [r#"{"code":"resource_exhausted"}"#, r#"{"code":8,"message":"","details":[]}"#] {
+        assert_eq!(ending(429, &[], body.as_bytes()), exhausted, "{body}");
+    }
+    for body in ["", "[8,0,0]", r#"{"code":429}"#, r#"{"code":8,"limit":100}"#] {
+        assert_eq!(ending(429, &[], body.as_bytes()), None, "{body}");
+    }
+    assert_eq!(ending(429, &[("grpc-status", "14")], b""), None, "a proxy's rate limit");
+}
+
+#[test]
+fn each_error_of_the_gateway_is_unavailable_exactly_if_a_retry_can_succeed() {
+    for kind in Kind::ALL {
+        let problem = Problem::new(kind, 409, "100 % of\n`é`");
+        for (_, media_type) in [WEB, TEXT, STREAM] {
+            let protocol = Protocol::of_media_type(media_type.as_bytes()).unwrap();
+            let error = protocol.error(&problem, Some(2));
+            let ending = Ending::of(error.status, &error.headers, Some(&error.body));
+            assert_eq!(ending.map(Ending::status), Some(if kind.retryable() { 503 } else { 400 }));
+            assert!(error.headers.iter().all(|(_, value)| !value.contains(&b'\n')));
+        }
+    }
+}
+
+proptest! {
+    #[test]
+    fn no_body_makes_the_reader_panic(body in prop::collection::vec(any::<u8>(), 0..40)) {
+        for media_type in [WEB, TEXT, STREAM] {
+            let _ = ending(200, &[media_type, ("grpc-encoding", "gzip")], &body);
+        }
+    }
+}
