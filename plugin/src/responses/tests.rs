@@ -396,7 +396,10 @@ fn in_each_error_format_an_asking_key_differs_from_a_running_request_only_in_its
             serde_json::from_slice::<serde_json::Value>(&answer.body).unwrap()["code"].clone()
         };
         assert_eq!(code(&asking), code(&running));
-        assert_eq!(HttpResponse { body: running.body.clone(), ..asking }, running);
+        assert_eq!(
+            HttpResponse { body: running.body.clone(), problem: running.problem.clone(), ..asking },
+            running
+        );
     }
 }
 

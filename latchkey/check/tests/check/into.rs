@@ -142,13 +142,17 @@ fn latchkey_moves_behind_a_filter_that_is_added_later() {
 #[test]
 fn an_attached_latchkey_comes_before_the_grpc_bridges_and_after_authentication() {
     let mut old = envoy();
+    *old.route(0, "route.timeout") = json!("30s");
     old.filters(0).insert(1, filter("web", "grpc_web.v3.GrpcWeb"));
     old.filters(0).insert(2, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
     let rules = r#"{ "rules": [{
         "paths": ["/pay.Pay/Charge"], "client": { "jwt_claim": "sub" }, "execute": { "mode": "attached" }
     }] }"#;
     let mut new = fitted(&old, &with_rules(rules));
-    assert_eq!(filter_names(&mut new), ["jwt", "latchkey", "web", "connect", "router"]);
+    assert_eq!(
+        filter_names(&mut new),
+        ["jwt", "latchkey_route", "latchkey", "web", "connect", "router"]
+    );
 }
 
 #[test]
