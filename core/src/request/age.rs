@@ -4,14 +4,20 @@
 //! replay keeps its `Date` and has an `Age`, like a response from a cache (RFC 9111 §4 and §5.1). The service's
 //! clock may be wrong, so the gateway stores the time by its own clock with the response.
 
+use std::num::IntErrorKind;
+
 /// When the response was made, in s since the Unix epoch. It is stored, and a replay has `Age` instead.
 pub const MADE_AT_HEADER: &str = "x-latchkey-made-at";
 
 const AGE: &str = "age";
 
+/// Stands for every greater age (RFC 9111 §1.2.2).
+const AGE_MAX_S: i128 = 1 << 31;
+
 /// Notes the time in a response that arrives at `now_s`. A cache on its way may have given it an age.
 pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
-    let made_at_s = now_s.saturating_sub(seconds(headers, AGE).unwrap_or(0));
+    // A great age leads to a time before the epoch, which is negative.
+    let made_at_s = i128::from(now_s) - seconds(headers, AGE).unwrap_or(0).clamp(0, AGE_MAX_S);
     headers.retain(|(name, _)| name != MADE_AT_HEADER);
     headers.push((MADE_AT_HEADER.to_owned(), made_at_s.to_string().into_bytes()));
 }
@@ -19,13 +25,17 @@ pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
 /// Turns the stored time into the `Age` at `now_s`. Operators and older versions store no time.
 pub fn set_age(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
     let Some(made_at_s) = seconds(headers, MADE_AT_HEADER) else { return };
+    let age_s = i128::from(now_s).saturating_sub(made_at_s).clamp(0, AGE_MAX_S);
     headers.retain(|(name, _)| name != MADE_AT_HEADER && name != AGE);
-    headers.push((AGE.to_owned(), now_s.saturating_sub(made_at_s).to_string().into_bytes()));
+    headers.push((AGE.to_owned(), age_s.to_string().into_bytes()));
 }
 
-fn seconds(headers: &[(String, Vec<u8>)], wanted: &str) -> Option<u64> {
+fn seconds(headers: &[(String, Vec<u8>)], wanted: &str) -> Option<i128> {
     let (_, value) = headers.iter().find(|(name, _)| name == wanted)?;
-    std::str::from_utf8(value).ok()?.trim_ascii().parse().ok()
+    match std::str::from_utf8(value).ok()?.trim_ascii().parse::<i128>() {
+        Ok(seconds) => Some(seconds),
+        Err(error) => (*error.kind() == IntErrorKind::PosOverflow).then_some(i128::MAX),
+    }
 }
 
 #[cfg(test)]
@@ -37,6 +47,10 @@ mod tests {
         for (name, value, now_s, age) in [
             (AGE, "7", 1003, "10"),
             (AGE, "old", 1003, "3"),
+            (AGE, "-7", 1003, "3"),
+            (AGE, "2000", 1003, "2003"),
+            (AGE, "18446744073709551615", 1003, "2147483648"),
+            (AGE, "9999999999999999999999999999999999999999", 1003, "2147483648"),
             (AGE, "0", 990, "0"),
             (MADE_AT_HEADER, "1", 1003, "3"),
         ] {

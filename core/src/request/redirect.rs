@@ -11,6 +11,8 @@
 //! * A 302 is also how a form shows its result, often at its own address, and a service behind a proxy can
 //!   get the scheme wrong. So it is stored, and only a request that arrives by the new transport runs.
 //! * A 303 always points to a result (§15.4.4).
+//! * From `https` down to `http`, every status is a result. That is how a service behind a proxy gets its
+//!   own address wrong, often after its work.
 
 use crate::config::plain_host;
 use crate::fingerprint::{Parts, Secret, decoded};
@@ -103,7 +105,7 @@ impl Delivery {
         let destination = self.destination(location)?;
         let to = if status != 302 {
             secret.keyed(b"delivery", &destination.digest)
-        } else if self.differs_only_in_transport(&destination) {
+        } else if self.asks_for_other_transport(&destination) {
             destination.transport.signed(&destination.digest, secret)
         } else {
             return None;
@@ -115,11 +117,14 @@ impl Delivery {
     #[must_use]
     pub fn changes_transport(&self, status: u16, location: &[u8]) -> bool {
         matches!(status, 301 | 307 | 308)
-            && self.destination(location).is_some_and(|it| self.differs_only_in_transport(&it))
+            && self.destination(location).is_some_and(|it| self.asks_for_other_transport(&it))
     }
 
-    fn differs_only_in_transport(&self, destination: &Destination) -> bool {
-        destination.digest == self.digest && destination.transport != self.transport
+    fn asks_for_other_transport(&self, destination: &Destination) -> bool {
+        let is_downgrade = self.transport.is_https && !destination.transport.is_https;
+        destination.digest == self.digest
+            && destination.transport != self.transport
+            && !is_downgrade
     }
 
     fn destination(&self, location: &[u8]) -> Option<Destination> {
@@ -257,5 +262,19 @@ mod tests {
             assert_ne!(to, first.signed(&secret), "{location}");
             assert_eq!(first.redirect(303, location.as_bytes(), &secret), None);
         }
+    }
+
+    #[test]
+    fn a_redirect_from_https_down_to_http_is_a_result() {
+        let secret = Secret::new("1".to_owned(), b"secret");
+        let first = delivery_by("https", "127.0.0.1", "/pay", b"1");
+        for location in ["http://127.0.0.1/pay", "HTTP://127.0.0.1:8080/pay"] {
+            for status in [301, 302, 303, 307, 308] {
+                assert!(!first.changes_transport(status, location.as_bytes()), "{status}");
+                let redirect = first.redirect(status, location.as_bytes(), &secret);
+                assert!(redirect.is_none_or(|it| it.from == it.to), "{status} {location}");
+            }
+        }
+        assert!(first.changes_transport(308, b"//127.0.0.1:8443/pay"));
     }
 }

@@ -122,11 +122,12 @@ impl Record {
 
     /// Whether the last response asked for the next request: it was a redirect, or a demand for payment.
     /// That request needs no budget. The limit on attempts stops a client that never pays.
+    /// The record has only the status, which does not tell other challenges from failures.
     pub(super) fn invites_next_request(&self) -> bool {
         let State::Retryable { last_status: Some(status), unknown: false, .. } = self.state else {
             return false;
         };
-        matches!(status, 307 | 308 | 402) && self.attempt as usize <= HOPS_MAX
+        matches!(status, 301 | 302 | 307 | 308 | 402) && self.attempt as usize <= HOPS_MAX
     }
 
     /// From now on, the key is never free.

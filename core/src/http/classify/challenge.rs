@@ -12,7 +12,8 @@
 //! | proofs of possession | 400 with `DPoP-Nonce`, and `use_dpop_nonce` in the body | RFC 9449 §8 |
 //! | AWS WAF | 202 or 405 with `x-amzn-waf-action` | its guide, "CAPTCHA and Challenge action behavior" |
 //!
-//! A success stays a result, and so does a 5xx stay unknown: the work may be done.
+//! A success stays a result, and so does a 5xx stay unknown: the work may be done. Nor is a
+//! response with a receipt a challenge, or one whose status reports what the work has found.
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -21,6 +22,12 @@ pub const BODY_BYTES_MAX: usize = 16 * 1024;
 
 /// With a token, these schemes end a successful login in the response to any request (RFC 4559 §5).
 const MUTUAL_SCHEMES: [&[u8]; 3] = [b"Negotiate", b"Kerberos", b"NTLM"];
+
+/// These show that a payment was processed: in the scheme `Payment`, and in both versions of x402.
+const RECEIPTS: [&str; 3] = ["payment-receipt", "payment-response", "x-payment-response"];
+
+/// These report what the work has found. Some services add `WWW-Authenticate` to every error.
+const RESULTS_OF_WORK: [u16; 4] = [409, 410, 422, 423];
 
 /// What a challenge says about the work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,6 +68,9 @@ impl Challenge {
     #[must_use]
     pub fn of(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> Option<Self> {
         let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
+        if RESULTS_OF_WORK.contains(&status) || RECEIPTS.into_iter().any(has) {
+            return None;
+        }
         let asks_for_credentials = (400..500).contains(&status)
             && headers.iter().any(|(name, value)| is_authentication_challenge(name, value));
         let is_before_work = match status {
@@ -120,7 +130,7 @@ mod tests {
             {
                 assert_eq!(of(402, name, value, ""), Some(Challenge::BeforeWork), "{value}");
                 assert_eq!(of(404, name, value, ""), Some(Challenge::WithRejection), "{value}");
-                for status in [200, 202, 302, 500] {
+                for status in [200, 202, 302, 409, 410, 422, 423, 500] {
                     assert_eq!(of(status, name, value, ""), None, "{status} {value}");
                 }
             }
@@ -149,5 +159,17 @@ mod tests {
             assert_eq!(of(201, name, value, body), None, "{name}");
         }
         assert_eq!(of(400, "dpop-nonce", "1", r#"{"error":"invalid_grant"}"#), None);
+    }
+
+    #[test]
+    fn a_response_with_a_receipt_is_a_result() {
+        for receipt in ["payment-receipt", "payment-response", "x-payment-response"] {
+            for challenge in ["www-authenticate", "payment-required", "x-cashu"] {
+                let headers = [challenge, receipt].map(|name| (name.to_owned(), b"a".to_vec()));
+                for status in [402, 404] {
+                    assert_eq!(Challenge::of(status, &headers, b""), None, "{status} {receipt}");
+                }
+            }
+        }
     }
 }

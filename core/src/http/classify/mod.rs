@@ -218,8 +218,9 @@ pub fn meaning(
         Some(_) | None => {}
     }
     // After a payment or an earlier hop, the upstream may have done its work before this response.
+    let may_follow_work = response.follows_payment || response.redirected;
     let challenge =
-        response.challenge.filter(|_| !response.follows_payment && !response.redirected);
+        response.challenge.filter(|_| !may_follow_work && !response.advice.forbids_retry());
     let changes_transport = response.changes_transport && !response.redirected;
     let mut usual = if challenge == Some(Challenge::BeforeWork) || changes_transport {
         Meaning::Failed(FailKind::Retryable)
@@ -237,13 +238,15 @@ pub fn meaning(
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
     // After a redirect, a retry would also go to the first hop, which has not asked for it.
     let asks_again = !response.redirected && response.advice.asks_again(status)
-        || challenge == Some(Challenge::WithRejection) && !response.advice.forbids_retry();
+        || challenge == Some(Challenge::WithRejection);
     if usual == Meaning::Final && (is_still_running || asks_again) {
         usual = Meaning::Failed(FailKind::SendAgain);
     }
     let meaning = statuses.meaning(status).unwrap_or(usual);
     // Even if a later hop did nothing, the hop that redirected may have done the work.
-    if response.redirected && meaning != Meaning::Final {
+    // So may a call that has sent a message, whatever its code says afterwards.
+    let has_sent_message = matches!(response.ending, Some(Ending::FailedAfterMessage(_)));
+    if (response.redirected || has_sent_message) && meaning != Meaning::Final {
         return Meaning::Failed(FailKind::Ambiguous);
     }
     meaning
@@ -469,5 +472,35 @@ mod tests {
         assert_eq!(means(404, Some(b"final")), Meaning::Final);
         let unknown = meaning(Origin::Unknown, &saying(None), OnAmbiguous::Hold, &statuses);
         assert_eq!(unknown, Meaning::Failed(FailKind::Ambiguous), "not the upstream's 500");
+    }
+
+    #[test]
+    fn a_call_that_has_sent_a_message_never_frees_its_key() {
+        let statuses = Statuses { retryable: vec![404], ..Statuses::default() };
+        let unknown = Meaning::Failed(FailKind::Ambiguous);
+        for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {
+            let means = |status| {
+                let ending = Ending::FailedAfterMessage(Code { status, ..Code::UNKNOWN });
+                let response = saying(None).with_ending(Some(ending));
+                meaning(Origin::Upstream(status), &response, policy, &statuses)
+            };
+            for status in [401, 403, 404, 429, 503] {
+                assert_eq!(means(status), unknown, "{status}");
+            }
+            assert_eq!(means(400), Meaning::Final);
+        }
+    }
+
+    #[test]
+    fn a_challenge_that_forbids_a_retry_is_a_result() {
+        let advice = Advice::of(|name| (name == "x-should-retry").then_some("false"));
+        for (status, challenge) in [(402, Challenge::BeforeWork), (404, Challenge::WithRejection)] {
+            let means = |it| {
+                meaning(Origin::Upstream(status), &it, OnAmbiguous::Hold, &Statuses::default())
+            };
+            let response = UpstreamResponse { challenge: Some(challenge), ..saying(None) };
+            assert_ne!(means(response), Meaning::Final);
+            assert_eq!(means(UpstreamResponse { advice, ..response }), Meaning::Final);
+        }
     }
 }

@@ -14,6 +14,8 @@ type Headers = [(String, Vec<u8>)];
 pub enum Ending {
     /// With this code, which is not OK.
     Failed(Code),
+    /// The same, but the service has sent a message first, so its work has begun.
+    FailedAfterMessage(Code),
     /// The response has no status that can be read, so the call may have been cut off.
     Missing,
 }
@@ -67,7 +69,7 @@ impl Ending {
     #[must_use]
     pub const fn status(self) -> u16 {
         match self {
-            Self::Failed(code) => code.status,
+            Self::Failed(code) | Self::FailedAfterMessage(code) => code.status,
             Self::Missing => 502,
         }
     }
@@ -75,21 +77,29 @@ impl Ending {
     fn inside_success(headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
         // Envoy takes the content type off a response without a body, so this needs none.
         let in_headers = first(headers, GRPC_STATUS).map(Code::numbered);
-        if let Some(code) = in_headers.filter(|code| *code != Code::OK) {
-            return Some(Self::Failed(code));
-        }
-        let protocol = framing(headers)?;
-        let body = frames::inflated(body?, first(headers, "content-encoding").unwrap_or_default())?;
-        let in_last_frame = match protocol {
-            Protocol::GrpcWeb(_) => in_trailers(&body, headers),
-            Protocol::GrpcWebText(_) => {
-                frames::from_text(&body).and_then(|bytes| in_trailers(&bytes, headers))
-            }
-            Protocol::ConnectStream(_) => in_end_of_stream(&body, headers),
-            Protocol::ConnectUnary => return None,
+        let failure_in_headers = in_headers.filter(|code| *code != Code::OK);
+        let Some(protocol) = framing(headers) else { return failure_in_headers.map(Self::Failed) };
+        let encoding = first(headers, "content-encoding").unwrap_or_default();
+        let Some(body) = body else { return failure_in_headers.map(Self::FailedAfterMessage) };
+        let Some(body) = frames::inflated(body, encoding) else {
+            return failure_in_headers.map(Self::Failed);
         };
-        match in_last_frame.or(in_headers) {
+        let (has_message, in_last_frame) = match protocol {
+            Protocol::GrpcWeb(_) => {
+                (frames::has_message(&body, TRAILERS), in_trailers(&body, headers))
+            }
+            Protocol::GrpcWebText(_) => {
+                let bytes = frames::from_text(&body).unwrap_or_default();
+                (frames::has_message(&bytes, TRAILERS), in_trailers(&bytes, headers))
+            }
+            Protocol::ConnectStream(_) => {
+                (frames::has_message(&body, END_OF_STREAM), in_end_of_stream(&body, headers))
+            }
+            Protocol::ConnectUnary => return failure_in_headers.map(Self::Failed),
+        };
+        match failure_in_headers.or(in_last_frame).or(in_headers) {
             Some(Code::OK) => None,
+            Some(code) if has_message => Some(Self::FailedAfterMessage(code)),
             Some(code) => Some(Self::Failed(code)),
             None => Some(Self::Missing),
         }

@@ -36,6 +36,11 @@ pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<
     }
 }
 
+/// Whether a message comes before the frame with the flag `last`. An empty message counts too.
+pub(super) fn has_message(body: &[u8], last: u8) -> bool {
+    body.first().is_some_and(|flags| flags & last == 0)
+}
+
 /// A frame with these `flags`.
 pub(super) fn frame(flags: u8, content: &[u8]) -> Vec<u8> {
     let length = u32::try_from(content.len()).unwrap_or(u32::MAX);

@@ -13,8 +13,8 @@ use crate::http::problem::{Kind, Problem};
 const WEB: (&str, &str) = ("content-type", "application/grpc-web+proto");
 const TEXT: (&str, &str) = ("content-type", "application/grpc-web-text");
 const STREAM: (&str, &str) = ("content-type", "application/connect+json");
-const UNAVAILABLE: Option<Ending> = Some(Ending::Failed(Code::UNAVAILABLE));
-const UNKNOWN: Option<Ending> = Some(Ending::Failed(Code::UNKNOWN));
+const UNAVAILABLE: Option<Ending> = Some(Ending::FailedAfterMessage(Code::UNAVAILABLE));
+const UNKNOWN: Option<Ending> = Some(Ending::FailedAfterMessage(Code::UNKNOWN));
 const MISSING: Option<Ending> = Some(Ending::Missing);
 
 fn lines(headers: &[(&str, &str)]) -> Vec<(String, Vec<u8>)> {
@@ -50,8 +50,22 @@ fn a_failure_is_found_in_each_encoding_of_grpc_web() {
     let compressed = after_message(0x81, &gzip(trailers));
     assert_eq!(ending(200, &[WEB, ("grpc-encoding", "gzip")], &compressed), UNAVAILABLE);
     assert_eq!(ending(200, &[WEB, ("content-encoding", "gzip")], &gzip(&binary)), UNAVAILABLE);
-    assert_eq!(ending(200, &[("grpc-status", "14")], b""), UNAVAILABLE);
+    assert_eq!(ending(200, &[("grpc-status", "14")], b""), Some(Ending::Failed(Code::UNAVAILABLE)));
     assert_eq!(ending(200, &[WEB, ("grpc-status", "0")], &binary), UNAVAILABLE);
+}
+
+#[test]
+fn only_a_message_shows_that_the_work_has_begun() {
+    let failed = Some(Ending::Failed(Code::UNAVAILABLE));
+    let trailers = frame(0x80, b"grpc-status: 14");
+    let end = frame(0x02, br#"{"error": {"code": "unavailable"}}"#);
+    for (start, wanted) in [(Vec::new(), failed), (frame(0, b""), UNAVAILABLE)] {
+        let web = [start.as_slice(), &trailers].concat();
+        assert_eq!(ending(200, &[WEB], &web), wanted);
+        assert_eq!(ending(200, &[TEXT], STANDARD.encode(&web).as_bytes()), wanted);
+        assert_eq!(ending(200, &[STREAM], &[start.as_slice(), &end].concat()), wanted);
+        assert_eq!(ending(200, &[WEB, ("grpc-status", "14")], &start), wanted);
+    }
 }
 
 #[test]
@@ -70,8 +84,9 @@ fn a_call_without_a_readable_status_is_no_success() {
         assert_eq!(ending(200, &[WEB], &whole[..length]), MISSING, "{length}");
     }
     assert_eq!(ending(200, &[TEXT], b"<html>"), MISSING);
+    let unknown = Some(Ending::Failed(Code::UNKNOWN));
     for value in ["17", "-1", "", "ok", "256"] {
-        assert_eq!(ending(200, &[WEB, ("grpc-status", value)], b""), UNKNOWN, "{value}");
+        assert_eq!(ending(200, &[WEB, ("grpc-status", value)], b""), unknown, "{value}");
     }
     let bomb = after_message(0x81, &gzip(&vec![b'\n'; 2 << 20]));
     assert_eq!(ending(200, &[WEB, ("grpc-encoding", "gzip")], &bomb), MISSING);

@@ -115,6 +115,16 @@ fn challenges_and_redirects_need_no_budget_up_to_a_limit() {
 }
 
 #[test]
+fn every_status_of_a_followed_redirect_needs_no_budget() {
+    for (status, is_free) in [(301, true), (302, true), (307, true), (308, true), (400, false)] {
+        let mut store = Store::new();
+        reject(&mut store, of(1, 1), status);
+        let reply = store.claim(priced(of(2, 1)));
+        assert_eq!(matches!(reply, Reply::Claimed(_)), is_free, "{status}");
+    }
+}
+
+#[test]
 fn a_redirected_request_never_runs_again() {
     let mut store = Store::new();
     let first = run(&mut store, of(1, 1));

@@ -71,7 +71,8 @@ impl Lock<'_> {
 #[must_use]
 pub fn recorded_status(outcome: &Outcome) -> u16 {
     if let Outcome::Response(Response { status, headers, body }) = outcome
-        && let Some(Ending::Failed(code)) = Ending::of(*status, headers, Some(body))
+        && let Some(Ending::Failed(code) | Ending::FailedAfterMessage(code)) =
+            Ending::of(*status, headers, Some(body))
     {
         return code.status;
     }
