@@ -81,6 +81,35 @@ pub(super) fn narrow(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
+/// JSON in Shift JIS, GBK or Big5, as Latin-1. The second byte of a character can look like a backslash
+/// there, so it gets an escape. `None` for other charsets, and for UTF-8 that is declared wrongly.
+pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
+    let mut charset = charset.to_ascii_lowercase();
+    charset.retain(u8::is_ascii_alphanumeric);
+    let is_first: fn(u8) -> bool = match charset.as_slice() {
+        b"shiftjis" | b"sjis" | b"xsjis" | b"windows31j" | b"cp932" | b"ms932" => {
+            |byte| matches!(byte, 0x81..=0x9f | 0xe0..=0xfc)
+        }
+        b"gbk" | b"gb2312" | b"gb18030" | b"cp936" | b"big5" | b"big5hkscs" | b"cp950" => {
+            |byte| matches!(byte, 0x81..=0xfe)
+        }
+        _ => return None,
+    };
+    if std::str::from_utf8(json).is_ok() {
+        return None;
+    }
+    let mut text = String::with_capacity(json.len());
+    let mut is_second = false;
+    for &byte in json {
+        if is_second && byte == b'\\' {
+            text.push('\\');
+        }
+        text.push(char::from(byte));
+        is_second = !is_second && is_first(byte);
+    }
+    Some(text)
+}
+
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
     let (units, []) = bytes.as_chunks::<2>() else { return None };
     char::decode_utf16(units.iter().copied().map(unit)).map(Result::ok).collect()

@@ -14,6 +14,11 @@ pub(in crate::request) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &
     })
 }
 
+/// Whether `text` can be a URL-encoded form. Markup or prose with a link in it is none.
+pub(super) fn is_likely(text: &[u8]) -> bool {
+    text.trim_ascii().iter().all(|byte| !matches!(byte, 0..=b' ' | b'<' | b'>'))
+}
+
 pub(super) fn url_encoded(form: &[u8], paths: &[&[String]]) -> Result<Vec<Field>, FieldError> {
     let mut search = Search::new(paths);
     for (name, value) in pairs(form) {
@@ -72,8 +77,11 @@ fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
 }
 
 fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
-    let (mut fields, is_valid) = json::read(text.as_bytes(), &[path]);
-    fields.pop().filter(|_| is_valid).ok_or(FieldError::Malformed)
+    let fields = match json::read(text.as_bytes(), &[path]) {
+        (fields, true) => Some(fields),
+        (_, false) => json::read_leniently(text.as_bytes(), &[path]),
+    };
+    fields.into_iter().flatten().next().ok_or(FieldError::Malformed)
 }
 
 /// Collects the values of some paths from the fields of a form.

@@ -8,6 +8,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use serde_json::value::RawValue;
 
 use super::field::{Field, INVALID, TWICE};
+use super::lenient;
 
 /// The fields at `paths`, and whether `json` is valid. Invalid JSON has the fields that came before its
 /// mistake.
@@ -16,6 +17,18 @@ pub(super) fn read(json: &[u8], paths: &[&[String]]) -> (Vec<Field>, bool) {
     let wanted = paths.iter().copied().enumerate().collect();
     let is_valid = Value { wanted, fields: &mut fields }.read(json);
     (fields, is_valid)
+}
+
+/// The fields at `paths`, if a lenient parser accepts `json`.
+pub(super) fn read_leniently(json: &[u8], paths: &[&[String]]) -> Option<Vec<Field>> {
+    let (fields, is_valid) = read(&lenient::to_strict(json)?, paths);
+    is_valid.then_some(fields)
+}
+
+/// Whether each line of `text` is a document.
+pub(super) fn is_lines(text: &[u8]) -> bool {
+    let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    lines.all(|line| line.is_empty() || read(line, &[]).1)
 }
 
 /// Whether `text` begins like an object, or like a list of objects.

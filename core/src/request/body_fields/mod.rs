@@ -3,6 +3,7 @@
 //! If a service can find a field, so must the filter. Otherwise a request with an optional key would pass
 //! unguarded, and its retry would run again. So the filter undoes what frameworks undo: compression,
 //! byte order marks and charsets (`decode.rs`). Then it reads JSON, a form or a multipart body.
+//! It also accepts the JSON that only lenient parsers accept (`lenient.rs`).
 //!
 //! If that fails, the body is unreadable, which is never the same as a body without the field.
 
@@ -10,6 +11,7 @@ mod decode;
 mod field;
 mod form;
 mod json;
+mod lenient;
 
 use std::borrow::Cow;
 
@@ -21,6 +23,10 @@ use crate::http::syntax::is_media_type;
 use crate::key::FieldError;
 
 const FORM: &str = "application/x-www-form-urlencoded";
+
+/// How the media types of a series of JSON documents end.
+const JSON_SERIES: [&str; 6] =
+    ["ndjson", "jsonl", "jsonlines", "json-lines", "json-seq", "stream+json"];
 
 /// A body as the client has sent it.
 #[derive(Clone, Copy)]
@@ -114,16 +120,51 @@ impl<'a> Body<'a> {
             }
         }
         let (values, is_valid) = json::read(text, paths);
-        let is_declared_json =
-            content_type.kind == b"application/json" || content_type.kind.ends_with(b"+json");
-        let reading = if is_valid || text.trim_ascii().is_empty() {
-            Reading::Complete
-        } else if is_declared_json || json::is_likely(text) {
-            Reading::Unreadable(FieldError::Malformed)
-        } else {
-            Reading::OtherFormat
-        };
-        Fields { values, is_plain: !is_declared_form && text == self.bytes, ..none(reading) }
+        if is_valid || text.trim_ascii().is_empty() {
+            let is_plain = !is_declared_form && text == self.bytes;
+            return Fields { values, is_plain, ..none(Reading::Complete) };
+        }
+        self.read_other(&content_type, text, paths, values)
+    }
+
+    /// Reads a `text` that is neither a declared form nor strict JSON. As JSON, it has `values` before its
+    /// mistake.
+    fn read_other(
+        self,
+        content_type: &HeaderValue,
+        text: &[u8],
+        paths: &[&[String]],
+        values: Vec<Field>,
+    ) -> Fields<'a> {
+        let fields = |values, reading| Fields { values, ..self.without_fields(paths, reading) };
+        let kind = &content_type.kind;
+        // Under another content type, a service may read only the first line, and find a key there.
+        let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
+            || (!has_any(&values) && json::is_lines(text));
+        if is_series {
+            return fields(values, Reading::OtherFormat);
+        }
+        if kind == b"application/json" || kind.ends_with(b"+json") || json::is_likely(text) {
+            let escaped = content_type
+                .parameter("charset")
+                .and_then(|charset| decode::escape_second_bytes(charset, self.bytes));
+            return match json::read_leniently(
+                escaped.as_ref().map_or(text, String::as_bytes),
+                paths,
+            ) {
+                Some(found) => fields(found, Reading::Complete),
+                None => fields(values, Reading::Unreadable(FieldError::Malformed)),
+            };
+        }
+        // Some servers take a body without a content type for a form.
+        if kind.is_empty() && form::is_likely(text) {
+            match form::url_encoded(text, paths) {
+                Ok(found) if has_any(&found) => return fields(found, Reading::Complete),
+                Ok(_) => {}
+                Err(error) => return fields(values, Reading::Unreadable(error)),
+            }
+        }
+        fields(values, Reading::OtherFormat)
     }
 
     fn without_fields(self, paths: &[&[String]], reading: Reading) -> Fields<'a> {
@@ -134,8 +175,11 @@ impl<'a> Body<'a> {
 
 /// `curl -d` sends JSON with the content type of a form.
 fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
-    !body.trim_ascii_start().starts_with(b"{")
-        || fields_as_form.iter().any(|it| *it != Field::Missing)
+    !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
+}
+
+fn has_any(fields: &[Field]) -> bool {
+    fields.iter().any(|it| *it != Field::Missing)
 }
 
 impl Fields<'_> {

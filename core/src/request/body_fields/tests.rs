@@ -63,7 +63,7 @@ fn rejects_what_servers_could_read_differently() {
     for body in [r#"{"id": true}"#, "[]"] {
         assert_eq!(json(body, "id"), Err(FieldError::Invalid), "{body}");
     }
-    for body in [r#"{"id": "a"} {}"#, r#"{"id": "a",}"#, "id=a"] {
+    for body in [r#"{"id": "a"} {}"#, r#"{"id": "a","#, r#"{"id": 1 2}"#, "{} /*", "id=a"] {
         assert_eq!(json(body, "id"), Err(FieldError::Malformed), "{body}");
     }
 }
@@ -177,4 +177,68 @@ fn reads_multipart_bodies() {
         id("multipart/form-data; boundary=x", "", cut.as_bytes()),
         Err(FieldError::Malformed)
     );
+}
+
+#[test]
+fn reads_what_lenient_parsers_accept() {
+    for body in [
+        r#"{"b": [NaN, Infinity, -Infinity], "a": {"id": "k"}}"#,
+        "{\"b\": \"tab\t line\r\n \x01 \\\" \\\\\", \"a\": {\"id\": \"k\"}}",
+        r#"{"b": [1, ], "a": {"id": "k", }, }"#,
+        "{/* \"a\": 1, */ \"b\": \"http://\", // it's\n \"a\": {\"id\": \"k\"}} // end",
+        r#"{b: 'it\'s "so"', a: {'id': 'k'}}"#,
+    ] {
+        assert_eq!(id(JSON, "", body.as_bytes()), Ok(Some("k".to_owned())), "{body}");
+    }
+    assert_eq!(id(FORM, "", br#"a={"id":"k","b":NaN}"#), Ok(Some("k".to_owned())));
+    assert_eq!(json("{\"id\": \"NaN,]\t//\"}", "id"), Ok(Some("NaN,]\t//".to_owned())));
+    assert_eq!(json(r#"{"id": -1.50, "b": NaN}"#, "id"), Ok(Some("-1.50".to_owned())));
+    assert_eq!(json(r#"{"b": NaN}"#, "id"), Ok(None));
+    assert_eq!(json(r#"{"id": NaN}"#, "id"), Err(FieldError::Invalid));
+    assert_eq!(json(r#"{"id": 1, "b": NaN, id: 2}"#, "id"), Err(FieldError::Twice));
+}
+
+#[test]
+fn lenient_json_cannot_grow_without_limit() {
+    let body = format!(r#"{{"id": 1, "b": "{}"}}"#, "\t".repeat(1 << 20));
+    assert_eq!(json(&body, "id"), Err(FieldError::Malformed));
+}
+
+#[test]
+fn a_series_of_documents_is_another_format() {
+    let reading = |content_type: &str, text: &str| {
+        let body =
+            Body { content_type: content_type.as_bytes(), codings: b"", bytes: text.as_bytes() };
+        body.read(&[&["id".to_owned()]]).reading
+    };
+    let lines = "{\"id\": 1}\n{\"id\": 2}\n";
+    for content_type in ["application/x-ndjson", "application/jsonl", "application/stream+json"] {
+        assert_eq!(reading(content_type, lines), Reading::OtherFormat, "{content_type}");
+    }
+    assert_eq!(reading("application/json-seq", "\x1e{}\n\x1e{}\n"), Reading::OtherFormat);
+    assert_eq!(reading(JSON, "{}\r\n{}"), Reading::OtherFormat);
+    assert_eq!(reading(JSON, lines), Reading::Unreadable(FieldError::Malformed));
+    assert_eq!(reading("application/x-ndjson", "{\"id\": 1}\n"), Reading::Complete);
+}
+
+#[test]
+fn the_second_byte_of_a_character_is_no_backslash() {
+    for (charset, text) in [
+        ("Shift_JIS", &b"\x95\x5c"[..]),
+        ("windows-31j", b"\xb1\\\"\x95\x5c"),
+        ("GBK", b"\xb0\xa1\\\"\xd5\x5c"),
+        ("\"big5\"", b"\xb3\x5c"),
+    ] {
+        let body = [br#"{"b": ""#, text, br#"", "a": {"id": "k"}}"#].concat();
+        let content_type = format!("{JSON}; charset={charset}");
+        assert_eq!(id(&content_type, "", &body), Ok(Some("k".to_owned())), "{charset}");
+    }
+}
+
+#[test]
+fn a_form_needs_no_content_type() {
+    assert_eq!(id("", "", b"b=1&a[id]=k"), Ok(Some("k".to_owned())));
+    for body in ["<a>/?b=1&a.id=k&c</a>", "see /?b=1&a.id=k"] {
+        assert_eq!(id("", "", body.as_bytes()), Err(FieldError::Invalid), "{body}");
+    }
 }

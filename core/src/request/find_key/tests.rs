@@ -169,7 +169,7 @@ fn a_parameter_can_be_a_part_or_a_label() {
 #[test]
 fn an_unreadable_body_is_not_a_body_without_a_key() {
     let key = json!({ "parts": ["body:id"], "fallback": [["x-id"]], "required": false });
-    for body in [r#"{"id": "1""#, r#"{"id": "1", "rate": NaN}"#, r#"[{"id": 1},]"#] {
+    for body in [r#"{"id": "1""#, r#"{"id": "1", "rate": }"#, r#"[{"id": 1},"#] {
         assert_eq!(find(&key, &[], body), Err(FieldError::Malformed.into()), "{body}");
         assert!(matches!(find(&key, &[("x-id", "1")], body), Ok(Some(_))), "{body}");
     }
@@ -186,6 +186,7 @@ fn a_body_that_the_last_release_could_not_read_keeps_its_name_too() {
     let of = |body| find(&key, &[("x-id", "delivery")], body).unwrap().unwrap();
     let marked = of("\u{feff}{\"id\": \"event\"}");
     assert_eq!((marked.key.as_str(), marked.former_names()), ("event", vec![of("{}")]));
+    assert_eq!(of(r#"{"id": "event", "rate": NaN}"#), marked);
     assert_eq!(of(r#"{"id": "event"}"#).former_names(), []);
 }
 

@@ -64,9 +64,12 @@ async fn a_key_is_found_in_every_wrapping_and_the_body_stays_unchanged() {
             format!("--x\r\n{head}\r\n\r\n{value}\r\n--x--\r\n").into_bytes()
         };
         let multipart = "multipart/form-data; boundary=x";
-        let cases: [(&str, &str, Vec<u8>); 6] = [
+        let big5 = "application/json; charset=big5";
+        let cases: [(&str, &str, Vec<u8>); 8] = [
             (JSON, "identity", format!("\u{feff}{}", document("marked")).into_bytes()),
             (JSON, "identity", utf16),
+            (JSON, "identity", b"{\"a\": [NaN, \"\t\"], \"order\": {\"key\": \"lax\"}}".to_vec()),
+            (big5, "identity", b"{\"a\": \"\xb3\x5c\", \"order\": {\"key\": \"big\"}}".to_vec()),
             (JSON, "gzip", gzip(&document("packed"))?),
             (FORM, "gzip", gzip("order[key]=nested")?),
             (multipart, "identity", upload("order[key]", "upload")),
@@ -93,7 +96,7 @@ async fn an_unreadable_body_does_not_pass_unguarded() {
         number_responses(upstream, NAME);
         let huge = gzip(&format!("{}&id=1", "a".repeat(5 << 20)))?;
         for request in [
-            post(JSON, r#"{"id": "1", "rate": NaN}"#),
+            post(JSON, r#"{"id": "1", "rate": "#),
             post(FORM, b"\x8b\x01\x80id=1\x03").header("content-encoding", "br"),
             post(FORM, huge).header("content-encoding", "gzip"),
             post("multipart/form-data; boundary=x", "--x\r\n\r\nwithout an end"),
@@ -102,7 +105,8 @@ async fn an_unreadable_body_does_not_pass_unguarded() {
         }
         let without_key = post(JSON, gzip("{}")?).header("content-encoding", "gzip");
         check_unguarded(act, &without_key, 1).await?;
-        upstream.received(NAME, 1).map(drop)
+        check_unguarded(act, &post("application/x-ndjson", "{}\n{}\n"), 2).await?;
+        upstream.received(NAME, 2).map(drop)
     })
     .await;
 }
