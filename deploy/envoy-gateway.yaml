@@ -76,11 +76,11 @@ spec:
   - name: latchkey
     rootID: latchkey
     failOpen: false
-    # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
-    # The default name is not in a registry of this project. Do not pull it.
     code:
       type: Image
       image:
+        # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
+        # The default name is not in a registry of this project. Do not pull it.
         url: "ghcr.io/latchkey/filter:0.3.0" # CHANGE
         # CHANGE: if your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
         # pullSecretRef: { name: latchkey-registry }

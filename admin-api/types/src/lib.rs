@@ -23,7 +23,7 @@ pub mod questions;
 pub mod refused_events;
 pub mod settlements;
 pub mod statistics;
-#[path = "../../../core/src/label/success.rs"]
+#[path = "../../../core/src/record/success.rs"]
 pub mod success;
 pub mod text;
 

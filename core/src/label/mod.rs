@@ -4,9 +4,7 @@
 //! weeks after the second one has expired. Its [doubts](crate::doubt) need to know that the order was
 //! paid, so a label's history outlives each of its keys, and ends with the last one.
 
-mod success;
-
-pub use success::is_success;
+pub use crate::record::success::is_success;
 
 use serde::{Deserialize, Serialize};
 

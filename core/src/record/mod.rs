@@ -16,6 +16,7 @@
 pub mod counter;
 pub mod listening;
 pub mod mark;
+pub(crate) mod success;
 
 use crate::fingerprint::Candidate;
 use crate::key::identity::{Identity, framed_digest};

@@ -2,9 +2,9 @@
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 
 use super::{Env, Safeguard, Step, lease_left_us};
-use crate::label::is_success;
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
 use crate::record::counter::Counter;
+use crate::record::success::is_success;
 use crate::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, State};
 use crate::time::StoreTime;
 

@@ -22,7 +22,7 @@ fn files() -> BTreeMap<String, String> {
             if path.is_dir() {
                 folders.push(path);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let is_folders_own = path.ends_with("mod.rs");
+                let is_folders_own = path.ends_with("mod.rs") || path.ends_with("main.rs");
                 let module = if is_folders_own { path.parent().unwrap() } else { &path };
                 let name = module.file_stem().unwrap().to_string_lossy().into_owned();
                 let text = std::fs::read_to_string(path).unwrap();

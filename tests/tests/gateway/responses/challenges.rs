@@ -31,7 +31,7 @@ fn redirect(status: u16, origin: &str, name: &str) -> String {
 }
 
 fn paid() -> String {
-    response(201, &[], "paid")
+    response(201, &["location: /receipts/1", "etag: 1", "content-type: text/plain"], "paid")
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
