@@ -5,7 +5,7 @@ use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
-use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
+use latchkey_core::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
@@ -155,6 +155,7 @@ impl<'a> View<'a> {
             stuck: self.is_stuck(record),
             asking: self.is_asking(record),
             closed: record.is_closed(),
+            observed: record.execution == ExecutionId::OBSERVED,
             ask_address_missing: self.is_address_missing(record),
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),

@@ -38,6 +38,11 @@ pub const REST_US: u64 = 5_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutionId(pub [u8; 16]);
 
+impl ExecutionId {
+    /// Stands for a request that ran while its rule only observed, and so had no id.
+    pub const OBSERVED: Self = Self([0; 16]);
+}
+
 /// Orders a key's executions: rises with each claim and never restarts, also over `Forget` and
 /// retention, since it is at least the store's clock in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -26,6 +26,7 @@ pub(crate) mod tests {
             stuck: state == KeyState::Held,
             asking: false,
             closed: false,
+            observed: false,
             ask_address_missing: false,
             proposed_by: None,
             attempt: 1,

@@ -1,12 +1,14 @@
 //! How keys look whose rule asks the service. No question is sent here.
 
 use latchkey_api::keys::{KeyDetail, KeyState};
-use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, OperatorEvent, Seen};
+use latchkey_core::operation::{
+    Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
+};
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
 use latchkey_core::record::OnAmbiguous;
 use serde_json::json;
 
-use crate::tests::world::{LEASE_US, SECOND_US, World, defaults, fail, identity};
+use crate::tests::world::{LEASE_US, SECOND_US, World, claim, defaults, fail, identity};
 
 async fn server_with(address: &str, is_trial: bool) -> World {
     let mut asked = AskedRules::default();
@@ -121,4 +123,20 @@ async fn a_closed_key_says_that_the_service_confirmed_that_it_did_not_run() {
     let key = detail(&world, "a").await.summary;
     assert_eq!((key.state, key.closed, key.cause), (KeyState::Retryable, true, None));
     assert_eq!(key.why().unwrap(), "The service confirmed that the request did not run.");
+}
+
+#[tokio::test]
+async fn a_request_that_was_only_observed_is_not_said_to_have_had_no_response() {
+    let world = World::start().await;
+    // The record of an observed request has the execution 0, and no status.
+    for (name, execution, sentence) in [("a", 0, "observe mode"), ("b", 1, "did not respond")] {
+        let claim = claim(name, OnAmbiguous::Hold, execution);
+        let reply = world.filter(name, FilterEvent::Claim(claim.clone())).await;
+        let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };
+        let lost = Fail { status: None, ..fail(&claim.ticket(claimed), FailKind::Ambiguous) };
+        world.filter(name, FilterEvent::Fail(lost)).await;
+        let key = world.get(&format!("/keys/{}", identity(name).to_hex())).await;
+        let detail: KeyDetail = serde_json::from_value(key).unwrap();
+        assert!(detail.summary.why().unwrap().contains(sentence), "{name}");
+    }
 }

@@ -77,6 +77,9 @@ pub struct KeySummary {
     /// Whether the service has confirmed that no attempt so far has taken effect, or ever will.
     #[serde(default)]
     pub closed: bool,
+    /// Whether the last attempt ran while its rule only observed. Its status and time are then unknown.
+    #[serde(default)]
+    pub observed: bool,
     /// Whether the key needs a decision because its rule says `ask`, and this server has no address for the rule.
     #[serde(default)]
     pub ask_address_missing: bool,
@@ -193,6 +196,11 @@ impl KeySummary {
             }
             Cause::GatewayLost => {
                 format!("The gateway {} stopped while the request was running.", self.gateway)
+            }
+            Cause::NoResponse if self.observed => {
+                "The request ran in observe mode, before the times on this page. It got an unclear \
+                 status, such as 500, or no response."
+                    .to_owned()
             }
             Cause::NoResponse if self.listening_until_us.is_some() => {
                 "The request was sent, and the upstream did not respond in time.".to_owned()

@@ -48,7 +48,7 @@ fn retry_after_unknown_result(claim: &Claim, env: &Env) -> Step {
     let mut first_attempt = attempt::first(claim, env);
     let Some(mut record) = first_attempt.record.take() else { return first_attempt };
     // The observed request had no execution id, and the claim must not take that attempt for its own.
-    record.execution = ExecutionId([0; 16]);
+    record.execution = ExecutionId::OBSERVED;
     // The service got the observed request without this record's derived key and fence. It would answer
     // "not done" although that request has paid, so a person decides.
     if record.terms.on_ambiguous == OnAmbiguous::Ask {
