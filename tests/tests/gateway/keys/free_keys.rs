@@ -165,3 +165,26 @@ async fn another_body_still_needs_a_budget_and_waits_for_any_form_of_retry_after
     })
     .await;
 }
+
+/// A 400 can follow the work, as when a refund is partly made. Only the rule's author knows that it cannot.
+#[tokio::test(flavor = "multi_thread")]
+async fn under_the_stripe_profile_a_corrected_request_runs_only_if_the_rule_frees_a_400() {
+    let stripe = |setup: &mut Setup| {
+        setup.rule("orders")["profile"] = json!("stripe");
+        setup.rule("payments")["profile"] = json!("stripe");
+        rules(setup)
+    };
+    play_scripted(&EVERY_MODE, stripe, async |act, upstream, _| {
+        for (book, status, runs) in [("orders", 201, 2), ("payments", 400, 1)] {
+            let name = &format!("invalid-{book}");
+            upstream
+                .respond_with(name, &[response(400, &[], "no amount"), response(201, &[], "paid")]);
+            act.send(&post(book, name)).await?;
+            let corrected = post(book, name).path(&format!("{}?amount=1", path(book, name)));
+            ensure!(act.send(&corrected).await?.status == status, "{book}");
+            upstream.received(name, runs)?;
+        }
+        Ok(())
+    })
+    .await;
+}
