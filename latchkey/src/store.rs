@@ -68,7 +68,8 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         let secrets = config.secrets.read().await.unwrap_or_default();
         let store =
             connect_migrated(url, secrets.split_whitespace().map(str::to_owned).collect()).await?;
-        verify(&*store, false, |seconds| info!(seconds, "still checking the store")).await?;
+        let progress = |seconds: u64| info!(seconds, "still checking the store");
+        with_progress(store.verify_to_serve(), progress).await?;
         // Older versions wrote no stamp, and `latchkey token create` writes none.
         let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
         if let Some(stamp) = whole_stamp(&*store).await? {
@@ -105,7 +106,14 @@ pub(crate) async fn verify(
     thorough: bool,
     progress: impl Fn(u64),
 ) -> Result<(), StoreError> {
-    let (started, mut verifying) = (Instant::now(), store.verify(thorough));
+    with_progress(store.verify(thorough), progress).await
+}
+
+async fn with_progress(
+    mut verifying: impl Future<Output = Result<(), StoreError>> + Unpin,
+    progress: impl Fn(u64),
+) -> Result<(), StoreError> {
+    let started = Instant::now();
     loop {
         match timeout(PROGRESS, &mut verifying).await {
             Ok(verified) => return verified,

@@ -54,11 +54,11 @@ Latchkey's commands
         --compare  also another proxy that knows idempotency keys, at several sizes of load
         --against  also another build of Latchkey, which is then the base of the last ratios
         --stream   also with state.stream
-  cargo xtask bench outage|hostile|network|questions|scale|snapshot|store|strangers|stuck [--help]
+  cargo xtask bench outage|hostile|network|questions|scale|snapshot|start|store|strangers|stuck [--help]
         Measures retries in an outage, payments under attack, long links, many gateways, an old snapshot
         in Postgres, the admin API with many keys, a flood of forged events, stuck keys among many that
-        wait for a retry, or questions about many held keys. --help builds the benchmark and lists
-        its options.
+        wait for a retry, questions about many held keys, or a start on a large file. --help builds
+        the benchmark and lists its options.
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the

@@ -18,7 +18,7 @@ mod signals;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::Router;
@@ -67,9 +67,12 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let runtime = runtime("state", (processors / 2).max(1))?;
     let others = self::runtime("admin", 1)?;
-    let served = runtime.block_on(run(config, limits, others.handle()));
+    let file_store = OnceLock::new();
+    let served = runtime.block_on(run(config, limits, others.handle(), &file_store));
     runtime.shutdown_timeout(THREADS_END);
     others.shutdown_timeout(THREADS_END);
+    // Closing a file can take longer than the runtimes wait, and the next start would take that for a crash.
+    drop(file_store);
     served
 }
 
@@ -84,8 +87,13 @@ fn runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {
 }
 
 /// Serves until the first signal, and finishes requests until the second. Everything except claims
-/// runs on `others`, so that it does not slow claims.
-async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), ServeError> {
+/// runs on `others`, so that it does not slow claims. If the store is a file, `file_store` keeps it open.
+async fn run(
+    config: &Config,
+    limits: Limits,
+    others: &Handle,
+    file_store: &OnceLock<Arc<Driver>>,
+) -> Result<(), ServeError> {
     let mut signals = Signals::new().map_err(ServeError::Runtime)?;
     let state = config.listen.map(|at| Socket::bind(ListenerKind::State, at)).transpose()?;
     let metrics =
@@ -96,6 +104,9 @@ async fn run(config: &Config, limits: Limits, others: &Handle) -> Result<(), Ser
         opened = open_to_serve(config) => opened?,
         () = signals.next() => return Ok(()),
     };
+    if config.store.file().is_some() {
+        file_store.get_or_init(|| opened.clone());
+    }
     if let Some(admin) = admin.filter(|it| !it.listen.ip().is_loopback() && !has_tokens) {
         return Err(ServeError::AdminOpen { address: admin.listen });
     }

@@ -135,6 +135,15 @@ pub trait Inventory: Store {
         let _ = thorough;
         Ok(())
     }
+
+    /// Looks for damage as far as a server must before it serves. The store may go on looking in the
+    /// background, and fails all requests once it finds some.
+    ///
+    /// # Errors
+    /// [`StoreError::Damaged`] if there is some.
+    async fn verify_to_serve(&self) -> Result<(), StoreError> {
+        self.verify(false).await
+    }
 }
 
 /// The disk or memory of a store, in bytes.

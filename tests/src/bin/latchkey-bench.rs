@@ -81,6 +81,8 @@ enum Other {
     /// Pays on two Postgres at once, one of them with an old snapshot open. Fails if a payment gets an
     /// error, or p99 doubles.
     Snapshot(bench::SnapshotPlan),
+    /// Stops and starts a server on a large SQLite file. Fails if the first payment takes over two seconds.
+    Start(bench::StartPlan),
     /// Measures how long operators wait for the admin API, with few and with many keys, and what
     /// statistics cost.
     Store(Store),
@@ -187,6 +189,10 @@ async fn main() -> ExitCode {
                 let report = bench::snapshot(&plan).await?;
                 println!("{report}");
                 Ok(if report.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+            }
+            Some(Other::Start(plan)) => {
+                let is_quick = bench::start(&plan, |row| println!("{row}")).await?;
+                Ok(if is_quick { ExitCode::SUCCESS } else { ExitCode::FAILURE })
             }
             Some(Other::Store(arguments)) => store(arguments).await,
             Some(Other::Stuck(plan)) => {

@@ -64,6 +64,11 @@ impl StateStage {
         &self.servers
     }
 
+    /// The same, to stop and start them.
+    pub fn servers_mut(&mut self) -> &mut [StateServer] {
+        &mut self.servers
+    }
+
     /// The store's own process, if it has one.
     #[must_use]
     pub const fn store(&self) -> Option<&Service> {

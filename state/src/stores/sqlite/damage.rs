@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags};
 
+use super::trust::Trust;
 use crate::StoreError;
 
 /// How long writes wait for a check. The check of a large file continues in the background.
@@ -75,7 +76,14 @@ impl Damage {
         Ok(())
     }
 
-    fn note(&self, what: &str) -> StoreError {
+    /// Makes the next server check the file thoroughly before it serves.
+    pub(super) fn suspect(&self) {
+        Trust::revoke(&self.path);
+    }
+
+    /// Remembers that the file is damaged.
+    pub(super) fn note(&self, what: &str) -> StoreError {
+        self.suspect();
         let path = self.path.display();
         let why = format!(
             "{what}. If a server has {path}, stop it, and move the file away with its -wal and -shm \
@@ -121,8 +129,7 @@ impl Overwrites {
             self.shared_at = Some(Instant::now());
         }
         let is_shared = self.shared_at.is_some_and(|at| at.elapsed() < SHARED_FOR);
-        if (is_shared && now.0 >= then.0) || self.check.as_ref().is_some_and(|it| !it.is_finished())
-        {
+        if (is_shared && now.0 >= then.0) || self.is_checking() {
             return;
         }
         let (damage, (running, ended)) = (damage.clone(), mpsc::channel::<()>());
@@ -144,6 +151,11 @@ impl Overwrites {
         let folder = self.folder.as_ref()?.metadata().ok()?;
         (folder.nlink() == 0 || inode(&name.with_file_name(".")) == Some(folder.ino()))
             .then_some(name)
+    }
+
+    /// Whether the file has changed without an explanation, and its check has not ended.
+    pub(super) fn is_checking(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| !check.is_finished())
     }
 
     pub(super) fn after_write(&mut self, damage: &Damage) {

@@ -2,33 +2,48 @@
 //!
 //! One thread writes. Waiting swaps share one transaction and one flush to the disk, and get their
 //! results after it. Lists use a second connection, so they do not block writes.
+//!
+//! A server checks the whole file before it serves, unless the file is large and `trust` has no reason to doubt it.
+//! Then `background_check` looks for damage while the server serves.
 
+mod background_check;
 mod damage;
 pub(crate) mod schema;
+mod trust;
 mod writer;
 
-use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use async_trait::async_trait;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 
+use self::background_check::{BackgroundCheck, StepLock};
 use self::damage::Damage;
+use self::trust::Trust;
 use self::writer::{Job, Writer};
 use crate::{
     Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit, Store, StoreError,
     StoreUrl, SwapResult, Value, Version, Write,
 };
 
+/// A server checks a file of up to this size before every start, because that takes less than a second.
+pub const ALWAYS_CHECKED_BYTES: u64 = 16 * 1024 * 1024;
+
 /// A store in one file, for servers on one machine.
 #[derive(Debug)]
 pub struct SqliteStore {
-    // The writer closes last, and moves the log into the file.
+    // The order matters. The writer closes the last connection, and moves the log into the file. Only then
+    // can `trust` note a clean stop.
+    background_check: OnceLock<BackgroundCheck>,
     reader: Arc<Mutex<Connection>>,
     writer: Writer,
+    trust: OnceLock<Trust>,
     damage: Damage,
+    step_lock: StepLock,
+    path: PathBuf,
 }
 
 // === impl SqliteStore ===
@@ -52,9 +67,10 @@ impl SqliteStore {
         };
         schema::make_private(path)?;
         schema::warn_if_remote(path);
+        let trust = Trust::inherit(path);
         let mut writing = schema::open(path, synchronous)?;
         schema::create(&mut writing, path)?;
-        Self::start(writing, schema::open(path, synchronous)?, path)
+        Self::start(writing, schema::open(path, synchronous)?, path, trust)
     }
 
     /// Opens a store or a backup, which may be on a read-only disk, without changing it. Swaps fail.
@@ -62,13 +78,52 @@ impl SqliteStore {
     /// # Errors
     /// [`StoreError::Unfit`] if the file is not a store of this version.
     pub fn open_to_read(path: &Path) -> Result<Self, StoreError> {
-        Self::start(schema::open_to_read(path)?, schema::open_to_read(path)?, path)
+        Self::start(schema::open_to_read(path)?, schema::open_to_read(path)?, path, None)
     }
 
-    fn start(writing: Connection, reading: Connection, path: &Path) -> Result<Self, StoreError> {
+    fn start(
+        writing: Connection,
+        reading: Connection,
+        path: &Path,
+        trust: Option<Trust>,
+    ) -> Result<Self, StoreError> {
         let damage = Damage::new(path);
-        let writer = Writer::start(writing, damage.clone())?;
-        Ok(Self { writer, reader: Arc::new(Mutex::new(reading)), damage })
+        let step_lock = StepLock::default();
+        let writer = Writer::start(writing, damage.clone(), step_lock.clone())?;
+        Ok(Self {
+            background_check: OnceLock::new(),
+            reader: Arc::new(Mutex::new(reading)),
+            writer,
+            trust: trust.map(OnceLock::from).unwrap_or_default(),
+            damage,
+            step_lock,
+            path: path.to_owned(),
+        })
+    }
+
+    fn start_background_check(&self) -> Result<(), StoreError> {
+        let connection = schema::open_to_read(&self.path)?;
+        let check =
+            BackgroundCheck::start(connection, self.damage.clone(), self.step_lock.clone())?;
+        self.background_check.get_or_init(|| check);
+        Ok(())
+    }
+
+    /// Spares the next server the check that the file has just passed.
+    fn remember_check(&self) {
+        if self.trust.get().is_some() {
+            return;
+        }
+        match Trust::after_check(&self.path) {
+            Ok(trust) => {
+                self.trust.get_or_init(|| trust);
+            }
+            Err(error) => tracing::warn!(
+                %error,
+                "cannot write the -checked file next to the SQLite file, so the next start checks \
+                 the whole store first. Check the owner of that file, and the free space"
+            ),
+        }
     }
 
     /// Runs `read` on the second connection.
@@ -204,6 +259,33 @@ impl Inventory for SqliteStore {
     async fn verify(&self, thorough: bool) -> Result<(), StoreError> {
         let damage = self.damage.clone();
         self.read(move |connection| damage.search(connection, thorough)).await
+    }
+
+    async fn verify_to_serve(&self) -> Result<(), StoreError> {
+        let bytes = self.space().await?.used;
+        let is_large = bytes > ALWAYS_CHECKED_BYTES;
+        if is_large && self.trust.get().is_some() {
+            tracing::info!(
+                bytes,
+                "serving at once, and checking the SQLite file in the background"
+            );
+            return self.start_background_check();
+        }
+        if is_large {
+            tracing::warn!(
+                bytes,
+                "checking the whole SQLite file before serving, because its last server did not \
+                 stop cleanly or was an older version, or the file has changed or is in doubt"
+            );
+        }
+        let thorough = Trust::is_revoked(&self.path);
+        self.verify(thorough).await?;
+        self.remember_check();
+        if is_large && !thorough {
+            // The quick check has not compared the indexes.
+            self.start_background_check()?;
+        }
+        Ok(())
     }
 }
 

@@ -8,6 +8,7 @@ use latchkey_core::time::StoreTime;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
 use tokio::sync::{mpsc, oneshot};
 
+use super::background_check::StepLock;
 use super::damage::{Damage, Overwrites};
 use super::schema::{empty_log, keep_log};
 use super::value;
@@ -55,6 +56,7 @@ struct Writing {
     connection: Connection,
     damage: Damage,
     overwrites: Overwrites,
+    step_lock: StepLock,
     /// When to warn if the log still cannot be emptied.
     reader_due: Option<Instant>,
     failure_logged: Option<Instant>,
@@ -63,10 +65,20 @@ struct Writing {
 // === impl Writer ===
 
 impl Writer {
-    pub(super) fn start(connection: Connection, damage: Damage) -> Result<Self, StoreError> {
+    pub(super) fn start(
+        connection: Connection,
+        damage: Damage,
+        step_lock: StepLock,
+    ) -> Result<Self, StoreError> {
         let overwrites = Overwrites::new(&connection, &damage);
-        let mut writing =
-            Writing { connection, damage, overwrites, reader_due: None, failure_logged: None };
+        let mut writing = Writing {
+            connection,
+            damage,
+            overwrites,
+            step_lock,
+            reader_due: None,
+            failure_logged: None,
+        };
         let (jobs, mut waiting) = mpsc::channel(QUEUE_JOBS_MAX);
         let thread = std::thread::Builder::new()
             .name("sqlite-writer".to_owned())
@@ -76,6 +88,9 @@ impl Writer {
                     writing.run(std::mem::take(&mut round));
                 }
                 writing.overwrites.before_write(&writing.connection, &writing.damage);
+                if writing.overwrites.is_checking() {
+                    writing.damage.suspect();
+                }
                 let _kept = keep_log(&writing.connection, writing.damage.none().is_err());
             })
             .map_err(|error| StoreError::Down(format!("no thread to write: {error}")))?;
@@ -134,7 +149,11 @@ impl Writing {
 
     fn empty_log(&mut self) {
         let now = Instant::now();
-        match empty_log(&self.connection) {
+        let is_blocked = {
+            let _check_waits = self.step_lock.lock();
+            empty_log(&self.connection)
+        };
+        match is_blocked {
             Ok(false) => self.reader_due = None,
             Ok(true) => {
                 if now >= *self.reader_due.get_or_insert(now + READER_PATIENCE) {

@@ -124,7 +124,7 @@ impl Filler {
     }
 
     /// Claims and completes keys.
-    pub(super) async fn complete(&mut self, count: u64) -> anyhow::Result<()> {
+    pub(in crate::bench) async fn complete(&mut self, count: u64) -> anyhow::Result<()> {
         let mut left = count;
         let mut batches = JoinSet::new();
         while left > 0 || !batches.is_empty() {
@@ -141,7 +141,7 @@ impl Filler {
     }
 
     /// How long single claims with their completions take, one after the other until `end`.
-    pub(super) async fn times(&mut self, end: Instant) -> anyhow::Result<Vec<Duration>> {
+    pub(in crate::bench) async fn times(&mut self, end: Instant) -> anyhow::Result<Vec<Duration>> {
         let mut times = Vec::new();
         while Instant::now() < end {
             let started = Instant::now();
@@ -277,5 +277,12 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
 /// As long as that of a payment.
 pub(in crate::bench) fn outcome(number: u64) -> Sealed {
     let text = number.to_be_bytes().repeat(10);
-    Sealed { status: 201, version: 1, secret: "1".to_owned(), salt: [0; 16], text, redirect: None }
+    Sealed {
+        status: 201,
+        version: 1,
+        secret: "1".to_owned(),
+        salt: [0; 16],
+        text,
+        ..Sealed::default()
+    }
 }

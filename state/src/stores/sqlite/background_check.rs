@@ -1,0 +1,182 @@
+//! Looks for damage while the server serves: reads every entry, and looks it up in its indexes.
+//!
+//! SQLite's own check is one transaction. The log could not be emptied for its whole duration, and a busy server
+//! would fill the disk. So this check takes short steps, each in its own transaction. It leaves out free pages.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use rusqlite::{Connection, ErrorCode, OptionalExtension as _, Row, params};
+
+use super::damage::Damage;
+use crate::StoreError;
+
+/// How long a step reads, and how long the check then leaves the disk and the processor to payments.
+const STEP: Duration = Duration::from_millis(10);
+
+/// The thread that checks. Dropping this stops it.
+#[derive(Debug)]
+pub(super) struct BackgroundCheck {
+    running: Option<mpsc::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// Lets the writer empty the log between two steps. It would otherwise take the check for another program.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StepLock(Arc<Mutex<()>>);
+
+/// How far the check is.
+struct Position {
+    checked_id: i64,
+    /// Later entries are this run's own, and a busy server could add them faster than the check reads.
+    last_id: Option<i64>,
+}
+
+enum Progress {
+    Continues,
+    Finished,
+    Damaged(&'static str),
+}
+
+// === impl BackgroundCheck ===
+
+impl BackgroundCheck {
+    pub(super) fn start(
+        connection: Connection,
+        damage: Damage,
+        step_lock: StepLock,
+    ) -> Result<Self, StoreError> {
+        let (running, stopped) = mpsc::channel();
+        let thread = std::thread::Builder::new()
+            .name("sqlite-check".to_owned())
+            .spawn(move || run(&connection, &damage, &step_lock, &stopped))
+            .map_err(|error| StoreError::Down(format!("no thread to check the file: {error}")))?;
+        Ok(Self { running: Some(running), thread: Some(thread) })
+    }
+}
+
+impl Drop for BackgroundCheck {
+    fn drop(&mut self) {
+        drop(self.running.take());
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the thread that checks the SQLite file has panicked");
+        }
+    }
+}
+
+// === impl StepLock ===
+
+impl StepLock {
+    pub(super) fn lock(&self) -> MutexGuard<'_, ()> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn run(
+    connection: &Connection,
+    damage: &Damage,
+    step_lock: &StepLock,
+    stopped: &mpsc::Receiver<()>,
+) {
+    let started = Instant::now();
+    let mut position = Position { checked_id: 0, last_id: None };
+    while stopped.recv_timeout(STEP) == Err(RecvTimeoutError::Timeout) {
+        let progress = {
+            let _log_is_in_use = step_lock.lock();
+            step(connection, &mut position)
+        };
+        match progress {
+            Ok(Progress::Continues) => {}
+            Ok(Progress::Finished) => {
+                let seconds = started.elapsed().as_secs();
+                tracing::info!(seconds, "the background check of the SQLite file found no damage");
+                return;
+            }
+            Ok(Progress::Damaged(what)) => {
+                damage.note(what);
+                return;
+            }
+            Err(error) if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy) => {}
+            Err(error) => {
+                damage.suspect();
+                let error = damage.explain(&error);
+                tracing::error!(
+                    %error,
+                    "the background check cannot read the SQLite file. Run `latchkey store check`"
+                );
+                return;
+            }
+        }
+    }
+}
+
+/// Checks the next entries. The look-ups share the transaction of the running `SELECT`, so writes cannot confuse them.
+fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Progress> {
+    let started = Instant::now();
+    let last_id = match position.last_id {
+        Some(id) => id,
+        None => connection.query_row("SELECT coalesce(max(id), 0) FROM entries", [], |row| {
+            row.get::<_, i64>(0)
+        })?,
+    };
+    position.last_id = Some(last_id);
+    // SQLite reads all pages of each value to return it.
+    let mut select = connection.prepare_cached(
+        "SELECT id, collection, name, ends_at_us, value,
+                typeof(collection) = 'integer' AND typeof(name) = 'blob' AND typeof(value) = 'blob'
+                AND typeof(version) = 'integer' AND typeof(ends_at_us) IN ('integer', 'null')
+         FROM entries WHERE id > ?1 ORDER BY id",
+    )?;
+    let mut rows = select.query([position.checked_id])?;
+    while let Some(row) = rows.next()? {
+        let id: i64 = row.get(0)?;
+        let has_valid_fields: bool = row.get(5)?;
+        if id <= position.checked_id {
+            return Ok(Progress::Damaged("its entries are out of order"));
+        }
+        if !has_valid_fields {
+            return Ok(Progress::Damaged("an entry has invalid fields"));
+        }
+        if !is_indexed(connection, row)? {
+            return Ok(Progress::Damaged("an entry is missing from an index"));
+        }
+        position.checked_id = id;
+        if id > last_id {
+            break;
+        }
+        if started.elapsed() >= STEP {
+            return Ok(Progress::Continues);
+        }
+    }
+    Ok(Progress::Finished)
+}
+
+/// Whether a claim finds the entry by its name, and a list or the sweep by its end.
+fn is_indexed(connection: &Connection, entry: &Row<'_>) -> rusqlite::Result<bool> {
+    let id: i64 = entry.get(0)?;
+    let collection: i64 = entry.get(1)?;
+    let name: Vec<u8> = entry.get(2)?;
+    let ends_at_us: Option<i64> = entry.get(3)?;
+    let read_id = |row: &Row<'_>| row.get::<_, i64>(0);
+    let by_name = connection
+        .prepare_cached("SELECT id FROM entries WHERE collection = ?1 AND name = ?2")?
+        .query_row(params![collection, name], read_id);
+    let by_end = match ends_at_us {
+        None => connection
+            .prepare_cached(
+                "SELECT id FROM entries INDEXED BY entries_listed
+                 WHERE collection = ?1 AND name = ?2 AND ends_at_us IS NULL",
+            )?
+            .query_row(params![collection, name], read_id),
+        Some(end) => connection
+            .prepare_cached(
+                "SELECT id FROM entries INDEXED BY entries_ending WHERE ends_at_us = ?1 AND id = ?2",
+            )?
+            .query_row(params![end, id], read_id),
+    };
+    Ok(by_name.optional()? == Some(id) && by_end.optional()? == Some(id))
+}

@@ -1,0 +1,174 @@
+//! Remembers between two starts that a server has checked the file, and that only Latchkey has had it since.
+//!
+//! A note next to the file, such as `state.sqlite-checked`, says one of three things:
+//!
+//! * **Open.** This counts only while a process holds a shared lock on the note, so a crash ends it.
+//! * **Closed**, with the file's inode, size and time. This counts only while the file still has them, and has no log.
+//! * **Doubted.** Somebody has found damage, or could not finish looking for it. The next check must also compare the
+//!   indexes, because SQLite's quick check passes a file whose index lacks keys.
+//!
+//! Only a server that has checked the file creates the note. Commands and later servers pass it on.
+//! If anything here fails, the next server checks the whole file before it serves.
+
+use std::fs::{File, OpenOptions, metadata};
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::fs::{FlockOperation, flock};
+
+const NOTE_SUFFIX: &str = "-checked";
+
+const DOUBTED_TEXT: &str = "doubted\n";
+
+/// More than any note has.
+const NOTE_BYTES_MAX: usize = 256;
+
+/// Another process locks the note for itself only to read and write one line.
+const LOCK_ATTEMPTS: usize = 20;
+const LOCK_PAUSE: Duration = Duration::from_millis(5);
+
+/// This process has no reason to doubt the file. Drop this after all connections to the file.
+#[derive(Debug)]
+pub(super) struct Trust {
+    store: PathBuf,
+    note: File,
+}
+
+/// Who has the note.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Holders {
+    OnlyThisProcess,
+    OthersToo,
+}
+
+// === impl Trust ===
+
+impl Trust {
+    /// Takes over the trust of the process that closed the file, or that still has it open. Call this before
+    /// SQLite opens the file.
+    pub(super) fn inherit(store: &Path) -> Option<Self> {
+        let note = OpenOptions::new().read(true).write(true).open(next_to(store, NOTE_SUFFIX));
+        let note = note.ok()?;
+        let holders = lock(&note).ok()?;
+        let text = read(&note).ok()?;
+        let was_closed = closed_text(store).is_ok_and(|closed| closed == text);
+        let is_open =
+            holders == Holders::OthersToo && open_text(store).is_ok_and(|open| open == text);
+        if was_closed || is_open {
+            return Self::hold(store, note).ok();
+        }
+        // A process that starts right now could take our lock for that of a running server.
+        if holders == Holders::OnlyThisProcess && text != DOUBTED_TEXT {
+            let _emptied = note.set_len(0);
+        }
+        None
+    }
+
+    /// Trusts a file that has just passed a whole check.
+    pub(super) fn after_check(store: &Path) -> io::Result<Self> {
+        let note = open_or_create(&next_to(store, NOTE_SUFFIX))?;
+        lock(&note)?;
+        Self::hold(store, note)
+    }
+
+    /// Makes the next server check the file thoroughly before it serves. Running processes keep the removed note,
+    /// so they cannot undo this. A file that no server has used, such as a backup, gets no note.
+    pub(super) fn revoke(store: &Path) {
+        let path = next_to(store, NOTE_SUFFIX);
+        if Self::is_revoked(store) || std::fs::remove_file(&path).is_err() {
+            return;
+        }
+        if let Err(error) = open_or_create(&path).and_then(|note| write(&note, DOUBTED_TEXT)) {
+            tracing::warn!(%error, "cannot note that the SQLite file may be damaged");
+        }
+    }
+
+    /// Whether the file is in doubt. A note that this user cannot read may say so too.
+    pub(super) fn is_revoked(store: &Path) -> bool {
+        match File::open(next_to(store, NOTE_SUFFIX)).and_then(|note| read(&note)) {
+            Ok(text) => text == DOUBTED_TEXT,
+            Err(error) => error.kind() != io::ErrorKind::NotFound,
+        }
+    }
+
+    fn hold(store: &Path, note: File) -> io::Result<Self> {
+        write(&note, &open_text(store)?)?;
+        flock(&note, FlockOperation::NonBlockingLockShared)?;
+        Ok(Self { store: store.to_owned(), note })
+    }
+
+    /// Fails if another process still has the file. That process writes the note when it ends.
+    fn note_clean_stop(&self) -> io::Result<()> {
+        flock(&self.note, FlockOperation::NonBlockingLockExclusive)?;
+        if read(&self.note)? == open_text(&self.store)? {
+            write(&self.note, &closed_text(&self.store)?)?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Trust {
+    fn drop(&mut self) {
+        if let Err(error) = self.note_clean_stop() {
+            tracing::debug!(%error, "this process notes no clean stop of the SQLite file");
+        }
+        // A child process that is just starting has a copy of the descriptor, and would keep the lock.
+        let _unlocked = flock(&self.note, FlockOperation::Unlock);
+    }
+}
+
+/// Locks the note: for this process alone if possible, and otherwise together with its holders.
+fn lock(note: &File) -> io::Result<Holders> {
+    for _ in 0..LOCK_ATTEMPTS {
+        match flock(note, FlockOperation::NonBlockingLockExclusive) {
+            Ok(()) => return Ok(Holders::OnlyThisProcess),
+            Err(error) if error != rustix::io::Errno::WOULDBLOCK => return Err(error.into()),
+            Err(_) => {}
+        }
+        if flock(note, FlockOperation::NonBlockingLockShared).is_ok() {
+            return Ok(Holders::OthersToo);
+        }
+        std::thread::sleep(LOCK_PAUSE);
+    }
+    Err(io::Error::other("another process has locked it"))
+}
+
+fn open_text(store: &Path) -> io::Result<String> {
+    Ok(format!("open: inode {}\n", metadata(store)?.ino()))
+}
+
+/// Leaves out the device's number and the inode's change time. A reboot can change the first, and Kubernetes changes
+/// the second whenever it sets a volume's owner.
+fn closed_text(store: &Path) -> io::Result<String> {
+    if metadata(next_to(store, "-wal")).is_ok_and(|log| log.len() > 0) {
+        return Err(io::Error::other("the file still has a log"));
+    }
+    let file = metadata(store)?;
+    let (inode, bytes, seconds, nanos) = (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    Ok(format!("closed: inode {inode}, {bytes} bytes, modified {seconds}.{nanos:09}\n"))
+}
+
+/// Follows symbolic links, as SQLite does for its log.
+fn next_to(store: &Path, suffix: &str) -> PathBuf {
+    let mut name = store.canonicalize().unwrap_or_else(|_| store.to_owned()).into_os_string();
+    name.push(suffix);
+    name.into()
+}
+
+fn open_or_create(path: &Path) -> io::Result<File> {
+    OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)
+}
+
+fn read(note: &File) -> io::Result<String> {
+    let mut bytes = vec![0; NOTE_BYTES_MAX];
+    let length = note.read_at(&mut bytes, 0)?;
+    bytes.truncate(length);
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn write(note: &File, text: &str) -> io::Result<()> {
+    note.write_all_at(text.as_bytes(), 0)?;
+    note.set_len(text.len() as u64)
+}
