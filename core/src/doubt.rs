@@ -202,6 +202,24 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     others.keys.iter().any(|other| has_paid(other) && is_same_order(&case, other))
 }
 
+/// What speaks against a new run of a [stored error](crate::transition::stored_error).
+///
+/// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key must not pay again.
+#[must_use]
+pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
+    let case = Case { record, decision: Decision::Release, evidence: None, others };
+    for other in others.keys.iter().filter(|other| is_same_order(&case, other)) {
+        match other.standing {
+            Standing::Succeeded => return Some(Doubt::OtherKeySucceeded(other.clone())),
+            Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
+                return Some(Doubt::OtherKeyOpen(other.clone()));
+            }
+            Standing::Declined => {}
+        }
+    }
+    others.gap.filter(|_| !record.terms.label_repeats).map(Doubt::CannotCheck)
+}
+
 /// Whether the key's next retry runs even without a release.
 fn next_retry_runs(record: &Record) -> bool {
     let State::Retryable { unknown, released, .. } = record.state else { return false };

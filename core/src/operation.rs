@@ -3,7 +3,7 @@
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
-use crate::record::{ExecutionId, Fence, Sealed, Subject, Terms};
+use crate::record::{ExecutionId, Fence, LocationDigest, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
 /// An operation on one key's record. Filters and operators ask for these, stores apply them.
@@ -243,6 +243,11 @@ pub enum OperatorEvent {
     },
     /// Deletes a finished record.
     Forget,
+    /// Deletes a record whose stored error shows no sign of an effect, and no other record.
+    ForgetError {
+        /// For a redirect: the `Location` that the operator has named.
+        location: Option<LocationDigest>,
+    },
     /// Keeps a key without a result from expiring.
     Keep {
         /// For at least this long from now, in µs.

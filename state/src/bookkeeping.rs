@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
 //! | [`ExpiryNotes`] | before an undecided record goes | durable |
+//! | [`Duplicates`] | before the reply that shows a duplicate | durable |
 //! | [`Strangers`] | when a record or a mark is written | buffered |
 //! | [`SearchIndex`] | after a key is completed | buffered |
 
@@ -18,6 +19,7 @@ use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 
 use crate::expiries::{Expiry, ExpiryNotes};
+use crate::incidents::duplicates::{Duplicate, Duplicates};
 use crate::labels::{LabelNote, Labels};
 use crate::search::{KeyNames, SearchIndex};
 use crate::strangers::Strangers;
@@ -32,6 +34,8 @@ pub struct Bookkeeping {
     pub labels: Arc<Labels>,
     /// The keys that have expired undecided.
     pub expiries: ExpiryNotes,
+    /// The requests that may have run twice.
+    pub duplicates: Duplicates,
     /// What senders without authentication have left in the store.
     pub strangers: Strangers,
     /// The names of completed keys.
@@ -47,6 +51,8 @@ pub(crate) struct KeyNews {
     pub(crate) completed: Option<KeyNames>,
     /// The names of a replayed key that may be missing from the index.
     pub(crate) replayed: Option<KeyNames>,
+    /// The attempts that may have run twice. Usually there are none.
+    pub(crate) duplicates: Vec<Duplicate>,
 }
 
 impl Bookkeeping {
@@ -54,6 +60,7 @@ impl Bookkeeping {
         let labels = Arc::new(Labels::new(side_data.clone()));
         Self {
             expiries: ExpiryNotes::new(side_data.clone()),
+            duplicates: Duplicates::new(side_data.clone()),
             strangers: Strangers::new(side_data.clone(), Arc::clone(&labels)),
             search: SearchIndex::new(side_data.clone()),
             labels,
@@ -120,9 +127,13 @@ impl Bookkeeping {
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush(&self) -> Result<(), StoreError> {
-        let (search, labels, strangers) =
-            tokio::join!(self.search.flush(), self.labels.flush(), self.strangers.flush());
-        search.and(labels).and(strangers)
+        let (search, labels, strangers, duplicates) = tokio::join!(
+            self.search.flush(),
+            self.labels.flush(),
+            self.strangers.flush(),
+            self.duplicates.flush()
+        );
+        search.and(labels).and(strangers).and(duplicates)
     }
 
     /// What the rooms' buffers have dropped instead of writing it.

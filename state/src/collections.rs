@@ -159,6 +159,9 @@ collections! {
 
     /// What the last notification of each kind has covered, and when it was sent.
     Notifications: "notifications", Table, Never;
+
+    /// Requests that may have run twice, and retries after a release. They stay as long as the audit log.
+    Duplicates: "duplicates", OwnLayout, ByOwner;
 }
 
 /// What the writers of a collection promise.

@@ -8,13 +8,13 @@
 //! * [`clocks`]: what a server knows of the store's clocks.
 //! * [`tables`]: the ways to keep side data, which is everything but the records of keys.
 //! * `formats`: how records and stamps are stored.
-//! * `incidents`: what can go wrong with a request.
+//! * `incidents`: what can go wrong with a request, and the record of [`duplicates`].
 //! * `allowances`: limits the side data that senders without authentication cause.
 //! * [`labels`]: the keys that have had each label.
 //! * [`expiries`]: the notes of keys that have expired undecided.
 //! * [`strangers`]: drops what senders without authentication have left, oldest first.
 //! * [`search`]: the index from the names of completed keys to their identities.
-//! * [`bookkeeping`]: the one type through which the driver tells these four rooms about records.
+//! * [`bookkeeping`]: the one type through which the driver tells these rooms about records.
 //! * [`driver`]: keeps records, clocks and stamps. It lets [`latchkey_core`] decide, and swaps. Every payment
 //!   goes through [`Driver::apply`].
 //! * [`statistics`]: the outcomes of requests, by minute.
@@ -56,7 +56,7 @@ pub mod transfer;
 
 pub use clocks::Moment;
 pub use driver::{Applied, Driver};
-pub use incidents::{Incident, IncidentKind};
+pub use incidents::{Incident, IncidentKind, duplicates};
 pub use open::open;
 pub use stores::clock::StoreClock;
 pub use stores::url::StoreUrl;

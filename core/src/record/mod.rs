@@ -18,7 +18,7 @@ pub mod listening;
 pub mod mark;
 pub(crate) mod success;
 
-use crate::fingerprint::Candidate;
+use crate::fingerprint::{Candidate, Secret};
 use crate::key::identity::{Identity, framed_digest};
 use crate::time::StoreTime;
 use listening::Listening;
@@ -214,6 +214,18 @@ impl Outcome {
             Self::Response(Response { status, .. }) | Self::Tombstone { status, .. } => *status,
         }
     }
+
+    /// The response's `Location`, if it has exactly one.
+    pub(crate) fn location(&self) -> Option<&[u8]> {
+        match self {
+            Self::Tombstone { location, .. } => location.as_deref(),
+            Self::Response(response) => {
+                let mut lines = response.headers.iter().filter(|(name, _)| name == "location");
+                let (_, location) = lines.next()?;
+                lines.next().is_none().then_some(location.as_slice())
+            }
+        }
+    }
 }
 
 /// An outcome as the store has it.
@@ -231,6 +243,33 @@ pub struct Sealed {
     pub text: Vec<u8>,
     /// Where it sends its request, if the same request may follow it.
     pub redirect: Option<Box<Redirect>>,
+    /// The `Location` of a 3xx. Older gateways send none, and older servers drop it.
+    pub location: Option<Box<LocationDigest>>,
+    /// Whether Envoy has followed a redirect of the service to get this response.
+    pub is_after_redirect: bool,
+}
+
+/// Lets a server with the gateways' secret compare a `Location` without opening the response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LocationDigest(pub [u8; 32]);
+
+impl LocationDigest {
+    /// The outcome's `salt` keeps the store from seeing which keys have the same `location`.
+    #[must_use]
+    pub fn new(secret: &Secret, salt: &[u8; 16], location: &[u8]) -> Self {
+        let parts = [salt.as_slice(), location.trim_ascii()];
+        Self(secret.keyed(b"location", &framed_digest(parts)))
+    }
+}
+
+impl Sealed {
+    /// Whether both are the same response. This ignores the fields that an older server drops.
+    pub(crate) fn is_same_response(&self, other: &Self) -> bool {
+        self.status == other.status
+            && self.salt == other.salt
+            && self.text == other.text
+            && self.redirect == other.redirect
+    }
 }
 
 /// The keyed digests of two [deliveries](crate::request::redirect::Delivery).

@@ -34,12 +34,14 @@
 //! No transition checks an operation's `void_after`. The store does.
 
 mod claim;
+pub mod duplicates;
 mod forgery;
 mod handover;
 mod late;
 pub mod names;
 mod operator;
 mod report;
+pub mod stored_error;
 pub mod swap;
 #[cfg(test)]
 mod tests;

@@ -1,7 +1,7 @@
 //! What operators do: Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 
-use super::{Env, Safeguard, Step, lease_left_us};
+use super::{Env, Safeguard, Step, lease_left_us, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
 use crate::record::counter::Counter;
 use crate::record::success::is_success;
@@ -16,6 +16,12 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Release { force } => release(record, seen, *force, env),
         OperatorEvent::Resolve { outcome, force } => resolve(record, seen, outcome, *force, env),
         OperatorEvent::Forget => forget(record, seen, env),
+        OperatorEvent::ForgetError { location } => {
+            if stored_error::obstacle(&record, *location).is_some() {
+                return unchanged(record, OperatorReply::WrongState);
+            }
+            forget(record, seen, env)
+        }
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
         OperatorEvent::Close => close(record, seen, env),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),

@@ -55,7 +55,8 @@ pub(super) fn complete(
     };
 
     let fingerprint = &ticket.candidate.fingerprint;
-    let is_followed_redirect = record.hops().iter().any(|hop| hop.outcome == *outcome);
+    let is_followed_redirect =
+        record.hops().iter().any(|hop| hop.outcome.is_same_response(outcome));
     let has_key_passed_on = *fingerprint != record.candidate.fingerprint || is_followed_redirect;
     if has_key_passed_on {
         return fenced(record, Some(fingerprint), env);

@@ -15,7 +15,9 @@ use crate::operation::{
     Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
     Verdict,
 };
-use crate::record::{OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms};
+use crate::record::{
+    LocationDigest, OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms,
+};
 use crate::strangers::KEYS_MAX_LIMIT;
 use crate::time::StoreTime;
 
@@ -342,9 +344,20 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
 }
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
-    let Sealed { status, version, secret, salt, text, redirect } = sealed;
+    let Sealed { status, version, secret, salt, text, redirect, location, is_after_redirect } =
+        sealed;
     let redirect = redirect.map(|it| [it.from, it.to].concat()).unwrap_or_default();
-    wire::Sealed { status: status.into(), version, secret, salt: salt.to_vec(), text, redirect }
+    let location = location.map(|digest| digest.0.to_vec()).unwrap_or_default();
+    wire::Sealed {
+        status: status.into(),
+        version,
+        secret,
+        salt: salt.to_vec(),
+        text,
+        redirect,
+        location,
+        is_after_redirect,
+    }
 }
 
 pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
@@ -360,6 +373,12 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
             }
             None => None,
         },
+        location: if sealed.location.is_empty() {
+            None
+        } else {
+            Some(Box::new(LocationDigest(fixed(&sealed.location, "location")?)))
+        },
+        is_after_redirect: sealed.is_after_redirect,
     })
 }
 

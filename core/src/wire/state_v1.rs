@@ -376,6 +376,12 @@ pub struct Sealed {
     /// For a 307 or 308: the delivery of its request, and then that of the request for its `Location`.
     #[prost(bytes = "vec", tag = "6")]
     pub redirect: ::prost::alloc::vec::Vec<u8>,
+    /// For a 3xx: the keyed digest of the salt and its `Location`.
+    #[prost(bytes = "vec", tag = "7")]
+    pub location: ::prost::alloc::vec::Vec<u8>,
+    /// Whether Envoy has followed a redirect of the service to get this response.
+    #[prost(bool, tag = "8")]
+    pub is_after_redirect: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {

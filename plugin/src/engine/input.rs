@@ -143,6 +143,12 @@ impl CallResult {
         Ending::of((*status)?, headers, is_whole.then_some(body.as_slice()))
     }
 
+    /// Whether the internal listener has followed a redirect to get this answer.
+    pub(super) fn is_after_redirect(&self) -> bool {
+        let Self::Ended { headers, .. } = self else { return false };
+        headers.iter().any(|(name, _)| name == REDIRECTED_HEADER)
+    }
+
     /// The parts that tell what an answer means.
     pub(super) fn classified(&self) -> UpstreamResponse<'_> {
         match self {

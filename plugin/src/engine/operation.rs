@@ -72,7 +72,11 @@ impl Execution {
             fingerprint: &ticket.candidate.fingerprint,
         };
         let sealed = lock.seal(secrets, self.salt_for(outcome), outcome.clone())?;
-        let outcome = Sealed { redirect: self.redirect.clone(), ..sealed };
+        let outcome = Sealed {
+            redirect: self.redirect.clone(),
+            is_after_redirect: self.redirected,
+            ..sealed
+        };
         Some(FilterEvent::Complete { ticket, outcome })
     }
 

@@ -53,6 +53,7 @@ impl Engine {
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
+        execution.redirected |= answer.is_after_redirect();
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
         // If a renewal is under way, the report goes out after its reply.

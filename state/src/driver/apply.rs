@@ -64,6 +64,8 @@ impl Driver {
         self.swap_until_finished(&mut turns).await;
 
         // 5. The history of a label must have the key before the gateway hears that its claim is granted.
+        //    A request that may have run twice gets its entry first.
+        self.write_duplicates(&mut turns).await;
         self.write_labels(&mut turns).await;
 
         // 6. Each reply goes to the place of its operation.
@@ -149,6 +151,16 @@ impl Driver {
         for turn in asking.extract_if(.., |turn| turn.replaced_expiry().is_some()) {
             writes.retain(|write| write.name != turn.name);
             turn.fail(error.clone());
+        }
+    }
+
+    async fn write_duplicates(&self, turns: &mut [Turn<'_>]) {
+        let mut duplicates = Vec::new();
+        for turn in turns {
+            duplicates.append(&mut turn.take_duplicates());
+        }
+        if !duplicates.is_empty() {
+            Box::pin(self.bookkeeping.duplicates.note(duplicates)).await;
         }
     }
 

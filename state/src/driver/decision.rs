@@ -6,11 +6,13 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::record::mark::Mark;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::duplicates::{Finding, is_released};
 use latchkey_core::transition::{self, Env};
 
 use crate::Name;
 use crate::bookkeeping::KeyNews;
 use crate::incidents::Incident;
+use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
 use crate::search::KeyNames;
 
@@ -77,12 +79,14 @@ impl Question<'_> {
         let mut counts = Counts::default();
         let mut replies = Vec::with_capacity(self.operations.len());
         let mut incidents = Vec::new();
+        let mut news = KeyNews::default();
         for batch_operation in self.operations {
             if batch_operation.is_void(self.store_time) {
                 replies.push(Reply::Void);
                 continue;
             }
             let operation = &batch_operation.operation;
+            let was_released = record.as_ref().is_some_and(is_released);
             let step = match mark {
                 // The first change puts a record in the mark's place.
                 Some(mark) if !has_changed => {
@@ -91,13 +95,18 @@ impl Question<'_> {
                 Some(_) | None => transition::apply(record, &operation.event, self.env),
             };
             incidents.extend(Incident::all_in_step(operation, &step));
+            if let Some(finding) =
+                Finding::in_step(&operation.event, was_released, &step, self.env.now)
+                && let Some(record) = &step.record
+            {
+                news.duplicates.push(Duplicate::new(operation.identity, record, finding));
+            }
             record = step.record;
             has_changed |= step.changed;
             counts.add_all(&step.counts);
             replies.push(step.reply);
         }
 
-        let mut news = KeyNews::default();
         if let Some(record) = &record {
             // A renewal is no news for the label. A repeated claim may be, although it changes nothing:
             // its first try can have failed to write the note.
@@ -109,8 +118,13 @@ impl Question<'_> {
                 news.completed = Some(names());
             }
             // Releases without the index wrote no trail either. A record with a trail is in the index.
-            if record.trail.is_none() && replies.iter().any(is_replay) {
-                news.replayed = Some(names());
+            if replies.iter().any(is_replay) {
+                news.replayed = if record.trail.is_none() {
+                    Some(names())
+                } else {
+                    // But an older server, or a crash, may have left out the name of its rule and status.
+                    KeyNames::of_stored_error(self.name, record)
+                };
             }
         }
         Decision { record, has_changed, counts, replies, incidents, news }

@@ -3,11 +3,14 @@
 use latchkey_core::data_loss::{Trace, suspect};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::duplicates::{Cause, Finding};
 use latchkey_core::wire::encode_record;
 
 use super::Driver;
 use super::recent::{Fate, Written};
 use crate::formats::records::{self, VersionedRecord};
+use crate::incidents::duplicates::Duplicate;
 use crate::incidents::{Incident, IncidentKind};
 use crate::{Change, SwapResult, Swapped, Value, Write};
 
@@ -53,14 +56,17 @@ impl Driver {
         }
 
         let mut incidents = Vec::new();
+        let mut duplicates = Vec::new();
         for (repetition, answer) in repetitions.into_iter().zip(self.swap_records(writes).await) {
             if matches!(answer, Ok(SwapResult { result: Swapped::Done, .. })) {
                 incidents.push(repetition.report());
+                duplicates.push(repetition.entry(self.moment().now));
             } else {
                 for_later.push(repetition.claim);
             }
         }
         self.recent.want_again(for_later);
+        self.bookkeeping.duplicates.note(duplicates).await;
         incidents
     }
 
@@ -75,6 +81,11 @@ impl Driver {
 }
 
 impl Repetition {
+    fn entry(&self, now: StoreTime) -> Duplicate {
+        let finding = Finding::of_latest_attempt(&self.record, Cause::DataLoss, now);
+        Duplicate::new(Identity(self.claim.name.0), &self.record, finding)
+    }
+
     fn report(&self) -> Incident {
         let name = self.claim.name;
         let subject = &self.record.subject;

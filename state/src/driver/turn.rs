@@ -25,6 +25,7 @@ use crate::clocks::Moment;
 use crate::expiries::Expiry;
 use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
+use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
 use crate::tables::side_data::busy;
 use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
@@ -299,6 +300,14 @@ impl<'o> Turn<'o> {
         match self.status {
             Status::Succeeded => self.news.label.take(),
             Status::Unfinished | Status::Failed(_) => None,
+        }
+    }
+
+    /// The attempts that may have run twice. Empty unless the turn has succeeded.
+    pub(super) fn take_duplicates(&mut self) -> Vec<Duplicate> {
+        match self.status {
+            Status::Succeeded => std::mem::take(&mut self.news.duplicates),
+            Status::Unfinished | Status::Failed(_) => Vec::new(),
         }
     }
 

@@ -21,6 +21,12 @@ const ID_BYTES_MAX: usize = 64;
 /// leases several times within it.
 pub const GATEWAY_LIVE: Duration = Duration::from_secs(60);
 
+/// How long a silent worker stays in the list. After a night, you can still see which gateway has stopped.
+const GONE_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The same if its gateway has a live worker. Each restart, and each reload of a listener, makes new workers.
+const REPLACED_AFTER: Duration = Duration::from_secs(10 * 60);
+
 /// The workers that have called.
 #[derive(Debug, Default)]
 pub struct Gateways(Mutex<HashMap<WorkerId, Worker>>);
@@ -124,9 +130,13 @@ impl Gateways {
         names.into_iter().filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
-    /// All that are remembered, by node and worker.
+    /// All that are not long gone, by node and worker.
     #[must_use]
     pub fn list(&self) -> Vec<GatewaySeen> {
+        self.list_at(Instant::now())
+    }
+
+    fn list_at(&self, now: Instant) -> Vec<GatewaySeen> {
         let seen = |((node, id), worker): (&WorkerId, &Worker)| GatewaySeen {
             node: node.clone(),
             worker: hex::encode(id),
@@ -137,6 +147,7 @@ impl Gateways {
             last_seen: worker.last_seen,
         };
         let mut list: Vec<_> = self.workers().iter().map(seen).collect();
+        leave_out_gone(&mut list, now);
         list.sort_by(|a, b| (&a.node, &a.worker).cmp(&(&b.node, &b.worker)));
         list
     }
@@ -158,6 +169,17 @@ impl Gateways {
         // Each change is one insert or remove, so a poisoned lock is safe to use.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn leave_out_gone(list: &mut Vec<GatewaySeen>, now: Instant) {
+    let silence = |worker: &GatewaySeen| now.saturating_duration_since(worker.last_seen);
+    let gateway = |worker: &GatewaySeen| (worker.namespace.clone(), worker.node.clone());
+    let live: BTreeSet<_> =
+        list.iter().filter(|worker| silence(worker) <= GATEWAY_LIVE).map(gateway).collect();
+    list.retain(|worker| {
+        let limit = if live.contains(&gateway(worker)) { REPLACED_AFTER } else { GONE_AFTER };
+        silence(worker) <= limit
+    });
 }
 
 fn drop_most_silent(workers: &mut HashMap<WorkerId, Worker>) {
@@ -208,6 +230,26 @@ mod tests {
             LiveGateways { workers: 1, executions_in_flight: 5 },
             "a was silent for too long"
         );
+    }
+
+    #[test]
+    fn a_gateway_leaves_the_list_after_a_day_of_silence() {
+        let (gateways, start) = (Gateways::default(), Instant::now());
+        gateways.note(gateway("a", 0), start);
+        assert_eq!(gateways.list_at(start + GONE_AFTER).len(), 1);
+        assert_eq!(gateways.list_at(start + GONE_AFTER + Duration::from_secs(1)), []);
+    }
+
+    #[test]
+    fn a_replaced_worker_leaves_the_list_before_a_gateway_that_has_stopped() {
+        let (gateways, start) = (Gateways::default(), Instant::now());
+        let later = start + REPLACED_AFTER + Duration::from_secs(1);
+        gateways.note(gateway("reloaded", 0), start);
+        gateways.note(gateway("stopped", 0), start);
+        gateways.note(Gateway { worker: vec![2], ..gateway("reloaded", 0) }, later);
+        let list = gateways.list_at(later);
+        let names: Vec<_> = list.iter().map(|it| (it.node.as_str(), it.worker.as_str())).collect();
+        assert_eq!(names, [("reloaded", "02"), ("stopped", "01")]);
     }
 
     #[test]

@@ -37,6 +37,7 @@ use crate::reports::client_reports::ClientReports;
 use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
 use crate::reports::refused_events::Refusals;
+use crate::reports::replayed_errors::ReplayedErrors;
 use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
@@ -110,6 +111,7 @@ struct Inner {
     driver: Arc<Driver>,
     conflicts: Conflicts,
     client_reports: ClientReports,
+    replayed_errors: ReplayedErrors,
     observations: Observations,
     budgets: Budgets,
     tokens: RwLock<Tokens>,
@@ -142,6 +144,7 @@ impl Endpoint {
             driver,
             conflicts: Conflicts::default(),
             client_reports: ClientReports::default(),
+            replayed_errors: ReplayedErrors::default(),
             observations: Observations::default(),
             tokens: RwLock::new(tokens),
             asked_rules: RwLock::default(),
@@ -226,6 +229,12 @@ impl Endpoint {
         &self.0.conflicts
     }
 
+    /// The stored errors that clients got again.
+    #[must_use]
+    pub fn replayed_errors(&self) -> &ReplayedErrors {
+        &self.0.replayed_errors
+    }
+
     /// What each client got.
     #[must_use]
     pub fn client_reports(&self) -> &ClientReports {
@@ -257,10 +266,11 @@ impl Endpoint {
             statistics.flush(driver),
             conflicts.flush(driver, is_last),
             client_reports.flush(driver, is_last),
+            self.0.replayed_errors.flush(driver, is_last),
             observations.flush(driver, is_last),
             budgets.exchange(),
         );
-        <[_; 6]>::from(flushed).into_iter().collect()
+        <[_; 7]>::from(flushed).into_iter().collect()
     }
 
     /// What each buffer has dropped instead of writing it.
@@ -386,6 +396,7 @@ impl Endpoint {
                     self.0.statistics.note(now, took, &notes);
                     self.0.conflicts.note(now, &notes);
                     self.0.client_reports.note(now, &notes);
+                    self.0.replayed_errors.note(now, &notes);
                     self.0.statistics.note_unguarded(
                         now,
                         &namespace.unwrap_or_default(),

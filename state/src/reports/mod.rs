@@ -7,3 +7,4 @@ pub mod client_reports;
 pub mod conflicts;
 pub mod observations;
 pub mod refused_events;
+pub mod replayed_errors;

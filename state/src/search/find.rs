@@ -79,7 +79,7 @@ impl SearchIndex {
     }
 
     /// Calls `add` with each item that has one of `tags`. Returns whether there was too much to read.
-    async fn visit(
+    pub(super) async fn visit(
         &self,
         tags: &BTreeSet<Tag>,
         since: StoreTime,

@@ -6,6 +6,7 @@
 mod aliases;
 mod entries;
 mod find;
+mod stored_errors;
 mod successes;
 
 use std::collections::BTreeSet;
@@ -76,7 +77,13 @@ impl KeyNames {
         if let Some(success) = IndexedSuccess::of(&identity.0, record) {
             items.push(Item::new(&success.name, &success.bytes, success.until));
         }
+        items.extend(stored_errors::item(&identity.0, record));
         Self(items)
+    }
+
+    /// Only the name of its rule and status. `None` unless the key has a stored error.
+    pub(crate) fn of_stored_error(identity: Name, record: &Record) -> Option<Self> {
+        stored_errors::item(&identity.0, record).map(|item| Self(vec![item]))
     }
 }
 

@@ -110,7 +110,7 @@ impl Statistics {
         let at_s = seconds(now);
         let mut spans = self.lock();
         let span = self.open(&mut spans, at_s);
-        for Note { counted, what } in notes {
+        for Note { counted, what, .. } in notes {
             let (names, time) = match counted {
                 CountedOperation::Claim(who) => {
                     (who.names(), Some(Statistic::ClaimTime(bucket(took))))
@@ -152,7 +152,7 @@ impl Statistics {
 
     /// Counts only in memory, for [`Self::incidents`]. A server that stores no statistics calls just this.
     pub(crate) fn count_for_metrics(&self, notes: &[Note], incidents: &[Incident]) {
-        for Note { counted, what } in notes {
+        for Note { counted, what, .. } in notes {
             if let CountedOperation::Claim(who) = counted {
                 self.incidents.claim(&who.rule, what.is_some_and(|it| GRANTED.contains(&it)));
             }

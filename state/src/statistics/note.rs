@@ -45,6 +45,8 @@ pub(crate) struct Who {
 pub(crate) struct Note {
     pub(super) counted: CountedOperation,
     pub(super) what: Option<Statistic>,
+    /// The status of the stored response, if the reply has one.
+    stored_status: Option<u16>,
 }
 
 // === impl CountedOperation ===
@@ -140,7 +142,18 @@ impl Note {
     /// `counted` was answered with `reply`.
     pub(crate) fn new(counted: CountedOperation, reply: &Reply) -> Self {
         let what = counted.counts_as(reply);
-        Self { counted, what }
+        let stored_status = if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
+            Some(outcome.status)
+        } else {
+            None
+        };
+        Self { counted, what, stored_status }
+    }
+
+    /// Who has got a replay, and its status.
+    pub(crate) fn replay(&self) -> Option<(&Who, u16)> {
+        let (who, _) = self.seen_by_client()?;
+        Some((who, self.stored_status?))
     }
 
     /// Who has asked and what they got, if the operation was a claim or ended with a failure of the upstream.

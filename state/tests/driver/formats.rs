@@ -55,7 +55,7 @@ fn a_token_of_0e6f6bf_keeps_its_signature() {
 fn collections_and_statistics_keep_their_positions() {
     let collections = "records accounts statistics audit tokens sessions namespaces observed stamps \
          aliases refusals settlements index rejections budgets links revoked chain proposals labels \
-         strangers waiting unconfirmed expired questions notifications";
+         strangers waiting unconfirmed expired questions notifications duplicates";
     for (position, (name, it)) in collections.split(' ').zip(Collection::ALL).enumerate() {
         assert_eq!((it as usize, it.name()), (position, name));
     }

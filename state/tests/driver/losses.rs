@@ -1,6 +1,8 @@
 //! A store loses its last moments, or all that a gateway has seen.
 
 use latchkey_core::operation::{Claim, Reply, Verdict};
+use latchkey_core::transition::duplicates::Cause;
+use latchkey_state::duplicates::List;
 use latchkey_state::{Collection, Name};
 
 use crate::support::{SECOND_US, World, claim, identity, response};
@@ -65,4 +67,9 @@ async fn a_lost_claim_that_ran_again_is_counted_once_with_or_without_its_gateway
     assert_eq!(driver.find_repeated().await.len(), 1);
     world.complete(1, &first, response(1)).await;
     assert_eq!(world.counts().await.suspected_duplicates, 1);
+    let list = List::Suspected;
+    let entries =
+        driver.bookkeeping().duplicates.page(list, list.before(u64::MAX), 10).await.unwrap();
+    let causes: Vec<_> = entries.into_iter().map(|entry| entry.duplicate.unwrap().cause).collect();
+    assert_eq!(causes, [Cause::DataLoss]);
 }

@@ -267,7 +267,7 @@ pub(crate) fn response(n: u8) -> Sealed {
         secret: "2026-12".to_owned(),
         salt: [n; 16],
         text,
-        redirect: None,
+        ..Sealed::default()
     }
 }
 

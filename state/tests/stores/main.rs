@@ -1,6 +1,7 @@
 //! What every store must do, on each of them.
 
 mod audit;
+mod duplicates;
 mod histories;
 mod races;
 mod support;
@@ -44,6 +45,7 @@ macro_rules! suite_of_all {
                 batches_in_opposite_order_do_not_block_each_other,
             }
             audit { only_entries_before_a_number_are_dropped }
+            duplicates { entries_outlast_their_server_until_they_are_too_old }
             tables {
                 a_declared_expiry_needs_no_sweep_of_its_own,
                 an_entry_of_a_newer_version_survives_the_sweep,
@@ -59,6 +61,7 @@ mod memory {
 
 mod sqlite {
     mod file;
+    mod starts;
 
     suite_of_all!(crate::support::sqlite::Sqlite);
 }

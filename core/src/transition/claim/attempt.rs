@@ -6,7 +6,7 @@ use crate::record::counter::{Counter, Counts};
 use crate::record::listening::Listening;
 use crate::record::{Fence, History, Record, State, Terms, Trail};
 use crate::time::StoreTime;
-use crate::transition::{Env, Safeguard, Step, lease_left_us};
+use crate::transition::{Env, Safeguard, Step, duplicates, lease_left_us};
 
 /// How the attempt before a claim has ended.
 #[derive(Clone, Copy, Debug)]
@@ -83,7 +83,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
     if let Some(reply) = obstacle_to_next(&record, claim, last, env) {
         return Step::unchanged(Some(record), reply);
     }
-    let is_released = matches!(record.state, State::Retryable { released: true, .. });
+    let is_released = duplicates::is_released(&record);
     let mut counts = Counts::default();
     // An operator has checked a released key, so its last attempt is not suspected now. It is
     // counted later if it reports a success after all.

@@ -77,7 +77,14 @@ pub(super) fn subject() -> Subject {
 /// A response that tells who made it.
 pub(super) fn outcome(number: u8) -> Sealed {
     let (version, secret) = (1, "2026-12".to_owned());
-    Sealed { status: 201, version, secret, salt: [number; 16], text: vec![number], redirect: None }
+    Sealed {
+        status: 201,
+        version,
+        secret,
+        salt: [number; 16],
+        text: vec![number],
+        ..Sealed::default()
+    }
 }
 
 /// Claim of request 1 by execution `number`.

@@ -14,5 +14,6 @@ mod report_table;
 mod retention;
 mod safeguards;
 mod sender;
+mod stored_errors;
 mod suspicion;
 mod traces;

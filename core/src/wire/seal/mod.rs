@@ -15,7 +15,7 @@ use crate::fingerprint::{Candidate, Fingerprint, Secret};
 use crate::http::rpc::Ending;
 use crate::key::identity::Identity;
 pub use crate::record::Sealed;
-use crate::record::{Outcome, Response};
+use crate::record::{LocationDigest, Outcome, Response};
 
 /// What an outcome belongs to. It opens only with all of it.
 #[derive(Clone, Copy, Debug)]
@@ -36,10 +36,24 @@ impl Lock<'_> {
     pub fn seal(self, secrets: &[Secret], salt: [u8; 16], outcome: Outcome) -> Option<Sealed> {
         let status = recorded_status(&outcome);
         let cipher = self.cipher(secrets, &salt, status)?;
+        let location = self.location_digest(secrets, &salt, &outcome).map(Box::new);
         let mut text = encode_outcome(outcome).encode_to_vec();
         cipher.encrypt_in_place(&Nonce::default(), b"", &mut text).ok()?;
         let Fingerprint { version, secret, .. } = self.fingerprint.clone();
-        Some(Sealed { status, version, secret, salt, text, redirect: None })
+        Some(Sealed { status, version, secret, salt, text, location, ..Sealed::default() })
+    }
+
+    fn location_digest(
+        self,
+        secrets: &[Secret],
+        salt: &[u8; 16],
+        outcome: &Outcome,
+    ) -> Option<LocationDigest> {
+        if !matches!(outcome.status(), 300..=399) {
+            return None;
+        }
+        let secret = secrets.iter().find(|secret| secret.id() == self.fingerprint.secret)?;
+        Some(LocationDigest::new(secret, salt, outcome.location()?))
     }
 
     /// Decrypts `sealed`. Returns `None` if it belongs to something else or was changed.

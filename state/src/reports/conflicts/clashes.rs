@@ -14,7 +14,7 @@ use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
 /// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
-const CLASHES_MAX: usize = 512;
+pub const CLASHES_MAX: usize = 512;
 
 /// A key stays as long as the statistics that count its rejections.
 const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;

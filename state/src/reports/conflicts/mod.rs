@@ -7,7 +7,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::time::StoreTime;
 
 pub use blocked::Blocked;
-pub use clashes::Clash;
+pub use clashes::{CLASHES_MAX, Clash};
 
 use crate::allowances::{Allowances, Share};
 use crate::statistics::{Note, Statistic, Who};

@@ -43,7 +43,7 @@ pub(super) fn outcome(by: u8) -> Sealed {
         secret: String::new(),
         salt: [by; 16],
         text: Vec::new(),
-        redirect: None,
+        ..Sealed::default()
     }
 }
 

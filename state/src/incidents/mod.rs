@@ -1,5 +1,7 @@
 //! What can go wrong with a request. The driver finds incidents, and statistics count them.
 
+pub mod duplicates;
+
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FailKind, FilterEvent, Operation, Timing};
 use latchkey_core::record::{Record, State, Subject};

@@ -1,0 +1,114 @@
+//! Says why a request may have run twice. The transitions count these requests, and auditors need the cause.
+
+use serde::{Deserialize, Serialize};
+
+use super::Step;
+use crate::operation::{Claimed, Event, FilterEvent, OperatorEvent, Reply};
+use crate::record::{Fence, Record, State};
+use crate::time::StoreTime;
+
+/// Why a request may have run twice. Stores have these names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// A retry ran after an attempt whose outcome is unknown.
+    UnknownOutcome,
+    /// A retry ran after an attempt whose lease had ended.
+    GatewayLost,
+    /// An attempt reported its response after it had lost the key.
+    LateResponse,
+    /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
+    LateDone,
+    /// The service answered "done", and another key has paid the same order or is running.
+    OrderPaidTwice,
+    /// The request ran again because the store had lost its key.
+    DataLoss,
+    /// A retry ran after an operator's release. It is not counted, because the operator has said that it is safe.
+    Release,
+}
+
+/// An attempt that may be a duplicate, or may have one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// Why.
+    pub cause: Cause,
+    /// The fence of the attempt.
+    pub fence: Fence,
+    /// When the second attempt began, or when the late answer came.
+    pub at: StoreTime,
+}
+
+impl Finding {
+    /// The latest attempt of `record` is the second run. The finding has the time of its claim, so all
+    /// servers that find this attempt make the same finding.
+    #[must_use]
+    pub fn of_latest_attempt(record: &Record, cause: Cause, now: StoreTime) -> Self {
+        let at = match record.state {
+            State::InProgress { claimed_at, .. } => claimed_at,
+            // A fence is the time of its claim, unless the clock has stood still or gone back.
+            State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
+                StoreTime(record.fence.0).min(now)
+            }
+        };
+        Self { cause, fence: record.fence, at }
+    }
+
+    /// What `event` has brought to light in `step`. `was_released` is [`is_released`] before the step.
+    #[must_use]
+    pub fn in_step(event: &Event, was_released: bool, step: &Step, now: StoreTime) -> Option<Self> {
+        let record = step.record.as_ref()?;
+        if let Reply::Claimed(claimed) = &step.reply {
+            let cause = cause_of_retry(record, claimed, was_released, step)?;
+            return Some(Self::of_latest_attempt(record, cause, now));
+        }
+        if step.counts.suspected_duplicates == 0 {
+            return None;
+        }
+        let (cause, fence) = match event {
+            Event::Operator {
+                seen,
+                event: OperatorEvent::NoteDone { is_order_paid_twice, .. },
+            } => (Cause::of_done(*is_order_paid_twice), seen.fence),
+            Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => {
+                (Cause::LateResponse, ticket.fence)
+            }
+            // Whatever is counted needs an entry.
+            Event::Filter { .. } | Event::Operator { .. } => (Cause::UnknownOutcome, record.fence),
+        };
+        Some(Self { cause, fence, at: now })
+    }
+}
+
+impl Cause {
+    /// The cause if the service's "done" shows a duplicate.
+    #[must_use]
+    pub const fn of_done(is_order_paid_twice: bool) -> Self {
+        if is_order_paid_twice { Self::OrderPaidTwice } else { Self::LateDone }
+    }
+}
+
+/// Whether an operator has released the key, and its retry has not come yet.
+#[must_use]
+pub const fn is_released(record: &Record) -> bool {
+    matches!(record.state, State::Retryable { released: true, .. })
+}
+
+fn cause_of_retry(
+    record: &Record,
+    claimed: &Claimed,
+    was_released: bool,
+    step: &Step,
+) -> Option<Cause> {
+    if claimed.attempt == 1 {
+        return None;
+    }
+    if claimed.repeated {
+        // The server that granted the claim may have crashed before it wrote the entry.
+        let follows_suspected = record.history.iter().last().is_some_and(|past| past.suspected);
+        return follows_suspected.then_some(Cause::UnknownOutcome);
+    }
+    if step.counts.suspected_duplicates == 0 {
+        return was_released.then_some(Cause::Release);
+    }
+    Some(if step.counts.take_overs > 0 { Cause::GatewayLost } else { Cause::UnknownOutcome })
+}

@@ -1,0 +1,102 @@
+//! Which stored errors may run again.
+//!
+//! A bad deploy answers `order-7` with 404. That is a final outcome, so each retry gets the 404 again, also
+//! after the repair. An operator can delete such keys by rule, status and time. Nobody looks at each of
+//! them, so only a key that shows no sign of an effect qualifies.
+
+use crate::http::classify::status::may_hide_success;
+use crate::record::{CompletedBy, LocationDigest, Record, State};
+use crate::time::StoreTime;
+
+/// The stored responses that an operator asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Selection {
+    /// Only this namespace, or else all.
+    pub namespace: Option<String>,
+    /// The rule of the key's first claim.
+    pub rule: String,
+    /// The stored status.
+    pub status: u16,
+    /// The earliest time at which the response was stored.
+    pub from: StoreTime,
+    /// The latest such time.
+    pub until: StoreTime,
+}
+
+/// Why a stored response must not run again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The key has no result, or its status can stand for work that was done.
+    NoRejection,
+    /// An operator or the service has resolved the key.
+    Resolved,
+    /// An earlier attempt may have had an effect, or the record does not say.
+    MayHaveActed,
+    /// The redirect does not lead to the `Location` that the operator has named.
+    OtherLocation,
+    /// An older gateway or server has stored the redirect, without the digest of its `Location`.
+    LocationUnknown,
+}
+
+impl Selection {
+    /// Whether the key has a stored response that the operator asks for. It may still have an [`obstacle`].
+    #[must_use]
+    pub fn has(&self, record: &Record) -> bool {
+        let subject = &record.subject;
+        status_of(record) == Some(self.status)
+            && subject.rule == self.rule
+            && self.namespace.as_ref().is_none_or(|namespace| *namespace == subject.namespace)
+            && (self.from..=self.until).contains(&record.changed_at)
+    }
+}
+
+/// Whether `status` is an error or a redirect. Operators see the replays of these.
+#[must_use]
+pub const fn is_error_or_redirect(status: u16) -> bool {
+    status >= 300
+}
+
+/// Whether keys with `status` qualify only if the operator names their `Location`. Services answer
+/// successes with a redirect too.
+#[must_use]
+pub const fn needs_location(status: u16) -> bool {
+    matches!(status, 301 | 302 | 303 | 307 | 308)
+}
+
+/// Whether any key with `status` can qualify. A rule can make 408 or 499 final, but the work may be done.
+#[must_use]
+pub fn can_qualify(status: u16) -> bool {
+    needs_location(status) || (matches!(status, 400..=499) && !may_hide_success(status))
+}
+
+/// The key's stored status, if keys with that status can qualify.
+#[must_use]
+pub fn status_of(record: &Record) -> Option<u16> {
+    let State::Completed { outcome, .. } = &record.state else { return None };
+    can_qualify(outcome.status).then_some(outcome.status)
+}
+
+/// What forbids that the key runs again. `named` is the operator's `Location`, with this key's salt.
+#[must_use]
+pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstacle> {
+    let State::Completed { outcome, by } = &record.state else {
+        return Some(Obstacle::NoRejection);
+    };
+    if *by == CompletedBy::Operator {
+        return Some(Obstacle::Resolved);
+    }
+    if !can_qualify(outcome.status) {
+        return Some(Obstacle::NoRejection);
+    }
+    // A payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
+    if record.may_have_acted() || outcome.is_after_redirect {
+        return Some(Obstacle::MayHaveActed);
+    }
+    if !needs_location(outcome.status) {
+        return None;
+    }
+    let Some(stored) = outcome.location.as_deref() else {
+        return Some(Obstacle::LocationUnknown);
+    };
+    if named == Some(*stored) { None } else { Some(Obstacle::OtherLocation) }
+}

@@ -1,0 +1,86 @@
+//! Which stored errors may run again.
+
+use super::fixture::{HOLD, Store, claim, granted, outcome, ticket};
+use crate::operation::{Claim, FailKind, FilterEvent, OperatorEvent, OperatorReply, Ticket};
+use crate::record::{LocationDigest, REST_US, Sealed};
+
+const LOGIN: LocationDigest = LocationDigest([1; 32]);
+const RECEIPT: LocationDigest = LocationDigest([2; 32]);
+
+/// An attempt from a filter that keeps a trail.
+fn attempt(store: &mut Store, number: u8) -> Ticket {
+    let claim = Claim { deliveries: vec![[0; 32]], ..claim(number, HOLD) };
+    ticket(number, &granted(store.claim(claim)))
+}
+
+fn with_status(status: u16) -> Sealed {
+    Sealed { status, ..outcome(1) }
+}
+
+fn stored(outcome: Sealed) -> Store {
+    let mut store = Store::new();
+    let ticket = attempt(&mut store, 1);
+    store.filter(FilterEvent::Complete { ticket, outcome });
+    store
+}
+
+fn is_deleted(mut store: Store, location: Option<LocationDigest>) -> bool {
+    store.pass(REST_US);
+    let reply = store.operator(store.seen(), OperatorEvent::ForgetError { location });
+    assert_eq!(reply == OperatorReply::Forgotten, store.record.is_none());
+    store.record.is_none()
+}
+
+#[test]
+fn only_a_rejection_runs_again() {
+    for status in [400, 404, 409, 413, 422, 423] {
+        assert!(is_deleted(stored(with_status(status)), None), "{status}");
+    }
+    for status in [200, 201, 302, 304, 408, 499, 500, 501] {
+        assert!(!is_deleted(stored(with_status(status)), None), "{status}");
+    }
+}
+
+#[test]
+fn a_redirect_runs_again_only_with_its_exact_location() {
+    let to_login = || stored(Sealed { location: Some(Box::new(LOGIN)), ..with_status(302) });
+    assert!(is_deleted(to_login(), Some(LOGIN)));
+    assert!(!is_deleted(to_login(), Some(RECEIPT)));
+    assert!(!is_deleted(to_login(), None));
+    assert!(!is_deleted(stored(with_status(302)), Some(LOGIN)));
+}
+
+#[test]
+fn an_error_after_an_unknown_attempt_stays_even_after_a_release() {
+    for (kind, runs_again) in [(FailKind::Ambiguous, false), (FailKind::NeverSent, true)] {
+        let mut store = Store::new();
+        let first = attempt(&mut store, 1);
+        store.fail(&first, kind);
+        store.release(false);
+        let ticket = attempt(&mut store, 2);
+        store.filter(FilterEvent::Complete { ticket, outcome: with_status(404) });
+        assert_eq!(is_deleted(store, None), runs_again, "{kind:?}");
+    }
+}
+
+#[test]
+fn an_error_behind_a_redirect_that_envoy_followed_stays() {
+    assert!(!is_deleted(stored(Sealed { is_after_redirect: true, ..with_status(404) }), None));
+}
+
+#[test]
+fn a_resolved_key_never_runs_again() {
+    let mut store = Store::new();
+    attempt(&mut store, 1);
+    let resolve = OperatorEvent::Resolve { outcome: with_status(404), force: true };
+    assert_eq!(store.operator(store.seen(), resolve), OperatorReply::Resolved);
+    assert!(!is_deleted(store, None));
+}
+
+#[test]
+fn an_error_without_a_trail_stays() {
+    let mut store = Store::new();
+    let ticket = store.claimed(1, HOLD);
+    store.filter(FilterEvent::Complete { ticket, outcome: with_status(404) });
+    assert!(!is_deleted(store, None));
+}

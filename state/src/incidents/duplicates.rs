@@ -1,0 +1,318 @@
+//! The durable record of requests that may have run twice, and of retries that ran after a release.
+//!
+//! An entry's name has three parts: its list, its time, and a digest of its attempt. So each list is in the
+//! order of time, and two servers that find the same attempt write one entry.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::hex;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::Record;
+use latchkey_core::transition::duplicates::{Cause, Finding};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tracing::{error, warn};
+
+use crate::tables::side_data::{SideData, Text};
+use crate::tables::{RowChange, Table};
+use crate::{Collection, Kept, Name, StoreError, Write};
+
+/// How many entries wait in memory while the store does not take them. Further ones are only logged.
+const UNWRITTEN_MAX: usize = 10_000;
+
+/// How many entries are written or deleted at once.
+const CHUNK: usize = 500;
+
+/// The bytes of a name that are in use. The others are 0.
+const ID_BYTES: usize = 16;
+
+/// The two lists. The values are the first byte of their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum List {
+    /// Requests that may have run twice.
+    Suspected = 0x00,
+    /// Retries that ran after a release.
+    AfterRelease = 0x10,
+}
+
+impl List {
+    /// The place after which this list has only entries from before `end_us`.
+    #[must_use]
+    pub fn before(self, end_us: u64) -> Name {
+        let mut name = [0xff; 32];
+        name[0] = self as u8;
+        name[1..9].copy_from_slice(&(!end_us).to_be_bytes());
+        Name(name)
+    }
+
+    const fn has(self, name: Name) -> bool {
+        name.0[0] == self as u8
+    }
+}
+
+/// A request that may have run twice. It never has the client's key, which opens responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Duplicate {
+    /// The key's identity, in hexadecimal.
+    pub identity: String,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its rule.
+    pub rule: String,
+    /// Its client.
+    pub client: String,
+    /// Its label. Empty if it has none.
+    pub label: String,
+    /// The key that the service got.
+    pub upstream_key: String,
+    /// The id of its latest execution in the gateway's log.
+    pub request_id: String,
+    /// When the key was first used, in µs.
+    pub created_at_us: u64,
+    /// When the second attempt began, or when the late answer came, in µs.
+    pub at_us: u64,
+    /// The fence of the attempt.
+    pub fence: u64,
+    /// Why the request may have run twice.
+    pub cause: Cause,
+    /// Who has checked the entry.
+    #[serde(default)]
+    pub check: Option<Check>,
+}
+
+/// An operator's word that they have looked into an entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Check {
+    /// The operator.
+    pub actor: String,
+    /// When, in µs.
+    pub at_us: u64,
+    /// What the operator has found.
+    pub note: String,
+}
+
+impl Duplicate {
+    /// The entry for a `finding` about the key with this `record`.
+    #[must_use]
+    pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
+        let subject = &record.subject;
+        Self {
+            identity: identity.to_hex(),
+            namespace: subject.namespace.clone(),
+            rule: subject.rule.clone(),
+            client: subject.client.clone(),
+            label: subject.label.clone(),
+            upstream_key: record.candidate.derived_key.clone(),
+            request_id: subject.request_id.clone(),
+            created_at_us: record.created_at.0,
+            at_us: finding.at.0,
+            fence: finding.fence.0,
+            cause: finding.cause,
+            check: None,
+        }
+    }
+
+    /// The list that has the entry.
+    #[must_use]
+    pub fn list(&self) -> List {
+        if self.cause == Cause::Release { List::AfterRelease } else { List::Suspected }
+    }
+
+    fn name(&self) -> Name {
+        let digest =
+            Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
+        let mut name = self.list().before(self.at_us);
+        name.0[9..ID_BYTES].copy_from_slice(&digest.finalize()[9..ID_BYTES]);
+        name.0[ID_BYTES..].fill(0);
+        name
+    }
+}
+
+/// What operators call the entry with this name.
+#[must_use]
+pub fn id_of(name: Name) -> String {
+    hex::encode(&name.0[..ID_BYTES])
+}
+
+/// The name of the entry with this `id`, if the id is valid.
+#[must_use]
+pub fn name_of(id: &str) -> Option<Name> {
+    let bytes = hex::decode(id).filter(|bytes| bytes.len() == ID_BYTES)?;
+    let mut name = [0; 32];
+    name[..ID_BYTES].copy_from_slice(&bytes);
+    Some(Name(name))
+}
+
+/// An entry, as the store lists it.
+#[derive(Clone, Debug)]
+pub struct ListedDuplicate {
+    /// Its name.
+    pub name: Name,
+    /// The time in its name, in µs.
+    pub at_us: u64,
+    /// Its content, unless it is damaged or a newer version wrote it.
+    pub duplicate: Option<Duplicate>,
+}
+
+/// Both lists.
+///
+/// **Promise: durable.** A server writes an entry after the key's record, and before it replies. If that write
+/// fails, the payment goes on, and the entry waits in memory for [`Self::flush`].
+#[derive(Debug)]
+pub struct Duplicates {
+    side_data: SideData,
+    unwritten: Mutex<BTreeMap<Name, Duplicate>>,
+}
+
+impl Duplicates {
+    pub(crate) fn new(side_data: SideData) -> Self {
+        Self { side_data, unwritten: Mutex::default() }
+    }
+
+    /// Writes the entries that do not exist yet. After a failure, [`Self::flush`] writes them.
+    pub async fn note(&self, duplicates: Vec<Duplicate>) {
+        // The caller can be cancelled during the write, so the entries are remembered first.
+        self.remember(&duplicates);
+        if let Err(error) = self.write(duplicates).await {
+            warn!(%error, "cannot record yet that a request may have run twice. The server tries again");
+        }
+    }
+
+    /// Writes the entries that wait in memory.
+    pub(crate) async fn flush(&self) -> Result<(), StoreError> {
+        let waiting: Vec<_> = self.unwritten().values().cloned().collect();
+        self.write(waiting).await
+    }
+
+    /// Writes the entries that do not exist yet.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. Some of the entries may have been written.
+    pub async fn write(&self, duplicates: Vec<Duplicate>) -> Result<(), StoreError> {
+        let mut by_name = BTreeMap::new();
+        for duplicate in duplicates {
+            by_name.entry(duplicate.name()).or_insert(duplicate);
+        }
+        let mut rows: Vec<_> =
+            by_name.into_iter().map(|(name, duplicate)| (name, duplicate, Kept::Listed)).collect();
+        while !rows.is_empty() {
+            let chunk = rows.split_off(rows.len().saturating_sub(CHUNK));
+            let names: Vec<_> = chunk.iter().map(|(name, ..)| *name).collect();
+            let answers = self.table().add_all(chunk).await;
+            let mut result = Ok(());
+            for (name, answer) in names.into_iter().zip(answers) {
+                match answer {
+                    Ok(_) | Err(StoreError::Unreadable(_)) => {
+                        self.unwritten().remove(&name);
+                    }
+                    Err(error) => result = Err(error),
+                }
+            }
+            result?;
+        }
+        Ok(())
+    }
+
+    /// Up to `limit` entries of `list` after the place `after`, the latest first. Only the last page is short.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn page(
+        &self,
+        list: List,
+        after: Name,
+        limit: usize,
+    ) -> Result<Vec<ListedDuplicate>, StoreError> {
+        let mut page = Vec::new();
+        for (name, text) in self.side_data.texts(Collection::Duplicates, Some(after), limit).await?
+        {
+            if list.has(name) {
+                let mut time = [0; 8];
+                time.copy_from_slice(&name.0[1..9]);
+                let duplicate = serde_json::from_str(&text).ok();
+                page.push(ListedDuplicate { name, at_us: !u64::from_be_bytes(time), duplicate });
+            }
+        }
+        Ok(page)
+    }
+
+    /// The entries with these names, in their order.
+    ///
+    /// # Errors
+    /// If the store cannot be reached, or an entry is unreadable.
+    pub async fn get_all(&self, names: &[Name]) -> Result<Vec<Option<Duplicate>>, StoreError> {
+        self.table().get_all(names).await.into_iter().collect()
+    }
+
+    /// Marks entries as checked, no name twice. An entry keeps its first check. Returns the entries as they
+    /// are now, in their order.
+    ///
+    /// # Errors
+    /// If the store cannot be reached. Some of the entries may have been marked.
+    pub async fn check_all(
+        &self,
+        names: &[Name],
+        check: &Check,
+    ) -> Result<Vec<Option<Duplicate>>, StoreError> {
+        let table = self.table();
+        let marking = table.update_all(names, |_, row, _| match row {
+            Some(mut duplicate) if duplicate.check.is_none() => {
+                duplicate.check = Some(check.clone());
+                (Some(RowChange::Put(duplicate.clone(), Kept::Listed)), Some(duplicate))
+            }
+            unchanged => (None, unchanged),
+        });
+        marking.await.into_iter().collect()
+    }
+
+    /// Deletes some of the entries from before `oldest_us`. The next call deletes more.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn trim(&self, oldest_us: u64) -> Result<(), StoreError> {
+        let store = &self.side_data.store;
+        for list in [List::Suspected, List::AfterRelease] {
+            let old =
+                store.list(Collection::Duplicates, Some(list.before(oldest_us)), CHUNK).await?;
+            let mut deletions = Vec::new();
+            for (name, value) in old {
+                if list.has(name) {
+                    let deletion =
+                        Text::Delete.write(name, self.side_data.clocks.estimate(&name).now);
+                    deletions.push(Write { expected: Some(value.version), ..deletion });
+                }
+            }
+            if !deletions.is_empty() {
+                for answer in store.swap(Collection::Duplicates, deletions).await {
+                    answer?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn remember(&self, duplicates: &[Duplicate]) {
+        let mut unwritten = self.unwritten();
+        for duplicate in duplicates {
+            if unwritten.len() < UNWRITTEN_MAX {
+                unwritten.entry(duplicate.name()).or_insert_with(|| duplicate.clone());
+            } else {
+                error!(
+                    ?duplicate,
+                    "a request may have run twice, and may be missing from the list, because the store \
+                     takes no entries. Keep this line"
+                );
+            }
+        }
+    }
+
+    fn table(&self) -> Table<Duplicate> {
+        Table::new(&self.side_data, Collection::Duplicates)
+    }
+
+    fn unwritten(&self) -> MutexGuard<'_, BTreeMap<Name, Duplicate>> {
+        // Nothing panics while it is locked.
+        self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,137 @@
+//! How often clients got a stored error or redirect again, by rule and status.
+//!
+//! These numbers only show operators where to look. Which keys may run again is decided from their records.
+
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::stored_error::is_error_or_redirect;
+use serde::{Deserialize, Serialize};
+
+use crate::statistics::{Note, Width};
+use crate::tables::buffered::{Buffered, Mergeable};
+use crate::{Driver, StoreError};
+
+/// The most pairs of a rule and a status. The pair that was replayed longest ago makes room.
+pub const GROUPS_MAX: usize = 256;
+
+/// A group stays this long after its last replay.
+const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
+
+/// The replays of one status under one rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Replays {
+    /// The rule's namespace.
+    pub namespace: String,
+    /// The rule.
+    pub rule: String,
+    /// The stored status.
+    pub status: u16,
+    /// How many replays there were since `first_at_us`.
+    pub count: u64,
+    /// When the first one was.
+    pub first_at_us: u64,
+    /// When the last one was.
+    pub last_at_us: u64,
+    /// When an operator last let such keys run again, or 0.
+    pub rerun_at_us: u64,
+}
+
+impl Replays {
+    fn is_of(&self, namespace: &str, rule: &str, status: u16) -> bool {
+        self.status == status && self.rule == rule && self.namespace == namespace
+    }
+
+    fn changed_at(&self) -> StoreTime {
+        StoreTime(self.last_at_us.max(self.rerun_at_us))
+    }
+
+    fn add(&mut self, later: &Self) {
+        if self.count == 0 || (later.count > 0 && later.first_at_us < self.first_at_us) {
+            self.first_at_us = later.first_at_us;
+        }
+        self.count = self.count.saturating_add(later.count);
+        self.last_at_us = self.last_at_us.max(later.last_at_us);
+        self.rerun_at_us = self.rerun_at_us.max(later.rerun_at_us);
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Groups(Vec<Replays>);
+
+impl Groups {
+    fn add(&mut self, later: &Replays) {
+        let is_same =
+            |group: &&mut Replays| group.is_of(&later.namespace, &later.rule, later.status);
+        if let Some(group) = self.0.iter_mut().find(is_same) {
+            group.add(later);
+            return;
+        }
+        if self.0.len() >= GROUPS_MAX {
+            self.0.sort_by_key(Replays::changed_at);
+            self.0.remove(0);
+        }
+        self.0.push(later.clone());
+    }
+}
+
+impl Mergeable for Groups {
+    const KIND: &str = "replayed errors";
+
+    fn merge(&mut self, later: &Self, now: StoreTime) {
+        self.0.retain(|group| now.since(group.changed_at()) <= KEPT_US);
+        for group in &later.0 {
+            self.add(group);
+        }
+    }
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(KEPT_US)
+    }
+
+    fn delay_s(&self) -> u64 {
+        5
+    }
+}
+
+/// What all servers have replayed, with what this server has not written yet.
+#[derive(Debug, Default)]
+pub struct ReplayedErrors(Buffered<Groups>);
+
+impl ReplayedErrors {
+    pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
+        for (who, status) in notes.iter().filter_map(Note::replay) {
+            if !is_error_or_redirect(status) {
+                continue;
+            }
+            let replay = Replays {
+                namespace: who.namespace.clone(),
+                rule: who.rule.clone(),
+                status,
+                count: 1,
+                first_at_us: now.0,
+                last_at_us: now.0,
+                rerun_at_us: 0,
+            };
+            self.0.add(&[], now, |groups| groups.add(&replay));
+        }
+    }
+
+    /// An operator has let keys with this rule and status run again.
+    pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
+        let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
+        let rerun = Replays { namespace, rule, status, rerun_at_us: now.0, ..Replays::default() };
+        self.0.add(&[], now, |groups| groups.add(&rerun));
+    }
+
+    pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+        self.0.flush(driver.side_data(), is_last).await
+    }
+
+    /// The groups that have changed in the last day, in any order.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn read(&self, driver: &Driver) -> Result<Vec<Replays>, StoreError> {
+        Ok(self.0.read(driver.side_data(), &[]).await?.0)
+    }
+}
