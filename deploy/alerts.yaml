@@ -368,7 +368,7 @@ groups:
         {{ if $i }}, {{ end }}{{ $it.Labels.rule }} ({{ $it.Labels.reason }}){{ end }}.
         Why: no retry of these events can pass, or their sender does not retry.
         A request without an id can also come from a stranger. What to do: the dashboard's overview
-        lists the events with their ids, and says what to change. Then have the sender deliver them
+        links to the events with their ids, and to what to change. Then have the sender deliver them
         again, and silence this alert. Some senders keep events for only three days.
       runbook: docs/events.md#refused-events
       runbook_url: >-
@@ -843,7 +843,7 @@ groups:
         Or a client uses one key for all its requests (mismatches rise too). Or a gateway died, and
         its leases have not ended yet. What to do: compare the upstream's latency with the clients'
         timeout. If the upstream is slow, repair it. Otherwise find the client on the dashboard's
-        Conflicts page, or with `latchkey stats --by client`. If requests are always slow, set
+        Rejections page, or with `latchkey stats --by client`. If requests are always slow, set
         `on_conflict: wait`: clients then get the response instead of 409.
       runbook: docs/filter.md#duplicates-that-wait
       runbook_url: >-

@@ -14,8 +14,8 @@ use utoipa_axum::routes;
 use crate::access::{manage, session};
 use crate::keys::{find, list, operations};
 use crate::monitoring::{
-    budgets, client_reports, data_loss, gateways, live_updates, observations, outages, overview,
-    refused_events, statistics,
+    budgets, client_reports, data_loss, duplicates, gateways, live_updates, observations, outages,
+    overview, refused_events, statistics,
 };
 use crate::{Admin, audit, keys, settlements};
 
@@ -34,7 +34,7 @@ use crate::{Admin, audit, keys, settlements};
         (name = "statistics", description = "Request outcomes, outages and retry budgets."),
         (name = "gateways", description = "Connected gateways."),
         (name = "store", description = "Data loss in the store."),
-        (name = "audit", description = "The audit log."),
+        (name = "audit", description = "The audit log, and requests that may have run twice."),
         (name = "access", description = "Sign-in, tokens and permissions."),
     ),
     components(schemas(Problem)),
@@ -73,6 +73,9 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(operations::end_proposal::decline))
         .routes(routes!(operations::keep::keep))
         .routes(routes!(operations::keep::bulk_keep))
+        .routes(routes!(operations::stored_errors::list))
+        .routes(routes!(operations::stored_errors::preview))
+        .routes(routes!(operations::stored_errors::rerun))
         .merge(settlements::routes())
         .routes(routes!(statistics::show))
         .routes(routes!(statistics::conflicts))
@@ -92,6 +95,10 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(data_loss::acknowledge_loss))
         .routes(routes!(audit::list::list))
         .routes(routes!(audit::list::export))
+        .routes(routes!(audit::decisions::export))
+        .routes(routes!(duplicates::list))
+        .routes(routes!(duplicates::file::export))
+        .routes(routes!(duplicates::check::check))
         .routes(routes!(session::sign_in, session::sign_out))
         .routes(routes!(session::me))
         .routes(routes!(manage::tokens))

@@ -10,8 +10,8 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::block_on;
 use crate::commands::shared::watch::watch;
 use crate::commands::{
-    audit, budgets, check, client_reports, completion, conflicts, envoy_config, gateways, keys, me,
-    outages, serve, session, statistics, store, token, up,
+    audit, budgets, check, client_reports, completion, conflicts, duplicates, envoy_config,
+    gateways, keys, me, outages, serve, session, statistics, store, token, up,
 };
 use crate::output::{print_error, print_output};
 use crate::up::UpArguments;
@@ -89,9 +89,13 @@ pub enum OperatorCommand {
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 
-    /// Show rejected requests by client and reason, and requests that may have run twice
+    /// Show rejected requests by client, reason and key
     #[command(after_long_help = SERVER_HELP)]
     Conflicts(WindowArguments),
+
+    /// List requests that may have run twice, export them, or mark them as checked
+    #[command(after_long_help = SERVER_HELP)]
+    Duplicates(Box<duplicates::DuplicatesArguments>),
 
     /// Show what was down, what the budgets did, and who still waits
     #[command(after_long_help = SERVER_HELP)]
@@ -109,7 +113,7 @@ pub enum OperatorCommand {
     #[command(after_long_help = SERVER_HELP)]
     Budgets(budgets::BudgetsArguments),
 
-    /// List the gateways seen since the server started
+    /// List the gateways that have called the server in the last day
     #[command(after_long_help = SERVER_HELP)]
     Gateways(Watched),
 
@@ -162,6 +166,7 @@ impl OperatorCommand {
             Self::Keys(command) => keys::run(command),
             Self::Stats(arguments) => watch(&arguments.watched, || statistics::run(arguments)),
             Self::Conflicts(arguments) => watch(&arguments.watched, || conflicts::run(arguments)),
+            Self::Duplicates(arguments) => duplicates::run(arguments),
             Self::Outages(arguments) => watch(&arguments.watched, || outages::run(arguments)),
             Self::Report(arguments) => client_reports::report(arguments),
             Self::ReportLink(command) => client_reports::report_link(command),

@@ -10,7 +10,16 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
     ("Decide stuck keys", &["keys"]),
     (
         "See what happens",
-        &["stats", "conflicts", "outages", "budgets", "gateways", "report", "report-link"],
+        &[
+            "stats",
+            "conflicts",
+            "duplicates",
+            "outages",
+            "budgets",
+            "gateways",
+            "report",
+            "report-link",
+        ],
     ),
     ("Manage access", &["token", "session", "me", "audit"]),
     ("Maintain", &["store", "completion"]),

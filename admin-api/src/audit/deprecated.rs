@@ -5,13 +5,14 @@ use axum::http::header::USER_AGENT;
 use latchkey_api::audit::Action;
 
 /// The actions that those versions do not know.
-const NEWER_ACTIONS: [Action; 6] = [
+const NEWER_ACTIONS: &[Action] = &[
     Action::Keep,
     Action::Expire,
     Action::AcceptAudit,
     Action::WithdrawProposal,
     Action::DeclineProposal,
     Action::RevokeReportLink,
+    Action::CheckDuplicate,
 ];
 
 /// Whether the sender of `headers` can read an entry with `action`. Newer command lines call

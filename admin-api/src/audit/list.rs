@@ -15,7 +15,7 @@ use latchkey_api::keys::IDENTITY_DIGITS_MIN;
 use latchkey_api::keys::operations::BULK_MAX;
 use latchkey_api::problem::Code;
 
-use super::{CHUNK, deprecated, page, read};
+use super::{CHUNK, days, deprecated, page, read};
 use crate::Admin;
 use crate::auth::Proof;
 use crate::auth::extract::Viewer;
@@ -38,7 +38,17 @@ fn limit(query: &AuditQuery, most: usize) -> ApiResult<usize> {
     query.limit.map_or(Ok(most), |limit| within("limit", limit, LIMIT_MAX))
 }
 
-fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
+/// Moves `before` to the end of the query's last day, and returns the start of its first day. An entry's number
+/// is its time.
+fn narrow_to_days(query: &mut AuditQuery) -> ApiResult<u64> {
+    let times = days::range(query.from.as_deref(), query.to.as_deref())?;
+    if query.to.is_some() {
+        query.before = Some(query.before.unwrap_or(u64::MAX).min(times.end));
+    }
+    Ok(times.start)
+}
+
+pub(super) fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
     // Lists show only the first digits of an identity.
     let is_about = |asked: &String| {
         let fits = |it: &String| {
@@ -67,16 +77,18 @@ fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> bool {
 pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-    QueryParams(query): QueryParams<AuditQuery>,
+    QueryParams(mut query): QueryParams<AuditQuery>,
     headers: HeaderMap,
 ) -> ApiResult<Json<AuditPage>> {
+    let oldest = narrow_to_days(&mut query)?;
     let (limit, scope) = (limit(&query, LIMIT)?, actor.sees());
     let is_grouped = query.grouped == Some(true);
     let scan_max = if is_grouped { GROUPED_SCAN_MAX } else { SCAN_MAX };
     let (mut page, mut scanned, mut before) = (page::Page::default(), 0, query.before);
     let mut last_phase = Phase::Intent;
     loop {
-        let part = read(&admin, before, CHUNK).await?;
+        let mut part = read(&admin, before, CHUNK).await?;
+        part.retain(|entry| entry.number >= oldest);
         let ended = part.len() < CHUNK;
         for entry in part {
             // If a page ended between a bulk's outcomes and its intents, these would seem to have none.
@@ -111,8 +123,9 @@ pub(crate) async fn list(
 pub(crate) async fn export(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
-    QueryParams(query): QueryParams<AuditQuery>,
+    QueryParams(mut query): QueryParams<AuditQuery>,
 ) -> ApiResult<impl IntoResponse> {
+    let oldest = narrow_to_days(&mut query)?;
     let left = limit(&query, usize::MAX)?;
     let Some(slot) = admin.audit_exports.take(&actor.name, 1) else {
         let why = "Your last export is still running. Wait until it ends, or cancel it.";
@@ -121,7 +134,8 @@ pub(crate) async fn export(
     // If the store is unavailable, the response should say so.
     let first = read(&admin, query.before, CHUNK).await?;
     let (scope, proof) = (actor.sees(), actor.proof);
-    let export = Export { admin, query, scope, proof, left, next: Some(first), _slot: slot };
+    let export =
+        Export { admin, query, scope, proof, oldest, left, next: Some(first), _slot: slot };
     let lines = Body::from_stream(try_unfold(export, Export::chunk));
     Ok(([(CONTENT_TYPE, "application/jsonl")], lines))
 }
@@ -132,6 +146,8 @@ struct Export {
     query: AuditQuery,
     scope: Scope,
     proof: Option<Proof>,
+    /// The lowest number that is exported.
+    oldest: u64,
     left: usize,
     next: Option<Vec<AuditEntry>>,
     _slot: Slot,
@@ -141,12 +157,13 @@ impl Export {
     /// The next lines, unless there are no more.
     async fn chunk(mut self) -> io::Result<Option<(String, Self)>> {
         self.admin.access.check_reader(&self.admin.driver, self.proof.as_ref()).await?;
-        let entries = match self.next.take() {
+        let mut entries = match self.next.take() {
             Some(first) => first,
             None => read(&self.admin, self.query.before, CHUNK)
                 .await
                 .map_err(|error| io::Error::other(error.detail))?,
         };
+        entries.retain(|entry| entry.number >= self.oldest);
         let Some(last) = entries.last().filter(|_| self.left > 0) else { return Ok(None) };
         self.query.before = Some(last.number);
         let mut lines = String::new();

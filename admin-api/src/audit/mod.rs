@@ -17,7 +17,10 @@ use crate::http::problem::{ApiError, ApiResult};
 pub(crate) mod audited;
 mod block;
 mod chain;
+pub(crate) mod days;
+pub(crate) mod decisions;
 mod deprecated;
+pub(crate) mod download;
 pub(crate) mod list;
 mod page;
 mod report;
@@ -52,6 +55,7 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         reason: String::new(),
         subject: None,
         label: None,
+        key: None,
         seen: None,
         force: false,
         despite: Vec::new(),

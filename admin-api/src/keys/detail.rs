@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use latchkey_api::Named as _;
-use latchkey_api::audit::{Action, AuditEntry, Phase};
-use latchkey_api::keys::{Happening, KeyDetail, What};
+use latchkey_api::audit::Phase;
+use latchkey_api::keys::{Happening, KeyDetail};
 use latchkey_core::key::identity::Identity;
 
 use super::doubts;
 use super::names::identity;
 use super::operations::proposal;
 use super::record::visible_record;
+use super::timeline::happening;
 use super::view::View;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
@@ -81,23 +81,5 @@ async fn acts(admin: &Admin, identity: &Identity, created_at_us: u64) -> ApiResu
         if before.is_none() {
             return Ok(acts);
         }
-    }
-}
-
-fn happening(entry: AuditEntry) -> Happening {
-    let outcome = entry.outcome.map_or("done", |outcome| outcome.name());
-    let approved = match entry.proposed_by {
-        Some(author) if entry.action == Action::DeclineProposal => format!(", against {author}"),
-        Some(author) => format!(", as {author} proposed"),
-        None => String::new(),
-    };
-    let despite: String = entry.despite.iter().map(|it| format!(" Despite: {}", it.fact)).collect();
-    Happening {
-        at_us: entry.at_us,
-        what: What::Operator,
-        execution: None,
-        fence: entry.seen.map(|seen| seen.fence),
-        actor: Some(entry.actor),
-        detail: format!("{}: {outcome}{approved}. {}{despite}", entry.action.name(), entry.reason),
     }
 }

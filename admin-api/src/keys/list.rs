@@ -64,6 +64,7 @@ const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
     match (query.stuck, query.state) {
         (Some(true), _) => WaitingKeys::Skipped,
         _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
+        _ if matches!(query.asking, Some(true)) => WaitingKeys::Skipped,
         (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
         (_, Some(_)) => WaitingKeys::Skipped,
         (None, None) => WaitingKeys::Some,
@@ -75,6 +76,7 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
     query.state.is_none_or(|state| key.state == state)
         && query.stuck.is_none_or(|stuck| key.stuck == stuck)
         && query.needs_approval.is_none_or(|wanted| key.proposed_by.is_some() == wanted)
+        && query.asking.is_none_or(|asking| key.asking == asking)
         && query.cause.is_none_or(|cause| key.cause == Some(cause))
         && query.rule.as_ref().is_none_or(|rule| key.rule == *rule)
         && query.client.as_ref().is_none_or(|client| key.client == *client)

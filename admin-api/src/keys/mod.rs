@@ -16,6 +16,7 @@ mod record;
 mod redact;
 pub(crate) mod responses;
 mod secret;
+mod timeline;
 pub(crate) mod view;
 
 /// How many keys are read at once. Records may hold large responses.

@@ -219,6 +219,7 @@ fn happenings(record: &Record) -> Vec<Happening> {
             fence: execution.map(|(_, fence)| fence),
             actor: None,
             detail,
+            sentence: None,
         });
     };
     for past in record.history.iter().filter(|past| past.execution != record.execution) {
@@ -226,8 +227,7 @@ fn happenings(record: &Record) -> Vec<Happening> {
         let claimed = StoreTime(past.fence.0);
         add(claimed, What::Claimed, execution, "An earlier attempt.".to_owned());
         if past.suspected {
-            let why = "It may have run at the same time as another attempt: a suspected duplicate."
-                .to_owned();
+            let why = "It may have run at the same time as another attempt.".to_owned();
             add(claimed, What::Suspected, execution, why);
         }
     }
@@ -245,7 +245,7 @@ fn happenings(record: &Record) -> Vec<Happening> {
         State::Completed { outcome, by } => {
             add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
             let by = match by {
-                CompletedBy::Execution(_) => "by the execution",
+                CompletedBy::Execution(_) => "from the service",
                 CompletedBy::Operator if record.is_said_done => {
                     "after the service had answered \"done\""
                 }

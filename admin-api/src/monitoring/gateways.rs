@@ -12,7 +12,7 @@ use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::ApiError;
 
-/// List the gateways that called this server since it started
+/// List the gateways that have called this server in the last day
 #[utoipa::path(
     get, path = "/gateways", operation_id = "list_gateways", tag = "gateways",
     responses((status = 200, body = GatewayList), ApiError),

@@ -11,13 +11,14 @@ use latchkey_api::outages::OutageQuery;
 use latchkey_api::overview::Overview;
 use latchkey_api::statistics::StatisticsQuery;
 
-use super::{budgets, gateways, observations, outages, refused_events, statistics};
+use super::{budgets, duplicates, gateways, observations, outages, refused_events, statistics};
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::keys::open::recent_keys;
+use crate::keys::operations::stored_errors;
 
 const OBSERVED_MAX: usize = 50;
 
@@ -41,7 +42,9 @@ pub(crate) async fn show(
         gateways: fleet(&gateways::list(admin(), viewer()).await.0),
         budgets: budgets::list(admin(), viewer(), first).await?.0,
         observations: observations::list(admin(), viewer()).await?.0,
+        duplicates: duplicates::unchecked(&admin().0, &actor.sees()).await?,
         refused: refused_events::list(admin(), viewer()).await?.0,
+        replayed_errors: stored_errors::recent(&admin().0, &actor.sees()).await?,
         outages: outages::list(admin(), viewer(), window).await?.0,
         savings: statistics::savings(admin(), viewer()).await?.0,
         rules_without_address: rules_without_address(&admin().0, &actor.sees()).await?,

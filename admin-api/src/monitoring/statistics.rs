@@ -9,7 +9,7 @@ use latchkey_api::statistics::{
     By, ConflictList, ConflictQuery, Ever, KeyConflicts, Savings, Span, Statistics, StatisticsQuery,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_state::reports::conflicts::Clash;
+use latchkey_state::reports::conflicts::{CLASHES_MAX, Clash};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -114,10 +114,11 @@ pub(crate) async fn conflicts(
         }
     };
     let mut clashes = admin.endpoint.conflicts().clashes(&admin.driver).await?;
+    let is_cut = clashes.len() >= CLASHES_MAX;
     let scope = actor.sees();
     clashes.retain(|(_, it)| scope.has(&it.namespace));
     let keys = clashes.into_iter().map(key).filter(|it| it.last_at_us / 1_000_000 >= window.start);
-    Ok(Json(ConflictList { keys: keys.collect() }))
+    Ok(Json(ConflictList { keys: keys.collect(), is_cut }))
 }
 
 /// `minutes`, if the statistics have that many.

@@ -95,7 +95,8 @@ fn key_line(kind: Kind, key: &NotifiedKey, dashboard: Option<&str>) -> String {
 const fn page(kind: Kind) -> &'static str {
     match kind {
         Kind::StuckKeys | Kind::Proposals | Kind::ExpiringKeys => "/in-flight",
-        Kind::SuspectedDuplicates | Kind::DataLoss => "/",
+        Kind::SuspectedDuplicates => "/duplicates",
+        Kind::DataLoss => "/",
     }
 }
 

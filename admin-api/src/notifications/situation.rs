@@ -122,7 +122,7 @@ pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
     Ok(situation)
 }
 
-/// The store counts suspected duplicates, but does not list them.
+/// The message has only the number. Its link leads to the list.
 pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::SuspectedDuplicates, admin.driver.moment().now);
     situation.unnamed = admin.driver.counts().await?.suspected_duplicates;

@@ -3,7 +3,7 @@
 use latchkey_api::problem::Code;
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{Outcome, Record};
+use latchkey_core::record::{LocationDigest, Outcome, Record};
 use latchkey_core::seal::{Lock, Sealed};
 
 use super::GatewaySecrets;
@@ -53,6 +53,12 @@ impl<'a> ResponseCipher<'a> {
     /// Decrypts with the client's `key`. `None` if it is another key.
     pub(crate) fn open(&self, sealed: &Sealed, key: &str) -> Option<Outcome> {
         self.lock(key).open(&self.secret, sealed)
+    }
+
+    /// The digest that `sealed` has if its `Location` is `location`.
+    pub(crate) fn location_digest(&self, sealed: &Sealed, location: &str) -> LocationDigest {
+        let [secret] = &self.secret;
+        LocationDigest::new(secret, &sealed.salt, location.as_bytes())
     }
 
     fn lock<'b>(&'b self, key: &'b str) -> Lock<'b> {

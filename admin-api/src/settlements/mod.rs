@@ -4,8 +4,8 @@
 //! with these digests. So any server can take either request.
 //!
 //! This file has the handlers. Its modules are in layers: `file` reads the cells, `upload` limits their
-//! memory, `plan` decides, and `run` stores the decisions and carries them out. Keys change only
-//! through `keys::operations`.
+//! memory, `plan` decides, and `run` stores the decisions and carries them out. `selection` makes
+//! such decisions from selected keys instead. Keys change only through `keys::operations`.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use latchkey_api::audit::Action;
 use latchkey_api::problem::Code;
+use latchkey_api::selections::StartSelection;
 use latchkey_api::settlements::{
     PreviewSettlement, SettleChoices, Settlement, SettlementList, SettlementPreview,
     SettlementState, StartSettlement,
@@ -36,11 +37,14 @@ use plan::doubts::drop_doubted_changes;
 mod file;
 mod plan;
 mod run;
+mod selection;
 mod upload;
 
 pub use file::reader::child::run_as_file_reader;
 use plan::Plan;
+use plan::verdict::Tally;
 pub use run::columns::restore_columns;
+use run::parts::Part;
 use run::progress::Progress;
 pub use run::worker::{SettlementWorker, WorkerError};
 use upload::{Lane, Uploader, Uploads};
@@ -63,6 +67,7 @@ pub(crate) fn routes() -> OpenApiRouter<Arc<Admin>> {
     OpenApiRouter::new()
         .routes(routes!(list, start))
         .routes(routes!(show_preview))
+        .routes(routes!(start_selection))
         .routes(routes!(stop))
         .routes(routes!(resume))
         .routes(routes!(result))
@@ -154,31 +159,64 @@ async fn start(
         (plan.tally(), run::parts::split(plan))
     };
     let ((tally, parts), _turn, _lane) = planned(&admin, uploader, file, choices, finish).await?;
-    let steps = || parts.iter().flat_map(run::parts::Part::steps);
-    if steps().next().is_none() {
+    if parts.iter().flat_map(Part::steps).next().is_none() {
         return Err(ApiError::unprocessable(format!(
             "No key would change. {} Preview the file again.",
             tally.text()
         )));
     }
+    save(&admin, &actor, name, reason, tally, &parts).await.map(Json)
+}
+
+/// Change selected keys in the background
+///
+/// The server releases, resolves or keeps up to 50,000 keys, also after a restart. It skips keys that
+/// have changed since you saw them, and keys with `doubts`. You follow, stop and download the work like
+/// any settlement.
+#[utoipa::path(
+    post, path = "/settlements/selection", operation_id = "start_selection", tag = "operations",
+    request_body = StartSelection, responses((status = 200, body = Settlement), ApiError),
+)]
+async fn start_selection(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(start, _room): Body<StartSelection, REQUEST_BYTES_MAX>,
+) -> ApiResult<Json<Settlement>> {
+    let StartSelection { keys, reason, change } = start;
+    let reason = audit::reason(&reason)?;
+    let (tally, parts) = selection::split(&keys, change)?;
+    let name = format!("Selection of {}", latchkey_api::text::many(keys.len() as u64, "key"));
+    save(&admin, &actor, name, reason, tally, &parts).await.map(Json)
+}
+
+/// Stores a new settlement, which any server's worker then runs.
+async fn save(
+    admin: &Admin,
+    actor: &Actor,
+    name: String,
+    reason: &str,
+    tally: Tally,
+    parts: &[Part],
+) -> ApiResult<Settlement> {
+    let steps = || parts.iter().flat_map(Part::steps);
     // Without the right to record responses, the settlement should not begin.
     if let Some(step) = steps().find(|step| step.paid.is_some()) {
-        operations::check_secret(&admin, &actor, step.identity()?).await?;
+        operations::check_secret(admin, actor, step.identity()?).await?;
     }
-    let mut progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    let mut progress = Progress::new(admin, actor, name, reason, tally, parts.len());
     if let Some(first) = steps().next() {
         let record = admin.driver.get(first.identity()?).await?;
         progress.namespace = record.map(|record| record.subject.namespace);
     }
     let saving = async {
-        run::room::make(&admin, &progress).await?;
+        run::room::make(admin, &progress).await?;
         for (number, part) in parts.iter().enumerate() {
-            run::parts::add(&admin, &progress, number, part, actor.is_signed).await?;
+            run::parts::add(admin, &progress, number, part, actor.is_signed).await?;
         }
-        run::progress::add(&admin, &progress).await
+        run::progress::add(admin, &progress).await
     };
-    audited(&admin, &actor, &progress, reason, saving).await?;
-    Ok(Json(progress.shown()))
+    audited(admin, actor, &progress, reason, saving).await?;
+    Ok(progress.shown())
 }
 
 /// Makes `change` between its intent and its outcome in the audit log.

@@ -47,10 +47,17 @@ fn body(path: &str) -> Option<Value> {
             json!({ "keys": keys, "reason": "a test", "days": 30 })
         }
         "/keys/{identity}/response" => json!({ "key": KEY }),
+        "/stored-errors/preview" => json!({ "rule": "payments", "status": 404 }),
+        "/stored-errors/rerun" => {
+            let errors = json!({ "rule": "payments", "status": 404 });
+            let keys = json!([{ "identity": identity, "seen": seen }]);
+            json!({ "errors": errors, "keys": keys, "reason": "a test" })
+        }
         "/store/acknowledge" => json!({ "until_us": 1, "reason": "a test" }),
         "/budgets/raise" => {
             json!({ "rule": "payments", "per_s": 5, "minutes": 1, "reason": "a test" })
         }
+        "/duplicates/check" => json!({ "ids": ["0".repeat(32)], "reason": "a test" }),
         "/report/links" => json!({ "client": "acme", "reason": "a test" }),
         "/keys/{identity}/proposal/withdraw" | "/keys/{identity}/proposal/decline" => {
             json!({ "proposal": "0", "reason": "a test" })
@@ -85,7 +92,8 @@ fn operations() -> Vec<Operation> {
 
 impl Operation {
     fn changes(&self) -> bool {
-        let reads = ["/keys/find", "/keys/{identity}/response", "/session"];
+        let reads =
+            ["/keys/find", "/stored-errors/preview", "/keys/{identity}/response", "/session"];
         self.method != "GET" && !reads.contains(&self.path.as_str())
     }
 
@@ -173,6 +181,7 @@ async fn viewers_change_nothing_and_do_not_see_bodies_and_tokens() {
             "/keys/{identity}/response",
             "/settlements/{id}/result",
             "/report/links",
+            "/stored-errors/preview",
         ]
         .contains(&operation.path.as_str());
         if operation.changes() || for_operators {
@@ -324,7 +333,9 @@ async fn texts_that_the_document_allows_are_accepted() {
 async fn every_change_is_in_the_audit_log_before_and_after() {
     // These need something that exists, and have their own tests.
     let has_own_test = |it: &Operation| {
-        ["/settle", "{id}", "/proposal/"].iter().any(|part| it.path.contains(part))
+        ["/settle", "/duplicates/", "/stored-errors/", "{id}", "/proposal/"]
+            .iter()
+            .any(|part| it.path.contains(part))
     };
     for operation in operations().iter().filter(|it| it.changes() && !has_own_test(it)) {
         let world = world().await;

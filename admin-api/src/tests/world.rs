@@ -344,7 +344,7 @@ pub(super) fn secret() -> Secret {
     Secret::new("1".to_owned(), SECRET.as_bytes())
 }
 
-/// What the upstream gets as the key.
+/// What the service gets as the key.
 pub(super) fn derived_key(name: &str) -> String {
     secret().derived_key(&identity(name))
 }

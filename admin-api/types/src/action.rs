@@ -51,4 +51,6 @@ pub enum Action {
     DeclineProposal,
     /// A link to a client's report was revoked.
     RevokeReportLink,
+    /// A request that may have run twice was marked as checked.
+    CheckDuplicate,
 }

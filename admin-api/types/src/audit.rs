@@ -53,6 +53,9 @@ pub struct AuditEntry {
     /// The key's label, or the name of the settlement's file. Never the key itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    /// Whose key it is. Entries of version 0.3.0 and earlier lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<AuditedKey>,
     /// The version of the key that the operator saw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<SeenKey>,
@@ -97,6 +100,18 @@ impl AuditEntry {
     }
 }
 
+/// The names by which an auditor recognises a key after it has expired.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AuditedKey {
+    /// The key's client.
+    pub client: String,
+    /// The key's rule.
+    pub rule: String,
+    /// The key that the service got.
+    pub upstream_key: String,
+}
+
 /// What an operator recorded for a client's retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -134,6 +149,12 @@ pub struct AuditQuery {
     /// word of it, works too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// The first day, in UTC, such as `2026-11-01`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// The last day, in UTC. All of this day is included.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
     /// Lists only the latest entry of each bulk change, with `outcomes`. Exports ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grouped: Option<bool>,
@@ -145,4 +166,34 @@ pub struct AuditQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 500))]
     pub limit: Option<usize>,
+}
+
+/// Filters for the audit log's CSV file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::IntoParams))]
+#[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
+#[serde(deny_unknown_fields)]
+pub struct AuditCsvQuery {
+    /// Only decisions of this actor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
+    /// Only decisions with this action.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", param(inline))]
+    pub action: Option<Action>,
+    /// Only decisions about this key, label or token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The first day, in UTC, such as `2026-11-01`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    /// The last day, in UTC. All of this day is included.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
+}
+
+impl From<AuditQuery> for AuditCsvQuery {
+    fn from(AuditQuery { actor, action, subject, from, to, .. }: AuditQuery) -> Self {
+        Self { actor, action, subject, from, to }
+    }
 }

@@ -25,7 +25,7 @@ pub struct GatewayWorker {
     pub live: bool,
 }
 
-/// The gateways that have called this server since it started.
+/// The gateways that have called this server in the last day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GatewayList {

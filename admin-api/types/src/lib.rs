@@ -12,6 +12,7 @@ pub mod audit;
 pub mod budgets;
 pub mod client_reports;
 pub mod data_loss;
+pub mod duplicates;
 pub mod gateways;
 pub mod keys;
 pub mod live_updates;
@@ -21,6 +22,7 @@ pub mod overview;
 pub mod problem;
 pub mod questions;
 pub mod refused_events;
+pub mod selections;
 pub mod settlements;
 pub mod statistics;
 #[path = "../../../core/src/record/success.rs"]

@@ -26,9 +26,9 @@ pub struct Outage {
     pub to_s: u64,
     /// Whether it goes on.
     pub ongoing: bool,
-    /// Executions that the upstream answered with 429 or 5xx, or not at all.
+    /// Executions that the service answered with 429 or 5xx, or not at all.
     pub upstream_errors: u64,
-    /// Requests that did not reach the upstream.
+    /// Requests that did not reach the service.
     pub not_sent: u64,
     /// Requests that ran as the first with their key.
     pub first_executions: u64,

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::budgets::BudgetList;
+use crate::duplicates::Unchecked;
 use crate::gateways::Fleet;
+use crate::keys::stored_errors::ReplayedError;
 use crate::observations::ObservationList;
 use crate::outages::OutageList;
 use crate::refused_events::RefusedEventList;
@@ -21,8 +23,14 @@ pub struct Overview {
     pub budgets: BudgetList,
     /// With the latest 50 requests.
     pub observations: ObservationList,
+    /// The requests that may have run twice, and that nobody has checked yet.
+    #[serde(default)]
+    pub duplicates: Unchecked,
     /// The refused events.
     pub refused: RefusedEventList,
+    /// The stored errors and redirects that clients got again in the last hour, the most frequent first. At most 10.
+    #[serde(default)]
+    pub replayed_errors: Vec<ReplayedError>,
     /// Those of the query's minutes, or of the last hour if that is longer.
     pub outages: OutageList,
     /// The retries that did not run again.

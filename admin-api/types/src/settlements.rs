@@ -28,7 +28,7 @@ pub enum MatchBy {
     Label,
     /// The key that the client sent.
     Key,
-    /// The `Idempotency-Key` that the upstream got. Prefer it: it names exactly one request.
+    /// The `Idempotency-Key` that the service got. Prefer it: it names exactly one request.
     UpstreamKey,
 }
 

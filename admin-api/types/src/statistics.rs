@@ -134,6 +134,10 @@ pub struct KeyConflicts {
 pub struct ConflictList {
     /// The keys. Those with the most rejected requests come first.
     pub keys: Vec<KeyConflicts>,
+    /// Whether the list was full, so that older keys may be missing. `/duplicates` has all requests that may
+    /// have run twice.
+    #[serde(default)]
+    pub is_cut: bool,
 }
 
 /// The retries that got a stored response instead of running again.

@@ -15,8 +15,11 @@ use crate::output::{print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
 
-/// The most keys in the table. JSON has all.
+/// The most keys in the table.
 const KEYS_MAX: usize = 20;
+
+const CUT: &str = "The list of keys is cut, because the server keeps only the latest keys. \
+    `latchkey duplicates` has all requests that may have run twice.\n";
 
 pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
     let (client, minutes) = (Client::new(&watched.server)?, Some(*minutes));
@@ -29,9 +32,13 @@ pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Res
     let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
     clients.retain(|it| it.sums.rejected() + it.sums.state_failures > 0);
     clients.sort_by_key(|it| Reverse(it.sums.rejected()));
-    let keys = client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes })?.body.keys;
+    let ConflictList { keys, is_cut } =
+        client.get::<ConflictList>("/conflicts", &ConflictQuery { minutes })?.body;
+    if is_cut {
+        print_aside(CUT);
+    }
     if watched.server.json {
-        print_json(&json!({ "clients": clients, "keys": keys }).to_string());
+        print_json(&json!({ "clients": clients, "keys": keys, "is_cut": is_cut }).to_string());
         return Ok(());
     }
     by_client(&clients).print("No rejected requests.\n");
@@ -46,7 +53,8 @@ pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Res
         print(&format!("\n{}", table.lines()));
     }
     if keys.len() > KEYS_MAX {
-        print_aside(&format!("{KEYS_MAX} of {} keys. --json has all.\n", keys.len()));
+        let rest = if is_cut { "the others that the server has kept" } else { "all" };
+        print_aside(&format!("{KEYS_MAX} of {} keys. --json has {rest}.\n", keys.len()));
     }
     Ok(())
 }

@@ -26,6 +26,6 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
                 text::yes_no(worker.live),
             ]);
         }
-        table.print("No gateways since this server started.\n");
+        table.print("No gateways since this server started, or for over a day.\n");
     })
 }

@@ -12,6 +12,7 @@ pub(crate) mod check;
 pub(crate) mod client_reports;
 pub(crate) mod completion;
 pub(crate) mod conflicts;
+pub(crate) mod duplicates;
 pub(crate) mod envoy_config;
 pub(crate) mod gateways;
 pub(crate) mod keys;

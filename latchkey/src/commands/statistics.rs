@@ -1,7 +1,7 @@
 //! `latchkey stats`.
 
 use clap::Args;
-use latchkey_api::keys::{ASKING_LABEL, KeyState};
+use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, KeyState};
 use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, Whole};
 
 use super::shared::arguments::{Watched, named};
@@ -111,16 +111,16 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "AGAIN",
         "REPLAYS",
         "CONFLICTS",
-        "MISMATCHES",
+        "KEY REUSED",
         "REFUSED",
         "FAILURES",
         "UNKEYED",
         "STATE",
         "CLAIM P50",
         "CLAIM P99",
-        "UPSTREAM ERRORS",
+        "SERVICE ERRORS",
     ]);
-    // Failures count under no rule, but their rule's line has them as upstream errors.
+    // Failures count under no rule, but their rule's line has them as service errors.
     let has_more = |it: &&Whole| {
         !it.rule.is_empty() || it.requests + it.sums.unkeyed + it.sums.state_failures > 0
     };
@@ -176,10 +176,13 @@ fn now(statistics: &Statistics) -> String {
     if open.asking > 0 {
         rows.push((ASKING_LABEL, number(open.asking)));
     }
+    if open.needs_approval > 0 {
+        rows.push((APPROVAL_LABEL, format!("{} of these", number(open.needs_approval))));
+    }
     rows.extend([
         ("stuck", number(open.stuck)),
         ("oldest running", open.oldest_in_progress_s.map(|s| format!("{s}s")).unwrap_or_default()),
-        ("suspected duplicates, ever", ever.suspected_duplicates.to_string()),
+        ("may have run twice, ever", ever.suspected_duplicates.to_string()),
         ("take-overs, ever", ever.take_overs.to_string()),
         ("holds, ever", ever.holds.to_string()),
         ("restored, ever", ever.restored.to_string()),

@@ -13,7 +13,7 @@ mod world;
 use latchkey_harness::wait::eventually;
 use world::{CLIENT, World, identity};
 
-const WHY: [&str; 3] = ["--reason", "the upstream says that it was never charged", "--yes"];
+const WHY: [&str; 3] = ["--reason", "the service says that it was never charged", "--yes"];
 
 #[test]
 fn open_keys_are_listed_with_control_characters_escaped() {
@@ -136,7 +136,7 @@ fn a_held_key_is_released_and_the_audit_log_says_who_did_it_and_why() {
     let released = world.run(&release).ok();
     assert!(released.out.starts_with("released: The next retry is sent"), "{released:?}");
     assert!(
-        released.err.contains("make sure that the upstream has not processed the request"),
+        released.err.contains("make sure that the service has not processed the request"),
         "{released:?}"
     );
     assert!(world.run(&release).ok().out.starts_with("already_released: "));

@@ -69,7 +69,7 @@ impl World {
         self.hold_after(key, 502);
     }
 
-    /// The same after this status. After a 504, the upstream may still be working, which is a doubt.
+    /// The same after this status. After a 504, the service may still be working, which is a doubt.
     pub(crate) fn hold_after(&self, key: &str, status: u16) {
         let ticket = self.claim(key);
         let fail = Fail {

@@ -26,7 +26,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
                 }
             };
             let fact = format!(
-                "{cause}. The upstream may still be working on it until {}, even if its records show nothing yet.",
+                "{cause}. The service may still be working on it until {}, even if its records show nothing yet.",
                 time(*until)
             );
             (DoubtKind::StillWorking, fact, None)
@@ -101,15 +101,15 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
 /// How to show that a line is about the key with this `record`, and not about `other`.
 fn remedy_for_line(other: &OtherKey, record: &Record) -> &'static str {
     if !other.is_same_client {
-        "Match by the upstream's key, or name the column with the client: --client '{column}'. \
+        "Match by the upstream key, or name the column with the client: --client '{column}'. \
          Choose one client only if the file has no lines of others."
     } else if !other.is_same_rule {
-        "Choose the rule, or match by the upstream's key."
+        "Choose the rule, or match by the upstream key."
     } else if record.terms.label_repeats && other.standing == Standing::Succeeded {
         "Use a file that also has the earlier payments, with their ids and times, or match by the \
-         upstream's key."
+         upstream key."
     } else {
-        "Match by the upstream's key."
+        "Match by the upstream key."
     }
 }
 

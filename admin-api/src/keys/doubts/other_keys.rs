@@ -12,6 +12,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::stored_error;
 use latchkey_state::StoreError;
 use latchkey_state::search::{Indexed, PastSuccess};
 use tokio::time::timeout;
@@ -59,7 +60,9 @@ pub(crate) async fn other_keys(
 ) -> Vec<OtherKeys> {
     let needs_search = |record: &Record| {
         let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
-        record.unresolved() && has_name
+        let may_run_again =
+            search == Search::LabelHistories && stored_error::status_of(record).is_some();
+        (record.unresolved() || may_run_again) && has_name
     };
     let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);

@@ -4,6 +4,7 @@ use latchkey_api::Named as _;
 use latchkey_api::keys::doubts;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::Evidence;
+use latchkey_core::record::LocationDigest;
 
 /// What a decision rests on.
 #[derive(Clone, Debug)]
@@ -16,6 +17,8 @@ pub(crate) enum Grounds {
     File(Evidence),
     /// The service has answered a question about the key.
     Answer,
+    /// The key has a stored error that shows no sign of an effect. A redirect has this `location`.
+    StoredError { location: Option<LocationDigest> },
 }
 
 /// The doubts of a decision.
@@ -31,17 +34,17 @@ impl Grounds {
     pub(super) const fn evidence(&self) -> Option<Evidence> {
         match self {
             Self::File(evidence) => Some(*evidence),
-            Self::OneKey { .. } | Self::Selection | Self::Answer => None,
+            Self::OneKey { .. } | Self::Selection | Self::Answer | Self::StoredError { .. } => None,
         }
     }
 
-    /// With `force`, a person accepts that the upstream may still be working on this key, and nothing else.
+    /// With `force`, a person accepts that the service may still be working on this key, and nothing else.
     pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
         let overrides = |doubt: &Doubt| match self {
             Self::OneKey { despite } => {
                 despite.contains(&doubt.kind) || (force && doubt.kind == DoubtKind::StillWorking)
             }
-            Self::Selection | Self::File(_) | Self::Answer => false,
+            Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => false,
         };
         let (overridden, standing) = doubts.into_iter().partition(overrides);
         Weighed { overridden, standing }
@@ -53,7 +56,7 @@ impl Grounds {
         let kinds: Vec<_> = doubts::kinds(standing).into_iter().map(DoubtKind::name).collect();
         let how = match self {
             Self::OneKey { .. } => "If you are sure, repeat the change",
-            Self::Selection | Self::File(_) | Self::Answer => {
+            Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => {
                 "If you are sure, change this key on its own"
             }
         };

@@ -29,21 +29,22 @@ mod outcome;
 mod prepare;
 pub(crate) mod proposal;
 mod run;
+pub(crate) mod stored_errors;
 pub(crate) mod supplied;
 
 use command::Command;
 pub(crate) use command::{Requester, Target, What};
 pub(crate) use grounds::Grounds;
-pub(crate) use prepare::{Change, check_secret, prepare};
-pub(crate) use run::commit;
+pub(crate) use prepare::{Change, check_secret, prepare, prepare_with};
 use run::run;
+pub(crate) use run::{commit, search_others};
 
 /// The longest request to resolve a key, in bytes: the longest response, escaped.
 const RESOLVE_BYTES_MAX: u32 = 4 << 20;
 
 /// Release a key: let the next retry run
 ///
-/// If a request is still running, you need `force`. The upstream may then process both requests.
+/// If a request is still running, you need `force`. The service may then process both requests.
 /// If the key has `doubts` against a release, you need `despite`.
 #[utoipa::path(
     post, path = "/keys/{identity}/release", tag = "operations", request_body = Release,

@@ -14,7 +14,7 @@ pub(super) const REPEATED: &str =
 pub(super) const REPLACED: &str = "Nothing was changed yet. A different proposal waited for this key, and \
     yours has replaced it. Another operator must approve yours.";
 
-pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the upstream, which may still \
+pub(super) const RELEASED_WHILE_LISTENING: &str = "The next retry is sent to the service, which may still \
     be working on the earlier request. If its late answer comes before that retry, the answer is kept. \
     Otherwise the operation may run twice.";
 
@@ -96,11 +96,11 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
 const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
     match outcome {
         OperationOutcome::Released if force => {
-            "The next retry is sent to the upstream. If the earlier request is still running, the \
-             upstream may process both."
+            "The next retry is sent to the service. If the earlier request is still running, the \
+             service may process both."
         }
         OperationOutcome::Released => {
-            "The next retry is sent to the upstream. If the upstream processes the earlier request \
+            "The next retry is sent to the service. If the service processes the earlier request \
              too, the operation runs twice."
         }
         OperationOutcome::AlreadyReleased => "The key was already released. Nothing was changed.",
@@ -109,12 +109,12 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
             "The key already has a result, which all retries get. Nothing was changed."
         }
         OperationOutcome::Forgotten => {
-            "The key is new again. The next request with it is sent to the upstream."
+            "The key is new again. The next request with it is sent to the service."
         }
         OperationOutcome::Kept => "The key is kept longer. It still needs a decision.",
         OperationOutcome::Live => {
             "A request is still running. Nothing was changed. Wait until it ends, or use force: \
-             the upstream may then process both."
+             the service may then process both."
         }
         OperationOutcome::Refused => {
             "The key has no result yet, so it cannot be deleted. Nothing was changed. Release or \

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use latchkey_api::audit::{Action, RecordedResponse};
+use latchkey_api::audit::{Action, AuditedKey, RecordedResponse};
 use latchkey_api::keys::doubts;
 use latchkey_api::keys::doubts::Doubt;
 use latchkey_api::keys::operations::{Proposal, SeenKey};
@@ -46,6 +46,7 @@ pub(crate) struct Change {
     /// How the operator signed in. A proposal ends with that.
     pub(super) proof: Option<Proof>,
     pub(super) label: Option<String>,
+    pub(super) key: Option<AuditedKey>,
     /// The label, or else the key. A completed record no longer has the key.
     pub(super) name: String,
 }
@@ -64,6 +65,15 @@ pub(super) enum Step {
     Skip(Result<Reply, StoreError>),
 }
 
+/// What the audit log says about whose key this is.
+pub(super) fn audited_key(record: &Record) -> AuditedKey {
+    AuditedKey {
+        client: record.subject.client.clone(),
+        rule: record.subject.rule.clone(),
+        upstream_key: record.candidate.derived_key.clone(),
+    }
+}
+
 /// Prepares `what` for one key. If it cannot be read until `deadline`, it is not changed.
 pub(crate) async fn prepare(
     admin: &Admin,
@@ -76,7 +86,7 @@ pub(crate) async fn prepare(
 }
 
 /// The same with the key's `others`, if the caller has just searched for them.
-pub(super) async fn prepare_with(
+pub(crate) async fn prepare_with(
     admin: &Admin,
     Requester { actor, reason }: Requester<'_>,
     Target { identity, seen }: Target,
@@ -99,6 +109,7 @@ pub(super) async fn prepare_with(
         proposed_by: None,
         proof: actor.proof.clone(),
         label: None,
+        key: None,
         name: String::new(),
     };
     let read = timeout_at(deadline, admin.driver.get(identity)).await;
@@ -120,10 +131,14 @@ pub(super) async fn prepare_with(
     }
     change.namespace = Some(subject.namespace.clone());
     change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
+    change.key = Some(audited_key(&record));
     change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
     let event = match what {
         What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
         What::Release { .. } => OperatorEvent::Release { force },
+        What::Forget { grounds: Grounds::StoredError { location } } => {
+            OperatorEvent::ForgetError { location: *location }
+        }
         What::Forget { .. } => OperatorEvent::Forget,
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
         What::Resolve { outcome, .. } => {
@@ -223,7 +238,10 @@ pub(crate) async fn check_secret(
     actor: &Actor,
     identity: Identity,
 ) -> ApiResult<()> {
-    let Some(record) = admin.driver.get(identity).await? else { return Ok(()) };
+    let record = admin.driver.get(identity).await?;
+    let Some(record) = record.filter(|it| actor.sees().has(&it.subject.namespace)) else {
+        return Ok(());
+    };
     let outcome = Outcome::Tombstone { status: 200, location: None };
     response_cipher(admin, actor, identity, &record).await?.seal(outcome).map(drop)
 }

@@ -61,7 +61,7 @@ pub(super) async fn run(
 }
 
 /// One search for all keys reads each page of the index once. A key is missing if it could not be read.
-async fn search_others(
+pub(crate) async fn search_others(
     admin: &Admin,
     actor: &Actor,
     keys: &[Target],
@@ -90,6 +90,7 @@ pub(crate) async fn commit(
     let entry = |change: &Change| AuditEntry {
         subject: Some(change.identity.to_hex()),
         label: change.label.clone(),
+        key: change.key.clone(),
         seen: Some(change.seen),
         reason: reason.to_owned(),
         force: change.force,

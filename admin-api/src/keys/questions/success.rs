@@ -5,6 +5,8 @@
 
 use latchkey_core::doubt::has_other_key_paid;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, OperatorReply, Reply, Seen};
+use latchkey_core::transition::duplicates::{Cause, Finding};
+use latchkey_state::duplicates::Duplicate;
 use latchkey_state::{Incident, IncidentKind, StoreError};
 
 use crate::Admin;
@@ -55,6 +57,11 @@ async fn apply(
             let incident = Incident::new(attempt.identity, &record.subject, kind);
             incident.log();
             applied.incidents.push(incident);
+            // The driver has no record from which it could write the entry.
+            let cause = Cause::of_done(is_order_paid_twice);
+            let finding = Finding { cause, fence: record.fence, at: applied.now };
+            let duplicate = Duplicate::new(attempt.identity, record, finding);
+            admin.driver.bookkeeping().duplicates.note(vec![duplicate]).await;
         }
     }
     admin.endpoint.note_incidents(applied.now, &applied.incidents);

@@ -8,7 +8,7 @@ const STEP_S: u64 = Width::TenSeconds.seconds();
 /// Fewer failures are no outage.
 const FAILURES_MIN: u64 = 10;
 
-/// An outage goes on if the upstream works for less than this, or gets no request for less than that.
+/// An outage goes on if the service works for less than this, or gets no request for less than that.
 const WORKING_S: u64 = 60;
 const SILENT_S: u64 = 5 * 60;
 

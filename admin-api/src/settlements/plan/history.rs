@@ -108,7 +108,7 @@ impl LineHistories<'_> {
             return self.conclude_unpaid(key, &rest);
         }
         let why = "The line could be about another key, because its payment may have begun before \
-                   this request. Match by the upstream's key.";
+                   this request. Match by the upstream key.";
         Conclusion::Objection { entry: first_paid, verdict: Verdict::Unsafe, why: why.to_owned() }
     }
 
@@ -159,7 +159,7 @@ impl LineHistories<'_> {
             if self.has_instalments(key) {
                 let why = format!(
                     "{both} are two payments, and either could be this request. Match by the \
-                     upstream's key."
+                     upstream key."
                 );
                 return objection(Verdict::Unsafe, why);
             }
@@ -179,7 +179,7 @@ impl LineHistories<'_> {
         if let Some(why) = self.objection_to_resolve(entries, &paid) {
             return objection(Verdict::Unsafe, why);
         }
-        // The upstream's key names one request, however old the line is.
+        // The upstream key names one request, however old the line is.
         if self.statements.by != MatchBy::UpstreamKey
             && let Some(why) = unreadable_time(&paid)
         {

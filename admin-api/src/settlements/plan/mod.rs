@@ -196,9 +196,9 @@ impl Plan {
             }
             Match::SeveralKeys { count, differ_in_client_or_rule } => {
                 let remedy = if *differ_in_client_or_rule {
-                    "Choose a client or a rule, or match by the upstream's key."
+                    "Choose a client or a rule, or match by the upstream key."
                 } else {
-                    "Match by the upstream's key."
+                    "Match by the upstream key."
                 };
                 Ruling::new(Verdict::SeveralKeys, format!("{count} keys match. {remedy}"))
             }

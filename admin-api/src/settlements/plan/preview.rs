@@ -151,7 +151,7 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
     notes.extend(list("Clients", changed().map(OpenKey::client)));
     notes.extend(list("Rules", changed().map(OpenKey::rule)));
     if *by != MatchBy::UpstreamKey && changed().next().is_some() {
-        let advice = "Amounts are not compared. If your provider's file has the upstream's key, match \
+        let advice = "Amounts are not compared. If your provider's file has the upstream key, match \
                       by it: it names exactly one request.";
         notes.push(advice.to_owned());
     }

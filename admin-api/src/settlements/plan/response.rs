@@ -117,7 +117,7 @@ impl Paid {
     pub(crate) fn text(&self) -> String {
         let Some(SuppliedResponse { headers, body }) = &self.response else {
             return format!(
-                "409, which says that the request was processed with status {}",
+                "Status {} without a response. Retries do not run: they get 409, with that status.",
                 self.status
             );
         };

@@ -28,6 +28,10 @@ pub(crate) enum Verdict {
     Ignored,
     NeedsApproval,
     PaidTwice,
+    /// Older servers cannot read a settlement with this verdict. So they leave it alone, and do not take
+    /// its steps for releases.
+    ToKeep,
+    Kept,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -43,10 +47,10 @@ impl Verdict {
             OperationOutcome::Changed | OperationOutcome::Live | OperationOutcome::NotFound => {
                 Self::Changed
             }
-            OperationOutcome::Forgotten
-            | OperationOutcome::Kept
-            | OperationOutcome::Refused
-            | OperationOutcome::TooSoon => Self::Failed,
+            OperationOutcome::Kept => Self::Kept,
+            OperationOutcome::Forgotten | OperationOutcome::Refused | OperationOutcome::TooSoon => {
+                Self::Failed
+            }
             OperationOutcome::NeedsApproval => Self::NeedsApproval,
             OperationOutcome::Unknown => Self::Unknown,
         }
@@ -79,6 +83,8 @@ impl Verdict {
             Self::Released => ("released", None),
             Self::ToResolve => ("still to resolve", None),
             Self::ToRelease => ("still to release", None),
+            Self::ToKeep => ("still to keep longer", None),
+            Self::Kept => ("kept longer", None),
             Self::AlreadyReleased => ("already released", None),
             Self::AlreadyCompleted => ("already completed: skipped", None),
             Self::Changed => ("changed since the preview: skipped", None),
@@ -98,7 +104,7 @@ impl Verdict {
             }
             Self::Invalid => ("is invalid: no change", Some("are invalid: no change")),
             Self::NeedsApproval => {
-                ("waiting for a second operator, who settles the same file", None)
+                ("waiting for a second operator, who settles the same file or selection", None)
             }
             Self::Ignored => ("decides nothing", Some("decide nothing")),
             Self::PaidTwice => (
@@ -123,7 +129,7 @@ impl Tally {
 
     /// How many keys are still to change.
     pub(crate) fn left(&self) -> usize {
-        self.count(|it| matches!(it, Verdict::ToResolve | Verdict::ToRelease))
+        self.count(|it| matches!(it, Verdict::ToResolve | Verdict::ToRelease | Verdict::ToKeep))
     }
 
     /// Gives a line another verdict.

@@ -22,11 +22,13 @@ use crate::settlements::plan::response::Paid;
 use crate::settlements::plan::verdict::{Verdict, count};
 
 /// A part ends after this many bytes, so that no claim waits long behind it.
-const PART_BYTES: usize = 128 << 10;
+pub(crate) const PART_BYTES: usize = 128 << 10;
 
 /// How many stuck keys without a line the result names. Each of them takes room in the store.
 const KEYS_WITHOUT_LINE_MAX: usize = 5_000;
 const KEYS_WITHOUT_LINE_PER_PART: usize = 500;
+
+const SELECTION_SEPARATOR: char = ',';
 
 /// The result of a stuck key without a line.
 pub(crate) const NOT_IN_FILE: &str = "not_in_file";
@@ -86,13 +88,22 @@ pub(crate) struct SavedLine {
 /// A change to a key, as the preview saw it.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Step {
-    identity: String,
+    pub(crate) identity: String,
     pub(crate) seen: SeenKey,
-    /// Without it, the key is released.
+    /// Without it and without `keep_days`, the key is released.
     pub(crate) paid: Option<Paid>,
     /// What it rests on, so that its doubts can be checked again. Release 0.3.0 did not store it.
     #[serde(default)]
     pub(crate) evidence: Option<Evidence>,
+    /// Whether an operator has selected the key. Otherwise a line of a file names it.
+    #[serde(default)]
+    pub(crate) is_selected: bool,
+    /// Whether it also changes a key whose request is running. Older servers skip such a key.
+    #[serde(default)]
+    pub(crate) force: bool,
+    /// For how many days the key is kept, if the step decides nothing.
+    #[serde(default)]
+    pub(crate) keep_days: Option<u32>,
 }
 
 pub(crate) fn split(plan: Plan) -> Vec<Part> {
@@ -118,6 +129,9 @@ pub(crate) fn split(plan: Plan) -> Vec<Part> {
             seen: key.seen(),
             paid: ruling.paid,
             evidence: ruling.evidence,
+            is_selected: false,
+            force: false,
+            keep_days: None,
         });
         let line = SavedLine {
             text: text(&line.cells),
@@ -164,6 +178,12 @@ impl Part {
         Self { separator, header: None, lines: Vec::new(), keys_without_line: Vec::new() }
     }
 
+    /// A part of a selection. Its result has the columns of [`SavedLine::name_key`].
+    pub(crate) fn of_selection(lines: Vec<SavedLine>, is_first: bool) -> Self {
+        let header = is_first.then(|| csv_line(&["name", "identity"], SELECTION_SEPARATOR));
+        Self { header, lines, ..Self::empty(SELECTION_SEPARATOR) }
+    }
+
     pub(crate) fn steps(&self) -> impl Iterator<Item = &Step> {
         self.lines.iter().filter_map(|line| line.step.as_ref())
     }
@@ -182,6 +202,19 @@ impl Part {
         for line in &self.keys_without_line {
             file.extend([line, "\r\n"]);
         }
+    }
+}
+
+impl SavedLine {
+    /// The key's name follows with its result.
+    pub(crate) fn of_selected_key(step: Step, verdict: Verdict) -> Self {
+        let text = csv_line(&["", &step.identity], SELECTION_SEPARATOR);
+        Self { text, verdict, detail: String::new(), step: Some(step), planned: None }
+    }
+
+    /// Writes the cells of a selected key.
+    pub(crate) fn name_key(&mut self, name: &str, identity: &str) {
+        self.text = csv_line(&[name, identity], SELECTION_SEPARATOR);
     }
 }
 

@@ -3,6 +3,7 @@
 //! The lease only saves work. If a part runs twice, its keys are no longer as the preview saw them,
 //! so the second run changes nothing.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use futures_util::StreamExt as _;
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
+use latchkey_core::doubt::OtherKeys;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, State};
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::{Instant, sleep};
@@ -161,11 +164,15 @@ async fn change(
     taken: &Progress,
     part: &mut Part,
 ) -> ApiResult<()> {
+    let mut others = search_others(admin, actor, part).await;
     let mut lines: Vec<_> =
         part.lines.iter_mut().filter_map(|it| Some((it.step.take()?, it))).collect();
     let preparing: Vec<_> = lines
         .iter()
-        .map(|(step, _)| prepare(admin, Requester { actor, reason: &taken.reason }, step))
+        .map(|(step, _)| {
+            let of_key = step.identity().ok().and_then(|identity| others.remove(&identity));
+            prepare(admin, Requester { actor, reason: &taken.reason }, step, of_key)
+        })
         .collect();
     let prepared: Vec<_> =
         futures_util::stream::iter(preparing).buffered(READ_AT_ONCE).collect().await;
@@ -190,6 +197,12 @@ async fn change(
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
         (line.verdict, line.detail) = (Verdict::of(result.outcome), result.detail);
+        if step.is_selected {
+            line.name_key(&result.name, &result.identity);
+            if !result.doubts.is_empty() {
+                line.verdict = Verdict::Unsafe;
+            }
+        }
         let is_new = matches!(line.verdict, Verdict::Resolved | Verdict::Released);
         if taken.tries > 1 && !is_new && was_changed_before(admin, taken, step).await {
             line.verdict = if step.paid.is_some() { Verdict::Resolved } else { Verdict::Released };
@@ -199,24 +212,39 @@ async fn change(
     Ok(())
 }
 
-async fn prepare(admin: &Admin, by: Requester<'_>, step: &Step) -> ApiResult<operations::Change> {
-    let grounds = step.evidence.map_or(Grounds::Selection, Grounds::File);
-    let what = match step.paid.clone() {
-        Some(paid) => What::Resolve {
+/// One search for the other keys of all selected keys in `part`. For a file, its plan has searched.
+async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Identity, OtherKeys> {
+    let mut keys = Vec::new();
+    for step in part.steps() {
+        let is_selected_decision = step.is_selected && step.keep_days.is_none();
+        if is_selected_decision && let Ok(identity) = step.identity() {
+            keys.push(Target { identity, seen: step.seen });
+        }
+    }
+    if keys.is_empty() {
+        return HashMap::new();
+    }
+    operations::search_others(admin, actor, &keys).await
+}
+
+async fn prepare(
+    admin: &Admin,
+    by: Requester<'_>,
+    step: &Step,
+    others: Option<OtherKeys>,
+) -> ApiResult<operations::Change> {
+    let (force, grounds) = (step.force, step.evidence.map_or(Grounds::Selection, Grounds::File));
+    let what = match (step.keep_days, step.paid.clone()) {
+        (Some(days), _) => What::Keep { days },
+        (None, Some(paid)) => What::Resolve {
             outcome: supplied::outcome(paid.status, paid.response)?,
-            force: false,
+            force,
             grounds,
         },
-        None => What::Release { force: false, grounds },
+        (None, None) => What::Release { force, grounds },
     };
-    operations::prepare(
-        admin,
-        by,
-        Target { identity: step.identity()?, seen: step.seen },
-        &what,
-        Instant::now() + STORE_TIMEOUT,
-    )
-    .await
+    let key = Target { identity: step.identity()?, seen: step.seen };
+    operations::prepare_with(admin, by, key, &what, others, Instant::now() + STORE_TIMEOUT).await
 }
 
 /// Whether the key's only change since the preview is this step, by an earlier run of the part.
@@ -227,7 +255,7 @@ async fn was_changed_before(admin: &Admin, taken: &Progress, step: &Step) -> boo
         (State::Completed { outcome, by: CompletedBy::Operator }, Some(paid)) => {
             outcome.status == paid.status
         }
-        (State::Retryable { released, .. }, None) => *released,
+        (State::Retryable { released, .. }, None) => *released && step.keep_days.is_none(),
         _ => false,
     };
     is_as_wanted

@@ -62,6 +62,21 @@ async fn a_key_that_is_asked_about_keeps_its_state_and_is_not_stuck() {
 }
 
 #[tokio::test]
+async fn a_list_has_only_the_keys_that_are_asked_about_or_only_the_others() {
+    let world = server_that_asks().await;
+    end_unknown(&world, "asked-about").await;
+    world.hold("for-a-person").await;
+    for (asking, name) in [(true, "asked-about"), (false, "for-a-person")] {
+        let list = world.get(&format!("/keys?asking={asking}")).await;
+        assert_eq!((&list["total"], &list["keys"][0]["key"]), (&json!(1), &json!(name)));
+        assert_eq!(list["groups"]["rules"][0]["keys"], 1);
+    }
+    world.clock.advance(PATIENCE_US);
+    world.driver.ping().await.unwrap();
+    assert_eq!(world.get("/keys?asking=true").await["total"], 0);
+}
+
+#[tokio::test]
 async fn an_operator_can_decide_a_key_that_is_asked_about() {
     let world = server_that_asks().await;
     end_unknown(&world, "a").await;

@@ -9,3 +9,4 @@ pub(crate) mod operations;
 pub(crate) mod proposals;
 pub(crate) mod reading;
 pub(crate) mod retention;
+pub(crate) mod stored_errors;

@@ -20,7 +20,7 @@ async fn act(world: &World, name: &str, action: &str, body: &Value) -> (u16, Val
 async fn a_held_key_is_released_and_the_next_retry_executes_as_the_next_attempt() {
     let world = World::start().await;
     world.hold("a").await;
-    let body = json!({ "seen": world.seen("a").await, "reason": "the upstream has nothing of it" });
+    let body = json!({ "seen": world.seen("a").await, "reason": "the service has nothing of it" });
     let (status, result) = act(&world, "a", "release", &body).await;
     assert_eq!((status, &result["outcome"]), (200, &json!("released")), "{result}");
     assert_eq!(result["key"]["state"], "retryable");

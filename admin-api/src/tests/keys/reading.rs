@@ -170,7 +170,7 @@ async fn an_open_key_is_found_by_each_of_its_names() {
     assert_eq!(
         find(&world, &json!({ "text": derived_key("order-7012-left-stuck") })).await.len(),
         1,
-        "the upstream's key"
+        "the upstream key"
     );
     assert_eq!(find(&world, &json!({ "text": "order" })).await.len(), 2);
     assert!(find(&world, &json!({ "text": "order", "client": "other" })).await.is_empty());
@@ -280,6 +280,7 @@ async fn a_key_shows_its_history_and_what_is_stored() {
             "release: released. not in the ledger"
         ]
     );
+    assert_eq!(key.timeline[2].text(), "Released the key. Reason: not in the ledger");
     assert_eq!(key.timeline[2].actor.as_deref(), Some("anna"));
     assert!(key.timeline.is_sorted_by_key(|it| it.at_us));
 }

@@ -1,6 +1,7 @@
 //! A "done" is true whatever people have decided meanwhile, and whether or not it can resolve its key.
 
 use latchkey_core::record::{OnAmbiguous, State};
+use latchkey_state::{Collection, Name};
 use serde_json::{Value, json};
 
 use super::{
@@ -8,7 +9,8 @@ use super::{
     says, start,
 };
 use crate::tests::keys::approvals::{change, key};
-use crate::tests::world::{World, claim};
+use crate::tests::monitoring::duplicates::causes;
+use crate::tests::world::{World, claim, identity};
 
 /// The service says "done" just after a person's `action`.
 async fn overtaken_by(action: &str, body: Value) -> World {
@@ -43,6 +45,7 @@ async fn done_undoes_a_release_whose_retry_has_not_come_yet() {
 async fn done_after_a_person_has_recorded_a_failure_counts_as_a_suspected_duplicate() {
     let world = overtaken_by("resolve", json!({ "status": 402 })).await;
     assert_eq!(duplicates(&world).await, 1);
+    assert_eq!(causes(&world).await, ["late_done"]);
     assert!(questions(&world, "a").await.answers[0].result.contains("may have run twice"));
     pass(&world, 6).await;
     assert_eq!(change(&world, "forget", json!({})).await, "refused");
@@ -105,6 +108,20 @@ async fn done_while_another_key_pays_the_order_counts_as_a_suspected_duplicate()
     run(&world, second).await;
     ask(&mut asker).await;
     assert_eq!(duplicates(&world).await, 1);
+    assert_eq!(causes(&world).await, ["order_paid_twice"]);
+}
+
+#[tokio::test]
+async fn done_for_a_key_that_was_deleted_during_the_question_gets_an_entry() {
+    let (world, mut asker, service) = start(says("done")).await;
+    hold(&world, "a").await;
+    service.hangs.send_replace(true);
+    begin_asking(&mut asker).await;
+    service.wait_for_questions(1).await;
+    world.driver.side_data().delete(Collection::Records, Name(identity("a").0)).await.unwrap();
+    service.hangs.send_replace(false);
+    finish_asking(&mut asker).await;
+    assert_eq!(causes(&world).await, ["late_done"]);
 }
 
 #[tokio::test]

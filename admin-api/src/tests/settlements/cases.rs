@@ -20,7 +20,7 @@ enum Before {
     PaymentOfRefund,
     /// The order's first instalment was paid at 08:00, and the stuck one is sent at 08:01.
     EarlierInstalment,
-    /// The stuck key timed out at 08:00, so the upstream could work until 08:05.
+    /// The stuck key timed out at 08:00, so the service could work until 08:05.
     Timeout,
     /// The order was paid under the rule `wallet`.
     OrderPaidUnderAnotherRule,
@@ -41,7 +41,7 @@ struct Case {
     order: &'static str,
     before: Before,
     header: &'static str,
-    /// `@07:00` stands for that time today, and `@upstream` for the upstream's key.
+    /// `@07:00` stands for that time today, and `@upstream` for the upstream key.
     lines: &'static str,
     second_sheet: Option<Sheet<'static>>,
     choices: Value,

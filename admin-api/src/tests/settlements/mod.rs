@@ -17,6 +17,7 @@ mod histories;
 mod requests;
 mod rights;
 mod running;
+mod selections;
 mod table;
 
 /// Valid bodies for the contract, by path.
@@ -27,6 +28,11 @@ pub(super) fn body(path: &str) -> Option<Value> {
         "/settlements" => Some(
             json!({ "name": "a.csv", "file": file, "choices": {}, "seen": "", "reason": "a test" }),
         ),
+        "/settlements/selection" => {
+            let seen = json!({ "fence": 1, "revision": 1 });
+            let keys = json!([{ "identity": identity("order-17").to_hex(), "seen": seen }]);
+            Some(json!({ "keys": keys, "reason": "a test", "change": { "release": {} } }))
+        }
         _ => None,
     }
 }

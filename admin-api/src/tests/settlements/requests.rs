@@ -13,7 +13,7 @@ pub(super) enum End {
     Status(u16),
     /// The connection broke, so the key is held.
     Lost,
-    /// The key is held, and the upstream may go on working.
+    /// The key is held, and the service may go on working.
     TimedOut,
 }
 

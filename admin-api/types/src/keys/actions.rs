@@ -27,16 +27,16 @@ pub enum Effect {
     Impossible(&'static str),
 }
 
-const RETRY_RUNS: &str = "The client's next retry is sent to the upstream. First make sure that the upstream has not \
+const RETRY_RUNS: &str = "The client's next retry is sent to the service. First make sure that the service has not \
      processed the request. If it has, record the result instead.";
 
 /// The warning before a decision about a key whose late answer may still come.
-pub const STILL_LISTENING: &str = "The upstream may still be working, even if its records show nothing yet. The gateway listens for \
+pub const STILL_LISTENING: &str = "The service may still be working, even if its records show nothing yet. The gateway listens for \
      its late answer, which decides the key without you. If you decide now, the operation may run \
      twice, or get the wrong result.";
 
 const RETRIES_GET_RESULT: &str =
-    "Every retry gets the result that you enter. Nothing more is sent to the upstream.";
+    "Every retry gets the result that you enter. Nothing more is sent to the service.";
 
 impl KeyAction {
     /// All of them.
@@ -58,7 +58,7 @@ impl KeyAction {
         match (self, state) {
             (Self::Release, KeyState::InProgress) => Effect::DoesByForce(
                 "The running request continues, and the client's next retry is sent to the \
-                 upstream too. The operation may run twice. Do this only if you know that the \
+                 service too. The operation may run twice. Do this only if you know that the \
                  gateway is gone.",
             ),
             (Self::Release, KeyState::Lost | KeyState::Held) => Effect::Does(RETRY_RUNS),

@@ -70,6 +70,9 @@ pub struct Happening {
     pub actor: Option<String>,
     /// Details, for example the gateway, the status, or the operator's reason and its result.
     pub detail: String,
+    /// The same for people, if `detail` has the API's codes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentence: Option<String>,
 }
 
 /// The kinds of [`Happening`].
@@ -92,4 +95,28 @@ pub enum What {
     Completed,
     /// An operator changed the key, or tried to.
     Operator,
+}
+
+impl Happening {
+    /// What people read. Older servers send only `detail`.
+    #[must_use]
+    pub fn text(&self) -> &str {
+        self.sentence.as_deref().unwrap_or(&self.detail)
+    }
+}
+
+impl What {
+    /// What people read.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Claimed => "Claimed",
+            Self::Renewed => "Lease renewed",
+            Self::Suspected => "May have run twice",
+            Self::Retryable => "Waiting for retry",
+            Self::Held => "Needs decision",
+            Self::Completed => "Completed",
+            Self::Operator => "Operator",
+        }
+    }
 }

@@ -36,7 +36,7 @@ pub struct Doubt {
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum DoubtKind {
-    /// The upstream may still be working on the request.
+    /// The service may still be working on the request.
     StillWorking,
     /// Another key with the same label has succeeded.
     OtherKeySucceeded,

@@ -24,6 +24,9 @@ pub struct KeyQuery {
     /// Only stuck keys with a change that waits for a second operator, or only the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needs_approval: Option<bool>,
+    /// Only keys that wait for the service's answer to a question, or only the others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub asking: Option<bool>,
     /// Only keys whose last attempt ended for this reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -141,7 +144,7 @@ pub struct Group {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FindKeys {
-    /// A label, the client's key, the key that the upstream gets, a request id, or an identity.
+    /// A label, the client's key, the key that the service gets, a request id, or an identity.
     #[cfg_attr(
         feature = "openapi",
         schema(min_length = 1, max_length = 1024, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$")

@@ -7,8 +7,11 @@ pub mod list;
 pub mod operations;
 mod responses;
 pub mod retention;
+pub mod stored_errors;
 mod summary;
 
 pub use detail::{Happening, KeyDetail, What};
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
-pub use summary::{ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity};
+pub use summary::{
+    APPROVAL_LABEL, ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity,
+};

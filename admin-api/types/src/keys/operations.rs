@@ -40,7 +40,7 @@ pub struct Release {
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
-    /// Also if a request is running: the upstream may then process both.
+    /// Also if a request is running: the service may then process both.
     #[serde(default)]
     pub force: bool,
     /// The kinds of the key's `doubts` that you override. The audit log records them.
@@ -176,7 +176,7 @@ pub struct BulkRelease {
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = reason_schema))]
     pub reason: String,
-    /// Also if a request is running: the upstream may then process both.
+    /// Also if a request is running: the service may then process both.
     #[serde(default)]
     pub force: bool,
 }
@@ -346,6 +346,26 @@ impl Operated {
 // === impl OperationOutcome ===
 
 impl OperationOutcome {
+    /// What people read.
+    #[must_use]
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Released => "Released",
+            Self::AlreadyReleased => "Already released",
+            Self::Resolved => "Resolved",
+            Self::AlreadyCompleted => "Already completed",
+            Self::Forgotten => "Deleted",
+            Self::Kept => "Kept longer",
+            Self::Live => "Skipped: still running",
+            Self::Refused => "Refused",
+            Self::TooSoon => "Skipped: it has just changed",
+            Self::Changed => "Skipped: changed since you looked",
+            Self::NotFound => "Key not found",
+            Self::NeedsApproval => "Needs approval",
+            Self::Unknown => "Result unknown: reload the key",
+        }
+    }
+
     /// The HTTP status: 200 if the key is as you wanted it, now or before.
     #[must_use]
     pub const fn status(self) -> u16 {

@@ -61,7 +61,7 @@ pub struct ExpiredKey {
     pub client: String,
     /// The key's rule.
     pub rule: String,
-    /// The `Idempotency-Key` that the upstream got.
+    /// The `Idempotency-Key` that the service got.
     pub upstream_key: String,
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,

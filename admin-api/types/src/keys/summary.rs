@@ -31,16 +31,19 @@ pub enum KeyState {
 pub enum Cause {
     /// The gateway stopped renewing its lease.
     GatewayLost,
-    /// The upstream did not respond in time, or the connection to it ended.
+    /// The service did not respond in time, or the connection to it ended.
     NoResponse,
-    /// The upstream returned an error status that leaves the result open.
+    /// The service returned an error status that leaves the result open.
     ErrorStatus,
-    /// The request did not reach the upstream.
+    /// The request did not reach the service.
     NotSent,
 }
 
 /// What people see instead of the state while a server asks the service about a key.
 pub const ASKING_LABEL: &str = "Asking the service";
+
+/// What people see instead of the state while a proposal for a key waits for a second operator.
+pub const APPROVAL_LABEL: &str = "Needs approval";
 
 /// A key in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +62,7 @@ pub struct KeySummary {
     /// Your own number for the operation, from the rule's `label`. Empty if it has none.
     #[serde(default)]
     pub label: String,
-    /// The `Idempotency-Key` that the upstream gets.
+    /// The `Idempotency-Key` that the service gets.
     pub upstream_key: String,
     /// Method and path of the request. Empty if the rule does not store them.
     pub request: String,
@@ -90,13 +93,13 @@ pub struct KeySummary {
     pub suspected_duplicate: bool,
     /// The number of the latest execution, from 1.
     pub attempt: u32,
-    /// Executions that may have reached the upstream since the last release.
+    /// Executions that may have reached the service since the last release.
     pub sent: u32,
     /// The maximum of `sent`. Further retries are rejected.
     pub attempts_max: u32,
     /// The gateway that runs the request, or was the last to do so.
     pub gateway: String,
-    /// The last status that the upstream returned. None if it has not returned any.
+    /// The last status that the service returned. None if it has not returned any.
     pub last_status: Option<u16>,
     /// When the key was first used, in µs since the Unix epoch.
     pub created_at_us: u64,
@@ -111,8 +114,8 @@ pub struct KeySummary {
     pub resolved_retention_us: u64,
     /// The time left until the lease ends, in µs. None if no request is running.
     pub lease_left_us: Option<u64>,
-    /// After a timeout: until when a gateway listens for the upstream's late answer, in µs since the
-    /// Unix epoch. The upstream may still be working. None if no gateway listens.
+    /// After a timeout: until when a gateway listens for the service's late answer, in µs since the
+    /// Unix epoch. The service may still be working. None if no gateway listens.
     #[serde(default)]
     pub listening_until_us: Option<u64>,
     /// A number that increases with every claim. Send it with a change, in `seen`.
@@ -177,10 +180,16 @@ impl KeySummary {
         [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
     }
 
-    /// The name of its state that people see.
+    /// The name of its state that people see. A proposal comes first, because it waits for a person.
     #[must_use]
     pub const fn state_label(&self) -> &'static str {
-        if self.asking { ASKING_LABEL } else { self.state.label() }
+        if self.proposed_by.is_some() {
+            APPROVAL_LABEL
+        } else if self.asking {
+            ASKING_LABEL
+        } else {
+            self.state.label()
+        }
     }
 
     /// What happened to the last attempt, in a sentence.
@@ -203,15 +212,15 @@ impl KeySummary {
                     .to_owned()
             }
             Cause::NoResponse if self.listening_until_us.is_some() => {
-                "The request was sent, and the upstream did not respond in time.".to_owned()
+                "The request was sent, and the service did not respond in time.".to_owned()
             }
             Cause::NoResponse => {
-                "The request was sent, but the upstream did not respond.".to_owned()
+                "The request was sent, but the service did not respond.".to_owned()
             }
             Cause::ErrorStatus => {
-                format!("The upstream returned{status} after it got the request.")
+                format!("The service returned{status} after it got the request.")
             }
-            Cause::NotSent => "The request did not reach the upstream.".to_owned(),
+            Cause::NotSent => "The request did not reach the service.".to_owned(),
         })
     }
 }

@@ -1,10 +1,11 @@
 //! `latchkey audit` without a subcommand: lists or exports the log.
 
 use latchkey_api::Named as _;
-use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery, Phase};
 use latchkey_api::keys::{doubts, is_identity};
 
 use super::AuditArguments;
+use crate::commands::shared::csv::print_csv;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
@@ -24,10 +25,15 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         actor: arguments.actor.clone(),
         action: arguments.action,
         subject: arguments.subject.clone(),
+        from: arguments.days.from.clone(),
+        to: arguments.days.to.clone(),
         grouped: None,
         before: arguments.before,
         limit: arguments.limit,
     };
+    if arguments.csv {
+        return print_csv(&client, "/audit/csv", &AuditCsvQuery::from(query));
+    }
     if arguments.export {
         return client.lines("/audit/export", &query, print_json);
     }
@@ -136,6 +142,7 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::ConfirmTokens
             | Action::WithdrawProposal
             | Action::DeclineProposal
+            | Action::CheckDuplicate
             | Action::RevokeReportLink,
         ) => "done",
     }

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use latchkey_api::audit::Action;
 
 use super::shared::arguments::{ServerArguments, named};
+use super::shared::csv::DayArguments;
 use super::shared::failure::Failure;
 use super::shared::open_store;
 
@@ -31,6 +32,10 @@ pub struct AuditArguments {
     #[arg(long, value_name = "SUBJECT")]
     pub subject: Option<String>,
 
+    /// The days.
+    #[command(flatten)]
+    pub days: DayArguments,
+
     /// Only entries before this number: the next page
     #[arg(long, value_name = "NUMBER")]
     pub before: Option<u64>,
@@ -46,6 +51,10 @@ pub struct AuditArguments {
     /// Print the whole log as JSON lines
     #[arg(long, conflicts_with = "wide")]
     pub export: bool,
+
+    /// Print all decisions as CSV, with one line for each
+    #[arg(long, conflicts_with_all = ["wide", "export", "before", "limit", "json"])]
+    pub csv: bool,
 
     /// The server.
     #[command(flatten)]

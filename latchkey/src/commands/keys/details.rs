@@ -8,9 +8,6 @@ use latchkey_api::questions::AnsweredQuestion;
 use crate::commands::shared::table::{Table, fields};
 use crate::text;
 
-/// Digits of an execution in a timeline.
-const EXECUTION_DIGITS: usize = 8;
-
 /// The details of a key.
 pub(super) fn all(detail: &KeyDetail) -> String {
     let mut output = facts(detail);
@@ -39,7 +36,7 @@ pub(super) fn all(detail: &KeyDetail) -> String {
         let by = match (response.by_operator, &detail.questions) {
             (true, Some(_)) => "from an answer or an operator",
             (true, None) => "an operator's",
-            (false, _) => "the upstream's",
+            (false, _) => "the service's",
         };
         output += &format!(
             "\nOutcome: {by}, status {}. The response is encrypted with the client's key.\n",
@@ -47,8 +44,7 @@ pub(super) fn all(detail: &KeyDetail) -> String {
         );
     }
     if let Some(proposal) = &detail.proposal {
-        output +=
-            &format!("\nWaiting for a second operator: {}\n", text::shown(&proposal.sentence()));
+        output += &format!("\nNeeds approval: {}\n", text::shown(&proposal.sentence()));
         for line in proposal.response_text().unwrap_or_default().lines() {
             output += &format!("  {}\n", text::shown(line));
         }
@@ -72,7 +68,7 @@ fn facts(detail: &KeyDetail) -> String {
     let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
     let expires = detail.summary.expires_at_us;
     let left = text::span(expires.saturating_sub(now));
-    let too_long = key.stuck && key.state == KeyState::InProgress;
+    let too_long = key.stuck && key.state == KeyState::InProgress && key.proposed_by.is_none();
     let too_long = if too_long { " for too long" } else { "" };
     let name = match &*key.key {
         "" => "not stored any more".to_owned(),
@@ -84,7 +80,7 @@ fn facts(detail: &KeyDetail) -> String {
         rejected.map(|at_us| format!("{}, the last at {}", detail.rejected_retries, ago(at_us)));
     let listening = key.listening_until_us.map(|until| {
         let left = text::span(until.saturating_sub(now));
-        format!("{} (in {left}): the upstream may still be working", text::time(until))
+        format!("{} (in {left}): the service may still be working", text::time(until))
     });
     fields(&[
         ("key", name),
@@ -128,9 +124,9 @@ fn meaning(key: &KeySummary) -> &'static str {
         KeyState::Lost | KeyState::Held if key.asking => {
             "the outcome is unknown, and the service's answer decides the key without you"
         }
-        KeyState::InProgress => "the upstream has not responded yet",
+        KeyState::InProgress => "the service has not responded yet",
         KeyState::Lost => "the gateway that sent the request stopped responding",
-        KeyState::Retryable => "the next retry is sent to the upstream",
+        KeyState::Retryable => "the next retry is sent to the service",
         KeyState::Exhausted => "retries are rejected until you release the key",
         KeyState::Held => "we don't know whether the request went through",
         KeyState::Completed => "all retries get the stored result",
@@ -140,14 +136,12 @@ fn meaning(key: &KeySummary) -> &'static str {
 fn timeline(timeline: &[Happening], now_us: u64) -> String {
     let mut table = Table::new(&["WHEN", "AGO", "WHAT", "WHO", "DETAIL"]);
     for happening in timeline {
-        let execution = happening.execution.as_deref().unwrap_or_default();
-        let execution = execution.chars().take(EXECUTION_DIGITS).collect();
         table.add([
             text::time(happening.at_us),
             text::age(happening.at_us, now_us),
-            happening.what.name().to_owned(),
-            happening.actor.clone().unwrap_or(execution),
-            happening.detail.clone(),
+            happening.what.label().to_owned(),
+            happening.actor.clone().unwrap_or_default(),
+            happening.text().to_owned(),
         ]);
     }
     table.lines()

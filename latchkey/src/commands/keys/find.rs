@@ -47,7 +47,7 @@ pub struct Filters {
 /// The keys of a change.
 #[derive(Args, Clone, Debug)]
 pub struct Which {
-    /// Keys, each by a whole name: the client's key, 8 or more digits of an identity, the upstream's
+    /// Keys, each by a whole name: the client's key, 8 or more digits of an identity, the upstream
     /// key, or a request id
     #[arg(id = "key", value_name = "KEY")]
     pub keys: Vec<String>,
@@ -177,7 +177,7 @@ pub(super) fn query(filters: &Filters) -> KeyQuery {
 fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
         "Key not found: {}. It never existed, expired or was deleted. For a completed key, use a whole name: \
-         its label, key, event id, the upstream's key, or the id of the request that ran. \
+         its label, key, event id, the upstream key, or the id of the request that ran. \
          `latchkey report CLIENT` has requests that were rejected.",
         text::shown(name)
     ))

@@ -32,6 +32,10 @@ pub struct ListArguments {
     #[arg(long)]
     pub needs_approval: bool,
 
+    /// Only keys that wait for the service's answer to a question. They are never stuck
+    #[arg(long, conflicts_with = "stuck")]
+    pub asking: bool,
+
     /// Sort by this column
     #[arg(long, value_name = "COLUMN", value_parser = named::<SortBy>())]
     pub sort: Option<SortBy>,
@@ -71,6 +75,7 @@ pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
     let query = KeyQuery {
         stuck: arguments.stuck.then_some(true),
         needs_approval: arguments.needs_approval.then_some(true),
+        asking: arguments.asking.then_some(true),
         sort: arguments.sort,
         reverse: arguments.reverse.then_some(true),
         page: arguments.page,

@@ -16,11 +16,12 @@ mod list;
 mod release;
 mod resolve;
 mod show;
+mod stored_errors;
 
 use clap::Subcommand;
 
 use super::settlements;
-use super::shared::arguments::SERVER_HELP;
+use super::shared::arguments::{SERVER_HELP, Watched};
 use super::shared::failure::Failure;
 use super::shared::watch::watch;
 
@@ -38,7 +39,7 @@ pub enum KeysCommand {
     /// Let the next retry run
     ///
     /// Name keys, or select stuck ones with --rule, --cause and other filters. With --force also if a
-    /// request is still running: the upstream may then process both.
+    /// request is still running: the service may then process both.
     #[command(after_long_help = SERVER_HELP)]
     Release(Box<release::ReleaseArguments>),
 
@@ -67,6 +68,17 @@ pub enum KeysCommand {
     #[command(name = "delete", alias = "forget", after_long_help = SERVER_HELP)]
     Delete(delete::DeleteArguments),
 
+    /// List the stored errors and redirects that retries keep getting
+    #[command(after_long_help = SERVER_HELP)]
+    Errors(Watched),
+
+    /// Let the retries of stored errors run, for example after a bad deploy
+    ///
+    /// Deletes the keys that have stored this status under this rule, after a preview. Keys that may have had
+    /// an effect stay. Fix the cause first.
+    #[command(after_long_help = SERVER_HELP)]
+    Rerun(Box<stored_errors::RerunArguments>),
+
     /// Make the change that another operator has proposed for a key
     ///
     /// Rules with `second_person` need this. To approve many keys, repeat the other operator's command.
@@ -91,6 +103,8 @@ pub(crate) fn run(command: &KeysCommand) -> Result<(), Failure> {
         KeysCommand::Settle(arguments) => settlements::run(arguments),
         KeysCommand::Keep(arguments) => keep::run(arguments),
         KeysCommand::Delete(arguments) => delete::run(arguments),
+        KeysCommand::Errors(watched) => watch(watched, || stored_errors::list(watched)),
+        KeysCommand::Rerun(arguments) => stored_errors::rerun(arguments),
         KeysCommand::Approve(arguments) => approve::run(arguments),
         KeysCommand::Decline(arguments) => end_proposal::decline(arguments),
         KeysCommand::Withdraw(arguments) => end_proposal::withdraw(arguments),

@@ -13,7 +13,7 @@ use crate::output::{print, print_json};
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
 pub struct ShowArguments {
-    /// The client's key or a part of it, the first digits of an identity, the upstream's key, or a
+    /// The client's key or a part of it, the first digits of an identity, the upstream key, or a
     /// request id; - reads it from standard input
     #[arg(value_name = "KEY", required = true)]
     pub key: Option<String>,

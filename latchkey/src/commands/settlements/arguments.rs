@@ -22,7 +22,7 @@ be numbers: 12,50 becomes 12.50.
 Only keys that are held, lost or out of attempts change, and only if they are still as in the preview.
 The lines about one key are its history: a paid line wins over failed ones, and refunds decide nothing.
 A release needs a time: the line's own, or --exported-at. A key with a doubt does not change.
-If the file has the upstream's key, use --upstream-key. It names exactly one request.
+If the file has the upstream key, use --upstream-key. It names exactly one request.
 
 The server does the work, so you can close the terminal. It keeps up to 20 files for 7 days.
 Of a file, it keeps only the columns that your options name. With FILE, --output gets the other
@@ -51,7 +51,7 @@ pub struct SettleArguments {
     #[arg(long, value_name = "TEMPLATE")]
     pub key: Option<String>,
 
-    /// Or by the Idempotency-Key that the upstream got
+    /// Or by the Idempotency-Key that the service got
     #[arg(long, value_name = "TEMPLATE")]
     pub upstream_key: Option<String>,
 

@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod arguments;
 mod certificates;
+pub(crate) mod csv;
 pub(crate) mod failure;
 mod find_up;
 pub(crate) mod http;

@@ -9,8 +9,11 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_core::data_loss::{Cause, Loss, Stamp, ran_twice, replaces};
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
+use latchkey_core::transition::duplicates::{self, Finding};
 use latchkey_core::wire::decode_record;
+use latchkey_state::duplicates::Duplicate;
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{Filling, put, whole_stamp};
 use latchkey_state::{Collection, Driver, Entry, Name, StoreError, Value};
@@ -153,6 +156,7 @@ async fn add(
             it.collection != Collection::Sessions && !removed.contains(&format!("{:?}", it.name))
         });
         let mut displaced_blocks = Vec::new();
+        let mut repeated = Vec::new();
         let decide = |entry: &Entry, present: &Value| {
             if entry.collection == Collection::Chain {
                 displaced_blocks.push(entry.clone());
@@ -161,6 +165,9 @@ async fn add(
             let Ok(present) = decode_record(&present.bytes) else { return true };
             if ran_twice(&old, &present) {
                 report.ran_twice.push(Key::new(entry.name, old.clone()));
+                let cause = duplicates::Cause::DataLoss;
+                let finding = Finding::of_latest_attempt(&present, cause, driver.moment().now);
+                repeated.push(Duplicate::new(Identity(entry.name.0), &present, finding));
             }
             replaces(&old, &present)
         };
@@ -169,6 +176,7 @@ async fn add(
             let open = record(&entry).filter(Record::unresolved);
             report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
         }
+        to.ask(driver.bookkeeping().duplicates.write(repeated)).await?;
         // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
         for block in &displaced_blocks {
             to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;

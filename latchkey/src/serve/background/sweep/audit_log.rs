@@ -1,4 +1,5 @@
-//! Deletes the entries of the audit log that are older than `audit_retention_days`.
+//! Deletes the entries of the audit log that are older than `audit_retention_days`, and those of requests that
+//! may have run twice.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +32,8 @@ impl Task for SweepAuditLog {
         }
         // Entries have their time as their number.
         let oldest = moment.now.0.saturating_sub(self.retention.as_secs() * 1_000_000);
-        Ok(self.log.trim(oldest).await?)
+        let duplicates = self.driver.bookkeeping().duplicates.trim(oldest).await;
+        self.log.trim(oldest).await?;
+        Ok(duplicates?)
     }
 }

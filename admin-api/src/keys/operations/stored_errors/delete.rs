@@ -1,0 +1,139 @@
+//! Deletes the keys of a preview that still qualify. Rights, approvals and the audit log work as for one key.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use latchkey_api::keys::operations::{BULK_MAX, Operated, OperationOutcome};
+use latchkey_api::keys::stored_errors::{RerunResult, SkipReason};
+use latchkey_core::doubt::OtherKeys;
+use latchkey_core::record::REST_US;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+use tokio::time::Instant;
+
+use super::judge::{Criteria, QualifiedKey, Verdict, count_skipped};
+use crate::Admin;
+use crate::auth::Actor;
+use crate::http::problem::ApiResult;
+use crate::keys::READ_AT_ONCE;
+use crate::keys::operations::prepare::prepare_with;
+use crate::keys::operations::{Change, Grounds, Requester, Target, What, commit};
+
+/// How far this server's estimate of the store's clock may be ahead.
+const CLOCK_MARGIN: Duration = Duration::from_millis(250);
+
+pub(super) async fn all(
+    admin: Arc<Admin>,
+    actor: Actor,
+    criteria: Criteria,
+    targets: Vec<Target>,
+    reason: String,
+) -> ApiResult<RerunResult> {
+    let mut result = RerunResult::default();
+    let by = Requester { actor: &actor, reason: &reason };
+    let mut keys_left = targets.len();
+    for chunk in targets.chunks(BULK_MAX) {
+        match delete_chunk(&admin, by, &criteria, chunk, &mut result).await {
+            Ok(()) => keys_left -= chunk.len(),
+            Err(error) if keys_left == targets.len() => return Err(error),
+            // An error would say that nothing was changed.
+            Err(_) => break,
+        }
+    }
+    result.unknown += keys_left as u64;
+    Ok(result)
+}
+
+/// Adds to `result` only if it succeeds.
+async fn delete_chunk(
+    admin: &Arc<Admin>,
+    by: Requester<'_>,
+    criteria: &Criteria,
+    targets: &[Target],
+    result: &mut RerunResult,
+) -> ApiResult<()> {
+    let identities: Vec<_> = targets.iter().map(|target| target.identity).collect();
+    let mut verdicts = criteria.judge(admin, by.actor, &identities).await?;
+    if let Some(rest) = rest_left(admin, &verdicts) {
+        tokio::time::sleep(rest).await;
+        verdicts = criteria.judge(admin, by.actor, &identities).await?;
+    }
+
+    let mut keys = Vec::new();
+    let mut skipped = Vec::new();
+    for (target, verdict) in targets.iter().zip(verdicts) {
+        match verdict {
+            Verdict::Qualifies(key) if key.target.seen == target.seen => keys.push(key),
+            Verdict::Qualifies(_) | Verdict::NotSelected => skipped.push(SkipReason::Changed),
+            Verdict::Skipped(reason) => skipped.push(reason),
+        }
+    }
+    let namespaces: Vec<_> = keys.iter().map(|key| key.namespace.clone()).collect();
+    let outcomes = delete_keys(admin, by, keys).await?;
+
+    let mut changed_namespaces = BTreeSet::new();
+    for (namespace, operated) in namespaces.into_iter().zip(outcomes) {
+        if operated.outcome == OperationOutcome::Forgotten {
+            result.deleted += 1;
+            changed_namespaces.insert(namespace);
+        } else if operated.outcome == OperationOutcome::NeedsApproval {
+            result.needs_approval += 1;
+        } else if operated.outcome == OperationOutcome::Unknown {
+            result.unknown += 1;
+        } else {
+            skipped.push(SkipReason::Changed);
+        }
+    }
+    for reason in skipped {
+        count_skipped(&mut result.skipped, reason);
+    }
+    let (now, selection) = (admin.driver.moment().now, &criteria.selection);
+    let replayed_errors = admin.endpoint.replayed_errors();
+    for namespace in changed_namespaces {
+        replayed_errors.note_rerun(now, &namespace, &selection.rule, selection.status);
+    }
+    Ok(())
+}
+
+/// How long it takes until the youngest of these keys can be deleted. `None` if all can be deleted now.
+fn rest_left(admin: &Admin, verdicts: &[Verdict]) -> Option<Duration> {
+    let now = admin.driver.moment().now;
+    let mut left_us = 0;
+    for verdict in verdicts {
+        if let Verdict::Qualifies(key) = verdict {
+            left_us = left_us.max(REST_US.saturating_sub(now.since(key.stored_at)));
+        }
+    }
+    (left_us > 0).then(|| Duration::from_micros(left_us) + CLOCK_MARGIN)
+}
+
+async fn delete_keys(
+    admin: &Arc<Admin>,
+    by: Requester<'_>,
+    keys: Vec<QualifiedKey>,
+) -> ApiResult<Vec<Operated>> {
+    if keys.is_empty() {
+        return Ok(Vec::new());
+    }
+    let deadline = Instant::now() + STORE_TIMEOUT;
+    let mut preparing = Vec::with_capacity(keys.len());
+    for key in keys {
+        preparing.push(prepare_key(admin, by, key, deadline));
+    }
+    let preparing = futures_util::stream::iter(preparing).buffered(READ_AT_ONCE);
+    let changes: Vec<Change> = preparing.try_collect().await?;
+    commit(Arc::clone(admin), by.actor, by.reason, changes, true).await
+}
+
+async fn prepare_key(
+    admin: &Admin,
+    by: Requester<'_>,
+    key: QualifiedKey,
+    deadline: Instant,
+) -> ApiResult<Change> {
+    let what = What::Forget { grounds: Grounds::StoredError { location: key.location } };
+    // The key's verdict has already looked at the other keys of its order.
+    let others = Some(OtherKeys::default());
+    prepare_with(admin, by, key.target, &what, others, deadline).await
+}

@@ -1,0 +1,206 @@
+//! Reads what `core` needs to know about selected keys, and asks it whether they may run again.
+
+use futures_util::StreamExt as _;
+use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::keys::stored_errors::{
+    LOCATION_BYTES_MAX, SkipReason, SkippedKeys, StoredErrors,
+};
+use latchkey_core::doubt::{self, Doubt};
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::{LocationDigest, Record, State};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::stored_error::{self, Obstacle, Selection};
+use latchkey_state::StoreError;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+use tokio::time::timeout;
+
+use crate::auth::Actor;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::READ_AT_ONCE;
+use crate::keys::doubts::{Search, other_keys};
+use crate::keys::operations::Target;
+use crate::keys::operations::command::late;
+use crate::keys::secret::response_cipher;
+use crate::{Admin, time_text};
+
+/// A valid selection.
+pub(super) struct Criteria {
+    pub(super) selection: Selection,
+    location: Option<String>,
+}
+
+/// What may happen to one key.
+pub(super) enum Verdict {
+    /// The key is gone, is of another namespace, or has no such error.
+    NotSelected,
+    Skipped(SkipReason),
+    Qualifies(QualifiedKey),
+}
+
+/// A key that may run again.
+pub(super) struct QualifiedKey {
+    pub(super) target: Target,
+    pub(super) location: Option<LocationDigest>,
+    pub(super) stored_at: StoreTime,
+    pub(super) namespace: String,
+    pub(super) label: String,
+}
+
+impl Criteria {
+    pub(super) fn new(errors: &StoredErrors) -> ApiResult<Self> {
+        check_status_and_location(errors.status, errors.location.as_deref())?;
+        let selection = Selection {
+            namespace: errors.namespace.clone(),
+            rule: errors.rule.clone(),
+            status: errors.status,
+            from: StoreTime(errors.from_us.unwrap_or(0)),
+            until: StoreTime(errors.until_us.unwrap_or(u64::MAX)),
+        };
+        if selection.from > selection.until {
+            return Err(ApiError::unprocessable(
+                "The time ends before it begins. Swap both times.",
+            ));
+        }
+        Ok(Self { selection, location: errors.location.clone() })
+    }
+
+    /// The verdicts for these keys, in their order.
+    pub(super) async fn judge(
+        &self,
+        admin: &Admin,
+        actor: &Actor,
+        identities: &[Identity],
+    ) -> ApiResult<Vec<Verdict>> {
+        let records = read_records(admin, identities).await?;
+        let mut verdicts = Vec::with_capacity(identities.len());
+        let mut qualified = Vec::new();
+        let mut places = Vec::new();
+        for (place, (identity, record)) in identities.iter().zip(&records).enumerate() {
+            let verdict = match record {
+                Ok(Some(record)) => self.judge_record(admin, actor, *identity, record).await?,
+                Ok(None) => Verdict::NotSelected,
+                Err(StoreError::Unreadable(_)) => Verdict::Skipped(SkipReason::CannotCheck),
+                Err(error) => return Err(error.clone().into()),
+            };
+            if let (Verdict::Qualifies(_), Ok(Some(record))) = (&verdict, record) {
+                qualified.push((*identity, record));
+                places.push(place);
+            }
+            verdicts.push(verdict);
+        }
+
+        let others = other_keys(admin, &actor.sees(), &qualified, Search::LabelHistories).await;
+        for ((place, (_, record)), others) in places.into_iter().zip(qualified).zip(others) {
+            verdicts[place] = match doubt::against_rerun(record, &others) {
+                None => continue,
+                Some(Doubt::CannotCheck(_)) => Verdict::Skipped(SkipReason::CannotCheck),
+                Some(_) => Verdict::Skipped(SkipReason::OtherKey),
+            };
+        }
+        Ok(verdicts)
+    }
+
+    /// The verdict as far as the key's own record goes.
+    async fn judge_record(
+        &self,
+        admin: &Admin,
+        actor: &Actor,
+        identity: Identity,
+        record: &Record,
+    ) -> ApiResult<Verdict> {
+        let subject = &record.subject;
+        if !actor.sees().has(&subject.namespace) || !self.selection.has(record) {
+            return Ok(Verdict::NotSelected);
+        }
+        if !actor.changes().has(&subject.namespace) {
+            return Ok(Verdict::Skipped(SkipReason::Forbidden));
+        }
+        let mut location = None;
+        if let (Some(named), State::Completed { outcome, .. }) = (&self.location, &record.state)
+            && outcome.location.is_some()
+        {
+            let cipher = response_cipher(admin, actor, identity, record).await?;
+            location = Some(cipher.location_digest(outcome, named));
+        }
+        if let Some(obstacle) = stored_error::obstacle(record, location) {
+            return Ok(Verdict::Skipped(skip_reason(obstacle)));
+        }
+        let seen = SeenKey { fence: record.fence.0, revision: record.revision };
+        Ok(Verdict::Qualifies(QualifiedKey {
+            target: Target { identity, seen },
+            location,
+            stored_at: record.changed_at,
+            namespace: subject.namespace.clone(),
+            label: subject.label.clone(),
+        }))
+    }
+}
+
+fn check_status_and_location(status: u16, location: Option<&str>) -> ApiResult<()> {
+    let is_redirect = stored_error::needs_location(status);
+    let why = match location {
+        _ if !stored_error::can_qualify(status) => format!(
+            "The status {status} does not show that your service did nothing. Select a 4xx that rejects \
+             a request, or a redirect. To run a single key again, delete that key."
+        ),
+        None if is_redirect => format!(
+            "Services answer successes with {status} too. Name the exact Location of the wrong \
+             redirect, such as /login."
+        ),
+        Some(_) if !is_redirect => {
+            format!("The status {status} is not a redirect. Leave out the Location.")
+        }
+        Some(text) if !is_valid_location(text) => {
+            format!("Invalid Location. Write 1 to {LOCATION_BYTES_MAX} bytes on one line.")
+        }
+        None | Some(_) => return Ok(()),
+    };
+    Err(ApiError::unprocessable(why))
+}
+
+fn is_valid_location(text: &str) -> bool {
+    !text.trim().is_empty() && text.len() <= LOCATION_BYTES_MAX && !text.contains(char::is_control)
+}
+
+/// The records of these keys in their order, without their responses, which may be large.
+async fn read_records(
+    admin: &Admin,
+    identities: &[Identity],
+) -> Result<Vec<Result<Option<Record>, StoreError>>, StoreError> {
+    let read = |identity| async move {
+        let mut record = admin.driver.get(identity).await?;
+        if let Some(Record { state: State::Completed { outcome, .. }, .. }) = &mut record {
+            outcome.text = Vec::new();
+        }
+        Ok::<_, StoreError>(record)
+    };
+    let owned_identities = identities.to_vec();
+    let reading = futures_util::stream::iter(owned_identities).map(read).buffered(READ_AT_ONCE);
+    timeout(STORE_TIMEOUT, reading.collect::<Vec<_>>()).await.map_err(|_| late())
+}
+
+const fn skip_reason(obstacle: Obstacle) -> SkipReason {
+    match obstacle {
+        Obstacle::NoRejection => SkipReason::Changed,
+        Obstacle::Resolved => SkipReason::Resolved,
+        Obstacle::MayHaveActed => SkipReason::MayHaveActed,
+        Obstacle::OtherLocation => SkipReason::OtherLocation,
+        Obstacle::LocationUnknown => SkipReason::LocationUnknown,
+    }
+}
+
+pub(super) fn count_skipped(skipped: &mut Vec<SkippedKeys>, reason: SkipReason) {
+    match skipped.iter_mut().find(|group| group.reason == reason) {
+        Some(group) => group.keys += 1,
+        None => skipped.push(SkippedKeys { reason, keys: 1 }),
+    }
+}
+
+/// What the audit log says about the selection.
+pub(super) fn description(errors: &StoredErrors) -> String {
+    let mut parts = vec![format!("stored status {} of rule {}", errors.status, errors.rule)];
+    parts.extend(errors.location.iter().map(|location| format!("Location {location}")));
+    parts.extend(errors.from_us.map(|at_us| format!("from {}", time_text::rfc3339(at_us))));
+    parts.extend(errors.until_us.map(|at_us| format!("until {}", time_text::rfc3339(at_us))));
+    parts.join(", ")
+}

@@ -1,0 +1,117 @@
+//! An operator marks entries as checked.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::audit::{Action, AuditEntry, AuditedKey, Phase};
+use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
+use latchkey_api::keys::operations::BULK_MAX;
+use latchkey_api::problem::Code;
+use latchkey_state::Name;
+use latchkey_state::duplicates::{Check, Duplicate, id_of, name_of};
+
+use super::entries::view;
+use crate::auth::extract::Operator;
+use crate::http::json::Body;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::{Actor, Admin, audit};
+
+/// Mark requests that may have run twice as checked
+///
+/// The entries stay in the list, with your note. An entry that was checked before keeps its first note.
+#[utoipa::path(
+    post, path = "/duplicates/check", operation_id = "check_duplicates", tag = "operations",
+    request_body = CheckDuplicates,
+    responses((status = 200, body = CheckedDuplicates), ApiError),
+)]
+pub(crate) async fn check(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(CheckDuplicates { ids, reason }, _room): Body<CheckDuplicates>,
+) -> ApiResult<Json<CheckedDuplicates>> {
+    let note = audit::reason(&reason)?;
+    let names = names(&ids)?;
+    let duplicates = &admin.driver.bookkeeping().duplicates;
+    let stored = duplicates.get_all(&names).await?;
+
+    let mut result = CheckedDuplicates { checked: Vec::new(), checked_before: Vec::new() };
+    let (mut unchecked_names, mut intents) = (Vec::new(), Vec::new());
+    for (name, duplicate) in names.into_iter().zip(stored) {
+        let duplicate = allowed(&actor, name, duplicate)?;
+        if duplicate.check.is_some() {
+            result.checked_before.push(view(name, duplicate));
+        } else {
+            unchecked_names.push(name);
+            intents.push(intent(&admin, &actor, note, duplicate));
+        }
+    }
+    if intents.is_empty() {
+        return Ok(Json(result));
+    }
+
+    let numbers = admin.log.append(&intents).await?;
+    let at_us = admin.driver.moment().now.0;
+    let own_check = Check { actor: actor.name.clone(), at_us, note: note.to_owned() };
+    let marked = duplicates.check_all(&unchecked_names, &own_check).await?;
+    let mut outcomes = Vec::new();
+    for (entry, number) in intents.into_iter().zip(numbers) {
+        outcomes.push(AuditEntry { phase: Phase::Outcome, intent: Some(number), at_us, ..entry });
+    }
+    if let Err(error) = admin.log.append(&outcomes).await {
+        tracing::error!(%error, "an outcome may be missing in the audit log");
+    }
+
+    for (name, duplicate) in unchecked_names.into_iter().zip(marked) {
+        let Some(duplicate) = duplicate else { continue };
+        // Another operator may have been faster.
+        if duplicate.check.as_ref() == Some(&own_check) {
+            result.checked.push(view(name, duplicate));
+        } else {
+            result.checked_before.push(view(name, duplicate));
+        }
+    }
+    Ok(Json(result))
+}
+
+/// Each name once.
+fn names(ids: &[String]) -> ApiResult<Vec<Name>> {
+    if !(1..=BULK_MAX).contains(&ids.len()) {
+        return Err(ApiError::unprocessable(format!("ids: name 1 to {BULK_MAX} entries.")));
+    }
+    let names: Option<BTreeSet<Name>> = ids.iter().map(|id| name_of(id)).collect();
+    let why = "ids: an entry's id has 32 hexadecimal digits. `latchkey duplicates` shows the ids.";
+    Ok(names.ok_or_else(|| ApiError::unprocessable(why))?.into_iter().collect())
+}
+
+/// The entry, if it exists and `actor` may change it.
+fn allowed(actor: &Actor, name: Name, duplicate: Option<Duplicate>) -> ApiResult<Duplicate> {
+    let Some(duplicate) = duplicate.filter(|found| actor.sees().has(&found.namespace)) else {
+        let why = format!(
+            "Entry {} not found, so nothing was changed. `latchkey duplicates` shows the ids.",
+            id_of(name)
+        );
+        return Err(ApiError::new(Code::NotFound, why));
+    };
+    if !actor.changes().has(&duplicate.namespace) {
+        let why = format!(
+            "You can read the namespace {:?}, but not check its entries. Nothing was changed.",
+            duplicate.namespace
+        );
+        return Err(ApiError::new(Code::Forbidden, why));
+    }
+    Ok(duplicate)
+}
+
+fn intent(admin: &Admin, actor: &Actor, note: &str, duplicate: Duplicate) -> AuditEntry {
+    let Duplicate { identity, namespace, rule, client, label, upstream_key, .. } = duplicate;
+    AuditEntry {
+        reason: note.to_owned(),
+        subject: Some(identity),
+        label: Some(label).filter(|label| !label.is_empty()),
+        key: Some(AuditedKey { client, rule, upstream_key }),
+        namespaces: vec![namespace],
+        ..audit::entry(&admin.driver, actor, Action::CheckDuplicate)
+    }
+}

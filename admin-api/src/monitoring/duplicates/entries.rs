@@ -1,0 +1,79 @@
+//! Reads the stored entries, filters them, and turns them into what operators see.
+
+use std::ops::Range;
+
+use latchkey_api::duplicates::{DuplicateCause, DuplicateCheck, DuplicateEntry, DuplicateQuery};
+use latchkey_core::transition::duplicates::Cause;
+use latchkey_state::duplicates::{Check, Duplicate, List, ListedDuplicate, id_of};
+use latchkey_state::{Name, StoreError};
+
+use crate::Admin;
+use crate::auth::scope::Scope;
+
+/// How many entries are read from the store at once.
+const CHUNK: usize = 500;
+
+/// Reads one list within a range of times, the latest entry first.
+pub(super) struct Reader {
+    list: List,
+    start_us: u64,
+    /// `None` at the end.
+    after: Option<Name>,
+}
+
+impl Reader {
+    pub(super) fn new(list: List, times: &Range<u64>) -> Self {
+        Self { list, start_us: times.start, after: Some(list.before(times.end)) }
+    }
+
+    /// Leaves out the entry with this name, and all later ones.
+    pub(super) fn skip_to(&mut self, name: Name) {
+        self.after = self.after.map(|after| after.max(name));
+    }
+
+    /// Some entries, unless there are no more.
+    pub(super) async fn next_chunk(
+        &mut self,
+        admin: &Admin,
+    ) -> Result<Option<Vec<ListedDuplicate>>, StoreError> {
+        let Some(after) = self.after else { return Ok(None) };
+        let mut chunk = admin.driver.bookkeeping().duplicates.page(self.list, after, CHUNK).await?;
+        chunk.retain(|listed| listed.at_us >= self.start_us);
+        self.after = chunk.get(CHUNK - 1).map(|last| last.name);
+        Ok(if chunk.is_empty() { None } else { Some(chunk) })
+    }
+}
+
+pub(super) fn is_wanted(duplicate: &Duplicate, query: &DuplicateQuery, scope: &Scope) -> bool {
+    let names = [&duplicate.label, &duplicate.client, &duplicate.rule, &duplicate.upstream_key];
+    let has_name = |text: &String| names.iter().any(|name| name.eq_ignore_ascii_case(text));
+    scope.has(&duplicate.namespace)
+        && query.checked.is_none_or(|checked| checked == duplicate.check.is_some())
+        && query.search.as_ref().is_none_or(has_name)
+}
+
+pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
+    let check = |Check { actor, at_us, note }: Check| DuplicateCheck { actor, at_us, note };
+    DuplicateEntry {
+        id: id_of(name),
+        identity: duplicate.identity,
+        namespace: duplicate.namespace,
+        rule: duplicate.rule,
+        client: duplicate.client,
+        label: duplicate.label,
+        upstream_key: duplicate.upstream_key,
+        request_id: duplicate.request_id,
+        created_at_us: duplicate.created_at_us,
+        at_us: duplicate.at_us,
+        cause: match duplicate.cause {
+            Cause::UnknownOutcome => DuplicateCause::UnknownOutcome,
+            Cause::GatewayLost => DuplicateCause::GatewayLost,
+            Cause::LateResponse => DuplicateCause::LateResponse,
+            Cause::LateDone => DuplicateCause::LateDone,
+            Cause::OrderPaidTwice => DuplicateCause::OrderPaidTwice,
+            Cause::DataLoss => DuplicateCause::DataLoss,
+            Cause::Release => DuplicateCause::Release,
+        },
+        check: duplicate.check.map(check),
+    }
+}

@@ -1,0 +1,89 @@
+//! The requests that may have run twice: their list, their CSV file, and operators' checks.
+
+pub(crate) mod check;
+mod entries;
+pub(crate) mod file;
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::duplicates::{DuplicatePage, DuplicateQuery, Unchecked};
+use latchkey_api::problem::Code;
+use latchkey_state::StoreError;
+use latchkey_state::duplicates::{List, id_of, name_of};
+
+use crate::Admin;
+use crate::audit::days;
+use crate::auth::extract::Viewer;
+use crate::auth::scope::Scope;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::http::query::QueryParams;
+use entries::{Reader, is_wanted, view};
+
+/// The most entries of a page.
+const PAGE: usize = 100;
+
+/// How many entries are read for one response at most.
+const SCAN_MAX: usize = 5_000;
+
+/// List requests that may have run twice, newest first
+///
+/// Entries stay as long as the audit log. Retries that ran after a release are a separate list.
+#[utoipa::path(
+    get, path = "/duplicates", operation_id = "list_duplicates", tag = "audit", params(DuplicateQuery),
+    responses((status = 200, body = DuplicatePage), ApiError),
+)]
+pub(crate) async fn list(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+    QueryParams(query): QueryParams<DuplicateQuery>,
+) -> ApiResult<Json<DuplicatePage>> {
+    let list = if query.after_release == Some(true) { List::AfterRelease } else { List::Suspected };
+    let mut reader = Reader::new(list, &days::range(query.from.as_deref(), query.to.as_deref())?);
+    if let Some(id) = &query.before {
+        let invalid =
+            || ApiError::new(Code::BadRequest, "before: invalid id. Use `next` of a page.");
+        reader.skip_to(name_of(id).ok_or_else(invalid)?);
+    }
+    let scope = actor.sees();
+    let mut page = DuplicatePage::default();
+    let (mut scanned, mut last_name) = (0, None);
+    while let Some(chunk) = reader.next_chunk(&admin).await? {
+        for listed in chunk {
+            if page.entries.len() == PAGE || scanned == SCAN_MAX {
+                page.next = last_name.map(id_of);
+                return Ok(Json(page));
+            }
+            scanned += 1;
+            last_name = Some(listed.name);
+            match listed.duplicate {
+                Some(duplicate) if is_wanted(&duplicate, &query, &scope) => {
+                    page.entries.push(view(listed.name, duplicate));
+                }
+                Some(_) => {}
+                None => page.unreadable += 1,
+            }
+        }
+    }
+    Ok(Json(page))
+}
+
+/// How many requests in `scope` may have run twice, and were not checked yet.
+pub(crate) async fn unchecked(admin: &Admin, scope: &Scope) -> Result<Unchecked, StoreError> {
+    let query = DuplicateQuery { checked: Some(false), ..DuplicateQuery::default() };
+    let mut reader = Reader::new(List::Suspected, &(0..u64::MAX));
+    let (mut scanned, mut count) = (0, 0);
+    while let Some(chunk) = reader.next_chunk(admin).await? {
+        if scanned >= SCAN_MAX {
+            return Ok(Unchecked { count, is_cut: true });
+        }
+        scanned += chunk.len();
+        for listed in chunk {
+            if listed.duplicate.is_some_and(|duplicate| is_wanted(&duplicate, &query, scope)) {
+                count += 1;
+            }
+        }
+    }
+    Ok(Unchecked { count, is_cut: false })
+}

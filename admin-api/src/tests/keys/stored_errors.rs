@@ -1,0 +1,172 @@
+//! Stored errors that clients keep getting, and the change that lets them run again.
+
+use latchkey_api::access::Role;
+use latchkey_api::audit::Action;
+use latchkey_core::operation::{Claim, FilterEvent, Reply};
+use latchkey_core::record::{OnAmbiguous, Outcome, REST_US};
+use latchkey_core::seal::Lock;
+use serde_json::{Value, json};
+
+use crate::Rights;
+use crate::tests::world::{SECOND_US, World, claim, identity, secret};
+
+/// A claim from a filter that keeps a trail.
+fn request(name: &str, execution: u8) -> Claim {
+    Claim { deliveries: vec![[0; 32]], ..claim(name, OnAmbiguous::Hold, execution) }
+}
+
+async fn answer(world: &World, claim: Claim, status: u16, location: Option<&str>) {
+    let name = claim.subject.key.clone();
+    let reply = world.filter(&name, FilterEvent::Claim(claim.clone())).await;
+    let Reply::Claimed(claimed) = reply else { panic!("{name}: {reply:?}") };
+    let ticket = claim.ticket(claimed);
+    let identity = identity(&name);
+    let lock = Lock { identity: &identity, key: &name, fingerprint: &ticket.candidate.fingerprint };
+    let response = Outcome::Tombstone { status, location: location.map(Vec::from) };
+    let outcome = lock.seal(&[secret()], [1; 16], response).unwrap();
+    world.filter(&name, FilterEvent::Complete { ticket, outcome }).await;
+}
+
+async fn retry_runs(world: &World, name: &str, execution: u8) -> bool {
+    let replies = world.gateway(vec![FilterEvent::Claim(request(name, execution))]).await;
+    matches!(replies[0], Reply::Claimed(_))
+}
+
+fn not_found() -> Value {
+    json!({ "rule": "payments", "status": 404 })
+}
+
+async fn preview(world: &World, errors: &Value) -> Value {
+    let response = world.post("/stored-errors/preview", errors).await;
+    assert_eq!(response.status, 200, "{}", response.text);
+    response.json()
+}
+
+async fn send(world: &World, errors: &Value, keys: &Value) -> Value {
+    world.clock.advance(REST_US);
+    world.driver.ping().await.unwrap();
+    let body = json!({ "errors": errors, "keys": keys, "reason": "bad deploy" });
+    let response = world.post("/stored-errors/rerun", &body).await;
+    assert_eq!(response.status, 200, "{}", response.text);
+    response.json()
+}
+
+async fn rerun(world: &World, errors: &Value) -> Value {
+    send(world, errors, &preview(world, errors).await["keys"]).await
+}
+
+#[tokio::test]
+async fn after_a_bad_deploy_one_action_lets_200_retries_run_once_each() {
+    let before_restart = World::start().await;
+    let names: Vec<_> = (0..200).map(|number| format!("order-{number}")).collect();
+    for name in &names {
+        answer(&before_restart, request(name, 1), 404, None).await;
+    }
+    answer(&before_restart, request("paid", 1), 201, None).await;
+    answer(&before_restart, request("declined", 1), 402, None).await;
+    before_restart.endpoint.flush(true).await.unwrap();
+    let world = before_restart.restarted().await;
+
+    assert_eq!(rerun(&world, &not_found()).await["deleted"], 200);
+    for name in &names {
+        assert!(retry_runs(&world, name, 2).await, "{name}");
+        assert!(!retry_runs(&world, name, 3).await, "{name}");
+    }
+    assert!(!retry_runs(&world, "paid", 2).await);
+    assert!(!retry_runs(&world, "declined", 2).await);
+    let entries = world.audit().await;
+    assert_eq!(entries.iter().filter(|entry| entry.action == Action::Forget).count(), 400);
+    assert_eq!(entries[0].reason, "bad deploy (stored status 404 of rule payments)");
+}
+
+#[tokio::test]
+async fn replayed_errors_are_listed_and_leave_the_overview_after_the_change() {
+    let world = World::start().await;
+    answer(&world, request("a", 1), 404, None).await;
+    answer(&world, request("paid", 1), 201, None).await;
+    for (name, execution) in [("a", 2), ("a", 3), ("paid", 2)] {
+        assert!(!retry_runs(&world, name, execution).await);
+    }
+    let errors = world.get("/stored-errors").await["errors"].take();
+    assert_eq!(errors.as_array().unwrap().len(), 1, "{errors}");
+    assert_eq!((&errors[0]["status"], &errors[0]["replays"]), (&json!(404), &json!(2)));
+    assert_eq!(world.get("/overview").await["replayed_errors"], errors);
+    rerun(&world, &not_found()).await;
+    assert_eq!(world.get("/overview").await["replayed_errors"], json!([]));
+}
+
+#[tokio::test]
+async fn only_the_selected_time_runs_again() {
+    let world = World::start().await;
+    answer(&world, request("before", 1), 404, None).await;
+    world.clock.advance(SECOND_US);
+    let from_us = world.driver.ping().await.unwrap().0;
+    answer(&world, request("during", 1), 404, None).await;
+    let errors = json!({ "rule": "payments", "status": 404, "from_us": from_us });
+    assert_eq!(rerun(&world, &errors).await["deleted"], 1);
+    assert!(!retry_runs(&world, "before", 2).await);
+}
+
+#[tokio::test]
+async fn a_redirect_to_the_login_runs_again_and_one_to_a_receipt_does_not() {
+    let world = World::start().await;
+    answer(&world, request("signed-out", 1), 302, Some("/login")).await;
+    answer(&world, request("paid", 1), 302, Some("/login/receipts/7")).await;
+    for status in [201, 302, 408, 500] {
+        let errors = json!({ "rule": "payments", "status": status });
+        world.post("/stored-errors/preview", &errors).await.check(422, "unprocessable");
+    }
+    let errors = json!({ "rule": "payments", "status": 302, "location": "/login" });
+    let skipped = json!([{ "reason": "other_location", "keys": 1 }]);
+    assert_eq!(preview(&world, &errors).await["skipped"], skipped);
+    rerun(&world, &errors).await;
+    assert!(retry_runs(&world, "signed-out", 2).await);
+    assert!(!retry_runs(&world, "paid", 2).await);
+}
+
+#[tokio::test]
+async fn an_order_that_another_key_pays_after_the_preview_does_not_run_again() {
+    let world = World::start().await;
+    answer(&world, request("first", 1), 404, None).await;
+    let keys = preview(&world, &not_found()).await["keys"].take();
+    let mut second = request("second", 1);
+    second.subject.label = request("first", 1).subject.label;
+    answer(&world, second, 201, None).await;
+    let skipped = json!([{ "reason": "other_key", "keys": 1 }]);
+    assert_eq!(send(&world, &not_found(), &keys).await["skipped"], skipped);
+    assert!(!retry_runs(&world, "first", 2).await);
+}
+
+#[tokio::test]
+async fn a_key_that_no_preview_has_shown_is_checked_too() {
+    let world = World::start().await;
+    answer(&world, request("paid", 1), 201, None).await;
+    let keys = json!([{ "identity": identity("paid").to_hex(), "seen": world.seen("paid").await }]);
+    assert_eq!(send(&world, &not_found(), &keys).await["deleted"], 0);
+    assert!(!retry_runs(&world, "paid", 2).await);
+}
+
+#[tokio::test]
+async fn a_rule_with_a_second_person_needs_both() {
+    let anna = World::start().await;
+    let ben = anna.for_user("ben", Rights::everywhere(Role::Operator, false)).await;
+    let mut claim = request("a", 1);
+    claim.terms.second_person = true;
+    answer(&anna, claim, 404, None).await;
+    assert_eq!(rerun(&anna, &not_found()).await["needs_approval"], 1);
+    assert!(!retry_runs(&anna, "a", 2).await);
+    assert_eq!(rerun(&ben, &not_found()).await["deleted"], 1);
+}
+
+#[tokio::test]
+async fn a_preview_that_is_cut_says_where_the_next_one_begins() {
+    let world = World::start().await;
+    for number in 0..1_003 {
+        answer(&world, request(&format!("order-{number}"), 1), 404, None).await;
+    }
+    let mut errors = not_found();
+    errors["after"] = preview(&world, &errors).await["next"].take();
+    let rest = preview(&world, &errors).await;
+    assert_eq!(rest["keys"].as_array().unwrap().len(), 3);
+    assert!(rest["next"].is_null());
+}

@@ -1,0 +1,226 @@
+//! Stored errors that clients keep getting, and the change that lets their requests run again.
+
+use serde::{Deserialize, Serialize};
+
+use super::operations::Selected;
+use crate::text::many;
+
+/// The most keys in one preview, and in one change.
+pub const RERUN_MAX: usize = 1_000;
+
+/// The longest `Location`, in bytes.
+pub const LOCATION_BYTES_MAX: usize = 2_048;
+
+/// What an operator must know before the change.
+pub const WARNING: &str = "Latchkey deletes these keys, so the next retry of each runs once, as a new request. \
+    Fix the cause first, and make sure that your service did nothing before it sent this status.";
+
+/// The replays of one stored status under one rule. The numbers are approximate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ReplayedError {
+    /// The rule's namespace.
+    pub namespace: String,
+    /// The rule.
+    pub rule: String,
+    /// The stored status, 300 or higher.
+    pub status: u16,
+    /// How many retries got this status since `first_at_us`.
+    pub replays: u64,
+    /// When the first of them came.
+    pub first_at_us: u64,
+    /// When the last of them came.
+    pub last_at_us: u64,
+    /// When an operator let such keys run again, if no retry has got the status since.
+    pub rerun_at_us: Option<u64>,
+    /// Whether keys with this status can run again.
+    pub can_rerun: bool,
+    /// Whether you have to name the `Location` for that.
+    pub needs_location: bool,
+}
+
+/// The stored errors and redirects that were replayed in the last day.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct ReplayedErrorList {
+    /// The most frequent first.
+    pub errors: Vec<ReplayedError>,
+    /// Whether the list is full, so that those with the oldest replays may be missing.
+    pub is_cut: bool,
+}
+
+/// Selects stored errors.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct StoredErrors {
+    /// The rule.
+    pub rule: String,
+    /// The stored status: a 4xx, or a redirect.
+    pub status: u16,
+    /// Only this namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The exact `Location`. A redirect needs it, because services answer successes with redirects too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<String>,
+    /// Only responses that were stored at this time or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_us: Option<u64>,
+    /// Only responses that were stored at this time or earlier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_us: Option<u64>,
+    /// The `next` of the preview before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+}
+
+/// Why a key keeps its stored response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum SkipReason {
+    /// An operator or the service has resolved the key.
+    Resolved,
+    /// An earlier attempt may have had an effect.
+    MayHaveActed,
+    /// The redirect has another `Location`.
+    OtherLocation,
+    /// The redirect was stored without the digest of its `Location`.
+    LocationUnknown,
+    /// Another key of the same order has succeeded, or is open.
+    OtherKey,
+    /// The key or the other keys of its order could not be checked.
+    CannotCheck,
+    /// You cannot change the key's namespace.
+    Forbidden,
+    /// The key has changed since the preview.
+    Changed,
+}
+
+/// The keys that are left out for one reason.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SkippedKeys {
+    /// Why.
+    pub reason: SkipReason,
+    /// How many.
+    pub keys: u64,
+}
+
+/// What a change would do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RerunPreview {
+    /// The keys that can run again, at most 1,000.
+    pub keys: Vec<Selected>,
+    /// When the first of their responses was stored.
+    pub first_at_us: Option<u64>,
+    /// When the last of their responses was stored.
+    pub last_at_us: Option<u64>,
+    /// The labels of up to five of these keys.
+    pub labels: Vec<String>,
+    /// The selected keys that keep their response.
+    pub skipped: Vec<SkippedKeys>,
+    /// Set if there are more keys to look at. Send it as `after`.
+    pub next: Option<String>,
+}
+
+/// Deletes the keys of a preview, so that their next retries run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Rerun {
+    /// What you sent for the preview.
+    pub errors: StoredErrors,
+    /// The preview's `keys`. The server checks each of them again.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 1000))]
+    pub keys: Vec<Selected>,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::operations::reason_schema))]
+    pub reason: String,
+}
+
+/// What a change has done.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct RerunResult {
+    /// How many keys were deleted. Their next retries run.
+    pub deleted: u64,
+    /// How many keys wait for a second operator, who has to make the same change.
+    pub needs_approval: u64,
+    /// For how many keys the store did not confirm the change.
+    pub unknown: u64,
+    /// The keys that keep their response.
+    pub skipped: Vec<SkippedKeys>,
+}
+
+impl SkippedKeys {
+    /// How many keys are left out and why, in a sentence.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let why = match self.reason {
+            SkipReason::Resolved => "an operator or your service has recorded the result",
+            SkipReason::MayHaveActed => "an earlier attempt may have had an effect",
+            SkipReason::OtherLocation => "the redirect has another Location",
+            SkipReason::LocationUnknown => {
+                "the Location is unknown. An older version may have stored the redirect"
+            }
+            SkipReason::OtherKey => "another key of the same order has succeeded, or is still open",
+            SkipReason::CannotCheck => "Latchkey could not check all keys of the order. Try again",
+            SkipReason::Forbidden => "you can read the namespace, but not change its keys",
+            SkipReason::Changed => "changed since the preview. Preview again",
+        };
+        format!("{} left out: {why}.", many(self.keys, "key"))
+    }
+}
+
+impl RerunPreview {
+    /// What would happen. `time` writes a time for people.
+    #[must_use]
+    pub fn sentences(&self, time: fn(u64) -> String) -> Vec<String> {
+        let mut sentences = vec![match self.first_at_us.zip(self.last_at_us) {
+            Some((first_at_us, last_at_us)) => format!(
+                "{} can run again, stored from {} to {}.",
+                many(self.keys.len() as u64, "key"),
+                time(first_at_us),
+                time(last_at_us)
+            ),
+            None if self.next.is_some() => "No key in this part can run again.".to_owned(),
+            None => "No key can run again.".to_owned(),
+        }];
+        if !self.labels.is_empty() {
+            sentences.push(format!("For example: {}.", self.labels.join(", ")));
+        }
+        sentences.extend(self.skipped.iter().map(SkippedKeys::sentence));
+        if self.next.is_some() {
+            sentences.push("More keys follow in the next preview.".to_owned());
+        }
+        sentences
+    }
+}
+
+impl RerunResult {
+    /// What has happened.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.deleted > 0 {
+            sentences.push(format!(
+                "Deleted {}. The next retry of each runs.",
+                many(self.deleted, "key")
+            ));
+        }
+        if self.needs_approval > 0 {
+            let keys = many(self.needs_approval, "key");
+            sentences.push(format!("Another operator must make the same change for {keys}."));
+        }
+        if self.unknown > 0 {
+            let keys = many(self.unknown, "key");
+            sentences
+                .push(format!("The store did not confirm the change of {keys}. Preview again."));
+        }
+        sentences.extend(self.skipped.iter().map(SkippedKeys::sentence));
+        sentences
+    }
+}
