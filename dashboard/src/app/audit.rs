@@ -1,6 +1,6 @@
 //! The audit log: who did what, why, and the result. Filters are in the address.
 
-use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery};
+use latchkey_api::audit::{Action, AuditCsvQuery, AuditEntry, AuditPage, AuditQuery};
 use latchkey_api::{Named as _, PREFIX};
 use leptos::prelude::*;
 
@@ -42,10 +42,15 @@ pub(crate) fn page(app: App) -> AnyView {
             query.with(|query| filters::write(&AuditQuery { before: None, ..query.clone() }));
         format!("{}{PREFIX}/audit/export{query}", dom::base())
     };
+    let export_csv = move || {
+        let query = filters::write(&AuditCsvQuery::from(query.get()));
+        format!("{}{PREFIX}/audit/csv{query}", dom::base())
+    };
     view! {
         {status::top(app, poll, "Audit log")}
         <p class="lead">
             "Who changed which key, and why. Entries can't be changed. "
+            <a href=export_csv download="latchkey-audit.csv">"Export as CSV"</a>" · "
             <a href=export download="latchkey-audit.jsonl">"Export as JSON lines"</a>
         </p>
         {filter(app, query)}
@@ -80,6 +85,10 @@ fn filter(app: App, query: Memo<AuditQuery>) -> AnyView {
                 move |text| ask(AuditQuery { actor: given(text), ..latest() }))}
             {fields::filter("Label, key or token", move || query.with(|it| it.subject.clone()).unwrap_or_default(),
                 move |text| ask(AuditQuery { subject: given(text), ..latest() }))}
+            {fields::filter(fields::FIRST_DAY, move || query.get().from.unwrap_or_default(),
+                move |text| ask(AuditQuery { from: given(text), ..latest() }))}
+            {fields::filter(fields::LAST_DAY, move || query.get().to.unwrap_or_default(),
+                move |text| ask(AuditQuery { to: given(text), ..latest() }))}
             {live(clear)}
         </form>
     }

@@ -17,7 +17,7 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, list) = page::load(app, || (), |()| fetch::get::<GatewayList>("/gateways"));
     view! {
         {status::top(app, poll, "Gateways")}
-        <p class="lead">"Envoy workers seen since this server started."</p>
+        <p class="lead">"Envoy workers that have called this server. A silent worker leaves the list after a day, or after 10 minutes if its gateway has a live worker."</p>
         {page::content(poll, parts::failed, move || known(list))}
     }
     .into_any()

@@ -13,12 +13,17 @@ mod budgets;
 mod client_reports;
 mod conflicts;
 mod data_loss;
+mod duplicates;
 mod gateways;
 mod keys;
 mod live_updates;
+mod outages;
 mod overview;
+mod refused_events;
 mod settlements;
 mod shell;
+mod stored_errors;
+mod traffic;
 mod widgets;
 
 use std::time::Duration;

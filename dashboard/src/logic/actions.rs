@@ -52,7 +52,7 @@ pub const fn button(action: KeyAction, state: KeyState) -> &'static str {
     }
 }
 
-/// Whether the upstream may have processed the request, and retries wait for you.
+/// Whether the service may have processed the request, and retries wait for you.
 #[must_use]
 pub const fn needs_decision(state: KeyState) -> bool {
     matches!(state, KeyState::Held | KeyState::Lost)
@@ -64,14 +64,14 @@ pub fn may_run_twice(action: KeyAction, keys: &[KeySummary]) -> bool {
     keys.iter().any(|key| action.may_run_twice(key.state))
 }
 
-/// The address of a CSV file with `results`, and with the keys that are `left` without one.
+/// The address of a CSV file with `results`.
 #[must_use]
-pub fn results_file(results: &[Operated], left: &[KeySummary]) -> String {
+pub fn results_file(results: &[Operated]) -> String {
     let mut text = "\u{feff}name,result,detail,identity\r\n".to_owned();
-    let done =
-        results.iter().map(|it| [it.shown_name(), it.outcome.name(), &it.detail, &it.identity]);
-    let left = left.iter().map(|it| [it.name(), "no_result", "", &it.identity]);
-    done.chain(left).for_each(|cells| text.extend([&csv_line(&cells, ','), "\r\n"]));
+    for result in results {
+        let cells = [result.shown_name(), result.outcome.name(), &result.detail, &result.identity];
+        text.extend([&csv_line(&cells, ','), "\r\n"]);
+    }
     format!("data:text/csv;charset=utf-8,{}", utf8_percent_encode(&text, NON_ALPHANUMERIC))
 }
 

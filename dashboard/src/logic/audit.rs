@@ -58,6 +58,7 @@ mod tests {
             reason: "why".to_owned(),
             subject: None,
             label: None,
+            key: None,
             seen: None,
             force: false,
             despite: Vec::new(),

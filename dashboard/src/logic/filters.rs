@@ -52,6 +52,7 @@ mod tests {
             state: Some(KeyState::Held),
             stuck: Some(true),
             needs_approval: Some(true),
+            asking: Some(false),
             cause: Some(Cause::GatewayLost),
             rule: Some("pay & go".into()),
             client: Some(String::new()),

@@ -4,6 +4,7 @@ pub mod actions;
 pub mod audit;
 pub mod chart;
 pub mod failure;
+pub mod figures;
 pub mod filters;
 pub mod gateways;
 pub mod keys;

@@ -11,10 +11,18 @@ pub enum Route {
     InFlight,
     /// One key, by its identity.
     Key(String),
+    /// Requests that may have run twice.
+    Duplicates,
     /// Settles stuck keys from a file.
     Settle,
     /// Rejected requests, and their causes.
     Conflicts,
+    /// Stored errors that clients keep getting.
+    StoredErrors,
+    /// What happened to requests, for each rule.
+    Traffic,
+    /// Times in which a service was down.
+    Outages,
     /// Reports for the developers of clients.
     Clients,
     /// Retry budgets.
@@ -38,15 +46,28 @@ pub struct Location {
     pub query: String,
 }
 
+/// Where a line or a number leads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Link {
+    /// A page with this query.
+    Fixed(Route, &'static str),
+    /// A page with charts, which shows the same window as the open page.
+    Window(Route),
+}
+
 // === impl Route ===
 
 impl Route {
     /// The pages in the menu.
-    pub const MAIN: [Self; 9] = [
+    pub const MAIN: [Self; 13] = [
         Self::Overview,
         Self::InFlight,
+        Self::Duplicates,
         Self::Settle,
         Self::Conflicts,
+        Self::StoredErrors,
+        Self::Traffic,
+        Self::Outages,
         Self::Clients,
         Self::Budgets,
         Self::Gateways,
@@ -70,8 +91,12 @@ impl Route {
             Self::Overview => ("", "Overview"),
             Self::InFlight => ("in-flight", "In flight"),
             Self::Key(_) => ("keys/", "Key "),
+            Self::Duplicates => ("duplicates", "May have run twice"),
             Self::Settle => ("settle", "Settle from file"),
-            Self::Conflicts => ("conflicts", "Conflicts"),
+            Self::Conflicts => ("conflicts", "Rejections"),
+            Self::Traffic => ("traffic", "Traffic"),
+            Self::Outages => ("outages", "Outages"),
+            Self::StoredErrors => ("stored-errors", "Stored errors"),
             Self::Clients => ("clients", "Clients"),
             Self::Budgets => ("budgets", "Retry budgets"),
             Self::Gateways => ("gateways", "Gateways"),
@@ -87,7 +112,11 @@ impl Route {
         match self {
             Self::Overview | Self::Conflicts | Self::Clients | Self::Gateways => "dashboard.md",
             Self::InFlight | Self::Key(_) => "stuck-keys.md",
+            Self::Duplicates => "duplicates.md",
             Self::Settle => "settling.md",
+            Self::StoredErrors => "stored-errors.md",
+            Self::Traffic => "dashboard.md#other-pages",
+            Self::Outages => "dashboard.md#outages",
             Self::Budgets => "rules.md#retry-budgets",
             Self::Audit => "security.md#the-audit-log",
             Self::Access => "access.md",

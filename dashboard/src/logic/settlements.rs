@@ -35,7 +35,7 @@ impl Step {
 
 /// The names that a file can have for a key.
 pub const NAMES: [(MatchBy, &str); 3] = [
-    (MatchBy::UpstreamKey, "The upstream's key (best)"),
+    (MatchBy::UpstreamKey, "The upstream key (best)"),
     (MatchBy::Label, "The order number"),
     (MatchBy::Key, "The client's key"),
 ];

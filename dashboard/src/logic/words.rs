@@ -74,11 +74,11 @@ pub const fn state_tone(state: KeyState) -> Tone {
 pub const fn meaning(state: KeyState) -> &'static str {
     match state {
         KeyState::InProgress => {
-            "A gateway is running this request. Retries are not sent to the upstream until it \
+            "A gateway is running this request. Retries are not sent to the service until it \
              finishes."
         }
         KeyState::Lost => {
-            "The gateway handling this request stopped responding. The upstream may have received \
+            "The gateway handling this request stopped responding. The service may have received \
              the request."
         }
         // True after a failed attempt and after an operator's release.
@@ -88,11 +88,11 @@ pub const fn meaning(state: KeyState) -> &'static str {
              resolve the key."
         }
         KeyState::Held => {
-            "We don't know whether the upstream processed this request. Retries are blocked until \
+            "We don't know whether the service processed this request. Retries are blocked until \
              you release or resolve the key."
         }
         KeyState::Completed => {
-            "This request has its final result. Retries are not sent to the upstream."
+            "This request has its final result. Retries are not sent to the service."
         }
     }
 }
@@ -100,21 +100,21 @@ pub const fn meaning(state: KeyState) -> &'static str {
 /// The name of an operation's result, and how good it is.
 #[must_use]
 pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
-    match outcome {
-        OperationOutcome::Released => ("Released", Tone::Good),
-        OperationOutcome::AlreadyReleased => ("Already released", Tone::Calm),
-        OperationOutcome::Resolved => ("Resolved", Tone::Good),
-        OperationOutcome::AlreadyCompleted => ("Already completed", Tone::Calm),
-        OperationOutcome::Forgotten => ("Deleted", Tone::Good),
-        OperationOutcome::Kept => ("Kept longer", Tone::Good),
-        OperationOutcome::Live => ("Skipped: still running", Tone::Warn),
-        OperationOutcome::Refused => ("Refused", Tone::Warn),
-        OperationOutcome::TooSoon => ("Skipped: it has just changed", Tone::Warn),
-        OperationOutcome::Changed => ("Skipped: changed since you looked", Tone::Warn),
-        OperationOutcome::NotFound => ("Key not found", Tone::Bad),
-        OperationOutcome::NeedsApproval => ("Needs a second operator", Tone::Warn),
-        OperationOutcome::Unknown => ("Result unknown: reload the key", Tone::Warn),
-    }
+    let tone = match outcome {
+        OperationOutcome::Released
+        | OperationOutcome::Resolved
+        | OperationOutcome::Forgotten
+        | OperationOutcome::Kept => Tone::Good,
+        OperationOutcome::AlreadyReleased | OperationOutcome::AlreadyCompleted => Tone::Calm,
+        OperationOutcome::Live
+        | OperationOutcome::Refused
+        | OperationOutcome::TooSoon
+        | OperationOutcome::Changed
+        | OperationOutcome::NeedsApproval
+        | OperationOutcome::Unknown => Tone::Warn,
+        OperationOutcome::NotFound => Tone::Bad,
+    };
+    (outcome.label(), tone)
 }
 
 /// The name of a key's result, and how good it is.
@@ -170,6 +170,7 @@ pub const fn action(action: Action) -> &'static str {
         Action::WithdrawProposal => "Withdraw proposal",
         Action::DeclineProposal => "Decline proposal",
         Action::RevokeReportLink => "Revoke report link",
+        Action::CheckDuplicate => "Mark checked",
     }
 }
 
@@ -188,15 +189,13 @@ pub const fn changes_a_key(action: Action) -> bool {
 /// What happened to a key.
 #[must_use]
 pub const fn happened(what: What) -> (&'static str, Tone) {
-    match what {
-        What::Claimed => ("Claimed", Tone::Busy),
-        What::Renewed => ("Lease renewed", Tone::Calm),
-        What::Suspected => ("Suspected duplicate", Tone::Warn),
-        What::Retryable => ("Waiting for retry", Tone::Calm),
-        What::Held => ("Needs decision", Tone::Warn),
-        What::Completed => ("Completed", Tone::Good),
-        What::Operator => ("Operator", Tone::Calm),
-    }
+    let tone = match what {
+        What::Claimed => Tone::Busy,
+        What::Renewed | What::Retryable | What::Operator => Tone::Calm,
+        What::Suspected | What::Held => Tone::Warn,
+        What::Completed => Tone::Good,
+    };
+    (what.label(), tone)
 }
 
 /// A role's name, and what it allows.

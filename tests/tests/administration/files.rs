@@ -38,6 +38,31 @@ async fn other_programs_may_read_the_file() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_large_file_is_checked_first_after_a_crash_and_in_the_background_after_a_clean_stop() {
+    on(SQLITE, async |site| {
+        let paid = site.pay(CONTINUES, "order", 20).await?;
+        // The free pages make the file large.
+        let file = rusqlite::Connection::open(site.stage.folder().join("state.sqlite"))?;
+        file.execute_batch(
+            "CREATE TABLE filling AS SELECT zeroblob(20000000); DROP TABLE filling",
+        )?;
+        drop(file);
+        site.stage.server.kill();
+        site.stage.server.start_again().await?;
+        site.logs("before serving").await?;
+
+        site.stage.server.end().await?;
+        site.run("latchkey store backup whole")?;
+        site.stage.server.start_again().await?;
+        site.keeps(&paid).await?;
+        site.logs("serving at once").await?;
+        site.logs("the background check of the SQLite file found no damage").await?;
+        site.paid_once(0).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_copy_with_pages_of_two_ages_is_not_used() {
     on(SQLITE, async |site| {
         let file = site.stage.folder().join("state.sqlite");

@@ -36,6 +36,10 @@ async fn a_stuck_key_appears_and_is_released_and_its_retry_executes() {
         let told = format!("(all => all.at(-1) === 'completed' && all)({happened})");
         let told = anna.until("the key's page tells it", &told).await?;
         ensure!(told.as_array().is_some_and(|all| all.contains(&json!("operator"))), "{told}");
+        let has_fence = "document.querySelector('.timeline').innerText.includes('fence')";
+        ensure!(anna.evaluate(has_fence).await? == false, "the folded timeline shows a fence");
+        anna.click("#timeline-codes").await?;
+        anna.until("the unfolded timeline shows fences", has_fence).await?;
 
         anna.follow("Audit log").await?;
         anna.sees("#audit tbody tr").await?;

@@ -21,8 +21,7 @@ async fn four_stuck_keys(act: &Act<'_>, visit: &Visit) -> anyhow::Result<()> {
 async fn reads_what_happened(seat: &Seat) -> anyhow::Result<()> {
     seat.sees_named("#heading", STUCK[1]).await?;
     let text = seat.text(".decision").await?;
-    for part in ["The upstream returned 500", "POST /payments/flaky", "acme", "Did it go through?"]
-    {
+    for part in ["The service returned 500", "POST /payments/flaky", "acme", "Did it go through?"] {
         ensure!(text.contains(part), "{part}: {text}");
     }
     Ok(())

@@ -150,7 +150,7 @@ async fn a_long_key_fits_into_the_dialog_and_its_reason_outlasts_the_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bulk_change_is_stopped_and_continued_and_its_results_are_saved_by_name() {
+async fn a_large_selection_is_changed_on_the_server_and_outlasts_its_page() {
     prove(&[], async |act, visit| {
         Filler::new(act.stage.server.address()).leave_stuck(450).await?;
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
@@ -158,30 +158,20 @@ async fn a_bulk_change_is_stopped_and_continued_and_its_results_are_saved_by_nam
         anna.click_named(".selection-bar button", "Select all 450 that match").await?;
         anna.sees_named(".selection-bar p", "450 keys selected").await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
-        let warns = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))";
-        act.stage.server.freeze()?;
         anna.submit("not in the ledger", "Release 450 keys").await?;
-        ensure!(anna.evaluate(warns).await? == true, "a reload gets no warning");
-        anna.press("Escape").await?;
-        anna.press("Escape").await?;
-        act.stage.server.thaw()?;
-        anna.sees_named("dialog[open] [role=status]", "200 released.").await?;
-
-        act.stage.server.freeze()?;
-        anna.click_named("dialog[open] button", "Continue").await?;
-        anna.click_named("dialog[open] button", "Cancel").await?;
-        act.stage.server.thaw()?;
-        anna.sees_named("dialog[open] [role=status]", "400 released.").await?;
-        let saved = "decodeURIComponent(document.querySelector('dialog[open] a[download]').href)";
+        anna.sees("dialog[open] progress").await?;
+        is_readable(&anna, "dialog-started").await?;
+        anna.reload().await?;
+        anna.follow("Settle from file").await?;
+        anna.sees_named(".settlement .settled", "450 released.").await?;
+        let saved =
+            "fetch(document.querySelector('.settlement a[download]').href).then(it => it.text())";
         let saved = anna.evaluate(saved).await?.to_string();
         ensure!(
-            saved.contains(&format!("{:036},", 449)) && saved.matches(",no_result,").count() == 50
+            saved.contains(&format!("{:036},", 449)) && saved.matches(",released,").count() == 450
         );
-        anna.click_named("dialog[open] button", "Continue").await?;
-        anna.sees_named("dialog[open] [role=status]", "450 released.").await?;
-        ensure!(anna.evaluate(warns).await? == false);
-        anna.close().await?;
 
+        anna.follow("In flight").await?;
         anna.click("#keys thead input[type=checkbox]").await?;
         anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
         anna.sees("dialog[open] button.danger").await?;

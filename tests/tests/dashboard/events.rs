@@ -23,14 +23,17 @@ async fn an_operator_sees_a_refused_event_and_lets_a_completed_one_run_again() {
         visit.keep_secret("msg_small");
 
         let anna = visit.sign_in(act, "operator", "/").await?;
-        anna.click("#refused summary").await?;
+        let line = "Events did not reach your service: 1 request refused";
+        anna.sees_named(".verdict a", line).await?;
+        ensure!(anna.count(".verdict.good").await? == 0, "it says that all is clear");
+        anna.click_named(".verdict a", line).await?;
+        anna.click("#refusals summary").await?;
         anna.sees_named("#refused-events tbody th", "msg_large").await?;
-        let card = anna.text("#refused").await?;
+        let card = anna.text("#refusals").await?;
         ensure!(
             card.contains("orders: payload too large, 1 request") && card.contains("Raise the"),
             "{card}"
         );
-        ensure!(anna.count(".verdict.good").await? == 0, "it says that all is clear");
 
         until("the key is old enough to delete", async || {
             let body = json!({ "text": "msg_small" });

@@ -43,6 +43,10 @@ const STICKS_OUT: &str = "(() => {
     return wide && !all.length ? ['something'] : all.map(it => it.outerHTML.slice(0, 160));
 })()";
 
+/// Tables that hide a column on a laptop's screen.
+const SCROLLS: &str = "[...document.querySelectorAll('.table-scroll')].filter(it =>
+    innerWidth >= 1400 && it.scrollWidth > it.clientWidth + 1).map(it => it.outerHTML.slice(0, 160))";
+
 /// Text in a chart that is too small to read.
 const SMALL: &str = "[...document.querySelectorAll('figure.chart svg text')].filter(it =>
     it.getScreenCTM().a * parseFloat(getComputedStyle(it).fontSize) < 9).map(it => it.outerHTML)";
@@ -71,7 +75,11 @@ async fn every_page_is_accessible_on_every_screen() {
             ("overview", "/"),
             ("in-flight", "/in-flight"),
             ("in-flight-no-match", "/in-flight?rule=none"),
+            ("duplicates", "/duplicates"),
             ("conflicts", "/conflicts"),
+            ("traffic", "/traffic"),
+            ("outages", "/outages"),
+            ("stored-errors", "/stored-errors"),
             ("clients", "/clients"),
             ("budgets", "/budgets"),
             ("gateways", "/gateways"),
@@ -243,7 +251,9 @@ impl Looker<'_> {
 
     /// Whether everything has its place, and can be read.
     async fn fits(&mut self, name: &str) -> anyhow::Result<()> {
-        for (what, look) in [("sticks out", STICKS_OUT), ("is too small", SMALL)] {
+        for (what, look) in
+            [("sticks out", STICKS_OUT), ("is too small", SMALL), ("hides a column", SCROLLS)]
+        {
             let found = self.seat.evaluate(look).await?;
             let found = found.as_array().into_iter().flatten().take(FOUND_SHOWN);
             self.wrong.extend(found.map(|it| format!("{name}: {it} {what}")));

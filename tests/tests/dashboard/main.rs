@@ -11,6 +11,7 @@ mod load;
 mod looks;
 mod night;
 mod outages;
+mod overview;
 mod pictures;
 mod questions;
 mod rights;

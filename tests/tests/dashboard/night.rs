@@ -27,7 +27,7 @@ async fn a_completed_order_is_found_by_its_own_number_with_the_keyboard() {
         for _ in 0..3 {
             check_status(&act.send(&request).await?, 201)?;
         }
-        let anna = visit.sign_in(act, "operator", "/").await?;
+        let anna = visit.sign_in(act, "operator", "/traffic").await?;
         let saved = "2 retries in the last hour got their first response instead of running again.";
         anna.sees_named("#saved .notice-title", saved).await?;
         anna.press("/").await?;
@@ -100,6 +100,7 @@ async fn an_outage_is_one_card_with_the_numbers_of_the_services_log() {
         act.stage.server.kill();
         act.stage.server.start_again().await?;
         anna.reload().await?;
+        anna.click(".past-outages a").await?;
         anna.until(
             "the card is there",
             "document.querySelector('.outage')?.innerText.includes('orders was down from')",
@@ -108,7 +109,7 @@ async fn an_outage_is_one_card_with_the_numbers_of_the_services_log() {
         ensure!(
             anna.count(".outage").await? == 1 && anna.text(".outage").await?.contains("still wait")
         );
-        is_readable(&anna, "overview-outage").await?;
+        is_readable(&anna, "outages-one").await?;
         anna.click_named(".outage button", "Raise budget of orders\u{2026}").await?;
         anna.sees("dialog[open] input[list=raise-reasons]").await?;
         anna.write("The service has recovered").await?;

@@ -19,7 +19,7 @@ const WIDTH: u32 = 1_280;
 /// The least height, so the two pictures that the README shows side by side are equally tall.
 const HEIGHT: u32 = 1_000;
 
-/// What the upstream does with a request.
+/// What the service does with a request.
 const FAILS: &str = "flaky";
 const HANGS_UP: &str = "commit-then-close";
 const RUNS: &str = "on-approval";
@@ -73,7 +73,7 @@ async fn the_docs_show_a_day_of_traffic() {
     .await;
 }
 
-/// The rules of a shop. A header chooses what the upstream does, since the pictures show paths.
+/// The rules of a shop. A header chooses what the service does, since the pictures show paths.
 fn shop(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("direct")["name"] = json!("refunds");
     for name in ["payments", "orders", "refunds"] {

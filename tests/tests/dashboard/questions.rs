@@ -73,6 +73,10 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         anna.follow("In flight").await?;
         anna.sees_named("#keys .badge", "Asking the service").await?;
         ensure!(anna.count("#keys tr.stuck").await? == 1);
+        anna.choose("select[aria-label=State]", "asking").await?;
+        anna.lists(1).await?;
+        anna.sees_named("#keys a.key-link", "asked-about").await?;
+        anna.choose("select[aria-label=State]", "stuck").await?;
         anna.click_named("#keys a.key-link", "no-address").await?;
         anna.sees("#not-asking").await?;
         ensure!(anna.text("#not-asking").await?.contains("--ask direct=URL"));
@@ -87,6 +91,8 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         let identity = visit.identity(act, &anna.token, "asked-about").await?;
         let list = command_line(&visit.url, &anna.token, &["keys", "list"])?;
         ensure!(list.contains("Asking the service"), "{list}");
+        let list = command_line(&visit.url, &anna.token, &["keys", "list", "--asking"])?;
+        ensure!(list.contains("asked-about") && !list.contains("no-address"), "{list}");
         let page = command_line(&visit.url, &anna.token, &["keys", "show", &identity])?;
         for part in ["Asking the service", "Still working", MARKUP] {
             ensure!(page.contains(part), "{part}: {page}");

@@ -265,7 +265,7 @@ ORD-old,p5,sale,refused,2020-01-01 10:00:00,12.00
         anna.choose("select[data-value=received]", "Ignore these lines").await?;
         anna.sees("#settle-choices[aria-busy=false] #settle-times .missing").await?;
         let text = anna.text("#settle-choices").await?;
-        ensure!(text.contains("choose the upstream's key: it is exact"), "{text}");
+        ensure!(text.contains("choose the upstream key: it is exact"), "{text}");
         ensure!(!text.contains("201") && !text.contains("409"), "it needs a developer: {text}");
         is_readable(&anna, "settle-meaning").await?;
         anna.click("input[name=only][value=sale]").await?;
@@ -331,7 +331,7 @@ async fn a_file_without_times_releases_only_if_its_export_is_later_than_the_requ
         let anna = visit.sign_in(act, "operator", "/settle").await?;
         choose_file(&anna, &format!("order,request,status\nORD-1,{upstream_key},failed\n")).await?;
         anna.choose("select[aria-label='Order column']", "{request}").await?;
-        anna.choose("select[aria-label='That column has']", "The upstream's key (best)").await?;
+        anna.choose("select[aria-label='That column has']", "The upstream key (best)").await?;
         anna.choose("select[data-value=failed]", "Not paid").await?;
         anna.sees("#settle-choices[aria-busy=false] #settle-times .missing").await?;
 

@@ -24,7 +24,7 @@ const LOAD: [u8; 24] = [
     30, 21, 16, 14, 15, 21, 34, 52, 69, 80, 86, 90, 93, 88, 83, 82, 86, 93, 100, 98, 88, 74, 57, 42,
 ];
 
-/// When the upstream of `payments` was slow and clients retried, in minutes before now.
+/// When the service of `payments` was slow and clients retried, in minutes before now.
 const INCIDENT: Range<u64> = 1_010..1_070;
 
 /// Fills the last 24 hours in the Redis at `address`.
@@ -49,6 +49,20 @@ pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
         statistics.flush(&driver).await?;
     }
     Ok(())
+}
+
+/// Gives each of `rules` an outage that ended half an hour ago.
+pub(super) async fn fill_past_outages(address: SocketAddr, rules: &[&str]) -> anyhow::Result<()> {
+    let url: StoreUrl = format!("redis://{address}").parse().map_err(anyhow::Error::msg)?;
+    let driver = latchkey_state::open(&url.patient()).await?;
+    let down_at_s = driver.moment().now.0 / 1_000_000 - 30 * 60;
+    let statistics = Statistics::default();
+    for rule in rules.iter().copied() {
+        for what in [Statistic::FirstExecutions, Statistic::UpstreamErrors] {
+            statistics.add(down_at_s, ["demo", rule, "acme"], what, 100);
+        }
+    }
+    Ok(statistics.flush(&driver).await?)
 }
 
 /// The load at `at_s`, from 0 to 1.

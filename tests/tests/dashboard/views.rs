@@ -145,7 +145,8 @@ async fn a_link_to_a_key_works_under_a_base_path_and_after_a_reload() {
         anna.reload().await?;
         anna.sees(".timeline li").await?;
         ensure!(anna.address().await? == format!("{}{path}", visit.url));
-        for name in ["In flight", "Conflicts", "Retry budgets", "Gateways", "Audit log", "Access"] {
+        for name in ["In flight", "Rejections", "Retry budgets", "Gateways", "Audit log", "Access"]
+        {
             anna.follow(name).await?;
             anna.reload().await?;
             anna.sees_named("#heading", name).await?;

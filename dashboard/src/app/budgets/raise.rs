@@ -82,7 +82,7 @@ impl Raising {
         };
         view! {
             <form on:submit=submit>
-                <p>"More retries reach the upstream, so check that it has recovered. This raises the rule's budget, and that of each client. 0 ends a raise."</p>
+                <p>"More retries reach the service, so check that it has recovered. This raises the rule's budget, and that of each client. 0 ends a raise."</p>
                 <div class="filters">
                     {number("More retries a second", per_s, "0", "10000")}{number("For minutes", minutes, "1", "1440")}
                 </div>

@@ -14,7 +14,7 @@ const CONFLICT: [(&str, &str); 3] = [
          key, and both get the right response. Fix the cause if it happens often.",
     ),
     (
-        "The upstream is slow",
+        "The service is slow",
         "More requests overlap than usual. Check the age of the oldest key in flight.",
     ),
 ];
@@ -46,8 +46,8 @@ const MISMATCH: [(&str, &str); 4] = [
 pub(super) fn causes() -> AnyView {
     view! {
         <div class="columns">
-            {card("409: a request with this key is still running", "The request was not sent to the upstream. The client retries after Retry-After and gets the response of the first request.", &CONFLICT)}
-            {card("422: this key was used for a different request", "The request was not sent to the upstream, and retries will fail too. The original request gets its result. A new key runs again, so check first whether the original went through.", &MISMATCH)}
+            {card("409: a request with this key is still running", "The request was not sent to the service. The client retries after Retry-After and gets the response of the first request.", &CONFLICT)}
+            {card("422: this key was used for a different request", "The request was not sent to the service, and retries will fail too. The original request gets its result. A new key runs again, so check first whether the original went through.", &MISMATCH)}
         </div>
     }
     .into_any()

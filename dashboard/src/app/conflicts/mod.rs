@@ -6,11 +6,11 @@ mod tables;
 use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
-use super::App;
 use super::browser::fetch;
 use super::widgets::chart::{Recent, chart};
 use super::widgets::page::part;
 use super::widgets::{chart, page, parts, status};
+use super::{App, refused_events};
 use crate::logic::chart::{conflict_rate, conflicts};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
@@ -37,11 +37,12 @@ pub(crate) fn page(app: App) -> AnyView {
     let recent = Recent::new();
     let (poll, data) = page::load(app, question, move |it| ask(recent, it));
     view! {
-        {status::top(app, poll, "Conflicts")}
+        {status::top(app, poll, "Rejections")}
         <p class="lead">
             "Requests with a key that were rejected. A few are normal; many point to a client bug or \
              an outage."
         </p>
+        {refused_events::card(app)}
         {page::content(poll, parts::failed, move || known(app, data))}
         {causes::causes()}
     }

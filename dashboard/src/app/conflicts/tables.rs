@@ -37,14 +37,17 @@ pub(super) fn tables(app: App, data: &Data) -> AnyView {
         let heads = ["Key", "Twice", "409", "422", "Rule", "Client", "Last"];
         (!keys.is_empty()).then(|| table((id, title), &heads, 1..4, (rows, keys.len())))
     };
+    let cut = data.keys.is_cut.then(|| {
+        view! { <p class="faint">"The list of keys is cut, because the server keeps only the latest keys."</p> }
+    });
     let heads = |name| {
         [name].into_iter().chain(REJECTIONS.map(|it| it.0)).chain(["Rate"]).collect::<Vec<_>>()
     };
     view! {
-        {keys("duplicates", "Requests that may have run twice", |key| key.duplicates)}
         {table(("conflicts-by-client", "Clients with the most rejections"), &heads("Rule, client"), 1..8, (clients, total))}
         {table(("conflicts-by-rule", "Rules"), &heads("Rule"), 1..8, (rules, 0))}
-        {keys("conflicts-by-key", "Keys with the most conflicts and mismatches", |key| key.conflicts + key.mismatches)}
+        {keys("conflicts-by-key", "Keys with the most conflicts and reuses", |key| key.conflicts + key.mismatches)}
+        {cut}
     }
     .into_any()
 }

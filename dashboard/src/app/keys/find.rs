@@ -55,7 +55,7 @@ pub(crate) fn find(app: App) -> AnyView {
         view! {
             <form on:submit=submit>
                 <label class="field wide">
-                    <span>"Your order number, the client's key, an event's ID, the upstream's key or a request id"</span>
+                    <span>"Your order number, the client's key, an event's ID, the upstream key or a request id"</span>
                     <input type="text" name="find" autocomplete="off" spellcheck="false"
                         placeholder="order-7012" data-focus="" bind:value=text />
                 </label>

@@ -109,11 +109,11 @@ fn keys(draft: Draft, columns: &[String]) -> AnyView {
     let names = NAMES.map(|(_, text)| (text.to_owned(), text.to_owned())).into();
     let recommendation = move || match by.get() {
         MatchBy::UpstreamKey => {
-            "The upstream's key names exactly one request, so this match is exact."
+            "The upstream key names exactly one request, so this match is exact."
         }
         MatchBy::Label | MatchBy::Key => {
             "An order can have several requests. If the file has the idempotency key that your \
-             provider got, match by that column and choose the upstream's key: it is exact."
+             provider got, match by that column and choose the upstream key: it is exact."
         }
     };
     let set_contains = move |event| {

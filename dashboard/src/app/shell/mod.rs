@@ -13,7 +13,7 @@ use super::widgets::parts::{live, notice};
 use super::widgets::{help, icons, parts};
 use super::{
     App, Who, access, audit, budgets, client_reports, conflicts, data_loss, gateways, live_updates,
-    overview, settlements,
+    outages, overview, settlements, stored_errors, traffic,
 };
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
@@ -93,8 +93,12 @@ fn signed_in(app: App) -> AnyView {
         Route::Overview => overview::page(app),
         Route::InFlight => list::page(app),
         Route::Key(identity) => page::page(app, identity),
+        Route::Duplicates => crate::app::duplicates::page(app),
         Route::Settle => settlements::page(app),
         Route::Conflicts => conflicts::page(app),
+        Route::StoredErrors => stored_errors::page(app),
+        Route::Traffic => traffic::page(app),
+        Route::Outages => outages::page(app),
         Route::Clients => client_reports::page(app),
         Route::Budgets => budgets::page(app),
         Route::Gateways => gateways::page(app),
@@ -123,8 +127,12 @@ const fn icon_of(route: &Route) -> &'static str {
         Route::Overview | Route::Unknown => icons::OVERVIEW,
         Route::InFlight => icons::FLIGHT,
         Route::Key(_) => icons::KEY,
+        Route::Duplicates => icons::AGAIN,
         Route::Settle => icons::FILE,
         Route::Conflicts => icons::CONFLICT,
+        Route::StoredErrors => icons::BAD,
+        Route::Traffic => icons::CHART,
+        Route::Outages => icons::OUTAGE,
         Route::Budgets => icons::BUDGET,
         Route::Gateways => icons::GATEWAY,
         Route::Audit => icons::LOG,

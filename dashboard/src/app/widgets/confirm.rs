@@ -1,6 +1,7 @@
 //! The dialog that ends something for good: a token, a session, a link, a proposal or a settlement.
 
 use latchkey_api::access::EndAccess;
+use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
 use latchkey_api::keys::operations::EndProposal;
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
@@ -36,6 +37,8 @@ pub(crate) enum RequestBody {
     Reason,
     /// Your reason, and the id of the proposal that you saw.
     Proposal { id: String },
+    /// Your reason, and the entries of "May have run twice" that you have checked.
+    Duplicates { ids: Vec<String> },
 }
 
 /// A page's dialog, and its current question.
@@ -90,6 +93,8 @@ impl Confirming {
         };
         let Question { action, consequence, body, .. } = self.question.get_value();
         let needs_reason = body != RequestBody::Empty;
+        let class =
+            if matches!(body, RequestBody::Duplicates { .. }) { "primary" } else { "danger" };
         let is_off = move || busy.get() || (needs_reason && reason.read().trim().is_empty());
         view! {
             <form on:submit=submit>
@@ -98,7 +103,7 @@ impl Confirming {
                 {live(move || wrong.get().map(|failure| parts::change_failed(&failure)))}
                 <div class="buttons">
                     <button type="button" on:click=move |_| self.open.set(false)>"Cancel"</button>
-                    <button type="submit" class="danger" disabled=is_off>{action}</button>
+                    <button type="submit" class=class disabled=is_off>{action}</button>
                 </div>
             </form>
         }
@@ -110,6 +115,10 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
     match body {
         RequestBody::Empty => fetch::post(&path, &()).await,
         RequestBody::Reason => fetch::post(&path, &EndAccess { reason }).await,
+        RequestBody::Duplicates { ids } => {
+            fetch::post::<CheckedDuplicates>(&path, &CheckDuplicates { ids, reason }).await?;
+            Ok(Ended { _id: IgnoredAny })
+        }
         RequestBody::Proposal { id } => {
             fetch::post(&path, &EndProposal { proposal: id, reason }).await
         }

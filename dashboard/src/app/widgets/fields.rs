@@ -4,6 +4,12 @@ use leptos::prelude::*;
 
 use crate::app::{App, Who};
 
+/// The label of the filter for the first day.
+pub(crate) const FIRST_DAY: &str = "From (YYYY-MM-DD, UTC)";
+
+/// The label of the filter for the last day.
+pub(crate) const LAST_DAY: &str = "To (YYYY-MM-DD, UTC)";
+
 /// A field that is filled from the address, and says when it was changed.
 pub(crate) fn filter(
     label: &'static str,

@@ -20,6 +20,9 @@ pub(crate) const FLIGHT: &str =
     r#"<path d="M2 5h8.5M8 2.5 10.5 5 8 7.5M14 11H5.500M8 8.500 5.500 11 8 13.5"/>"#;
 pub(crate) const CONFLICT: &str = r#"<path d="M2 4h3l6 8h3M2 12h3l2-2.700M9 6.700 11 4h3"/>"#;
 pub(crate) const BUDGET: &str = r#"<path d="M2.500 12a6.500 6.500 0 1 1 11 0M8 9l2.700-3.500"/><circle cx="8" cy="9.500" r="1"/>"#;
+pub(crate) const CHART: &str =
+    r#"<path d="M3 13.500V9M6.300 13.500V4M9.700 13.500V7M13 13.500V2.500"/>"#;
+pub(crate) const OUTAGE: &str = r#"<path d="M1.500 5.500h4l1.500 7h2l1.500-7h4"/>"#;
 pub(crate) const GATEWAY: &str = r#"<rect x="2" y="2.5" width="12" height="4.500" rx="1"/><rect x="2" y="9" width="12" height="4.500" rx="1"/><path d="M4.500 4.750h.01M4.500 11.250h.01"/>"#;
 pub(crate) const LOG: &str = r#"<path d="M5 4h9M5 8h9M5 12h6M2 4h.01M2 8h.01M2 12h.01"/>"#;
 pub(crate) const FILE: &str =

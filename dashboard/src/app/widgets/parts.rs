@@ -39,9 +39,11 @@ pub(crate) fn state_badge(state: KeyState, stuck: bool) -> AnyView {
     view! { {badge}{slow} }.into_any()
 }
 
-/// The same for a key, which may wait for the service's answer.
+/// The same for a key, which may wait for a second operator or for the service's answer.
 pub(crate) fn key_badge(key: &KeySummary) -> AnyView {
-    if key.asking {
+    if key.proposed_by.is_some() {
+        badge(key.state_label(), Tone::Warn, icons::PERSON)
+    } else if key.asking {
         badge(key.state_label(), Tone::Busy, icons::of_tone(Tone::Busy))
     } else {
         state_badge(key.state, key.stuck)
@@ -176,7 +178,7 @@ fn alert(failure: &Failure, title: String, detail: String) -> AnyView {
 /// A table, in a region that scrolls if the page is too narrow. `numbers` are the columns of numbers.
 pub(crate) fn table(
     id: &'static str,
-    label: &'static str,
+    label: &str,
     heads: &[&'static str],
     numbers: Range<usize>,
     rows: AnyView,
@@ -185,7 +187,7 @@ pub(crate) fn table(
         view! { <th scope="col" class:number=numbers.contains(&at)>{*text}</th> }
     });
     view! {
-        <div class="table-scroll" role="region" aria-label=label tabindex="0">
+        <div class="table-scroll" role="region" aria-label=label.to_owned() tabindex="0">
             <table id=(!id.is_empty()).then_some(id)><thead><tr>{heads.collect_view()}</tr></thead><tbody>{rows}</tbody></table>
         </div>
     }

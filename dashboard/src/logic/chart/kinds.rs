@@ -38,7 +38,7 @@ pub fn outcomes(points: &Points) -> Chart {
         ("Replays", 2, |sums| Some(sums.replays)),
         ("Re-executions", 3, |sums| Some(sums.re_executions - failed_again(sums))),
         ("Conflicts (409)", 4, |sums| Some(sums.conflicts)),
-        ("Mismatches (422)", 5, |sums| Some(sums.mismatches)),
+        ("Key reused (422)", 5, |sums| Some(sums.mismatches)),
         ("Other rejections", 6, |sums| Some(sums.refused())),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)

@@ -45,9 +45,9 @@ pub fn curl(root: &str, act: Option<KeyAction>, identity: &str, seen: SeenKey) -
 pub fn cli_list(root: &str, query: &KeyQuery) -> String {
     let filters: Vec<(String, String)> = filters::read(&filters::write(query));
     let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
-        ("stuck" | "reverse", "true") => format!(" --{name}"),
+        ("stuck" | "asking" | "reverse", "true") => format!(" --{name}"),
         ("needs_approval", "true") => " --needs-approval".to_owned(),
-        ("stuck" | "reverse" | "needs_approval" | "attempt_min", _) => String::new(),
+        ("stuck" | "asking" | "reverse" | "needs_approval" | "attempt_min", _) => String::new(),
         ("age_min_s", age) => format!(" --older-than {age}s"),
         (name, value) => format!(" --{name} {}", quoted(value)),
     };
@@ -90,6 +90,15 @@ mod tests {
         let line = curl("http://h", Some(KeyAction::Release), "ab", SEEN);
         let body = line.split('\'').nth(3).unwrap();
         assert!(serde_json::from_str::<latchkey_api::keys::operations::Release>(body).is_ok());
+    }
+
+    #[test]
+    fn the_filter_for_questions_is_a_flag_without_a_value() {
+        let query = KeyQuery { asking: Some(true), ..KeyQuery::default() };
+        assert_eq!(
+            cli_list("http://127.0.0.1", &query),
+            "latchkey keys list --asking --server http://127.0.0.1"
+        );
     }
 
     #[test]

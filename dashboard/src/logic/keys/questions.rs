@@ -47,6 +47,15 @@ mod tests {
     }
 
     #[test]
+    fn a_proposal_needs_approval_also_while_the_service_is_asked() {
+        for asking in [false, true] {
+            let proposed_by = Some("anna".to_owned());
+            let proposed = KeySummary { asking, proposed_by, ..key("a", KeyState::Held) };
+            assert_eq!(proposed.state_label(), "Needs approval");
+        }
+    }
+
+    #[test]
     fn an_answer_in_trial_mode_is_shown_as_such() {
         let done = AnsweredQuestion {
             at_us: 0,

@@ -8,8 +8,8 @@ use super::super::doubts;
 use super::Form;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
+use crate::app::widgets::icons;
 use crate::app::widgets::parts::badge;
-use crate::app::widgets::{icons, parts};
 use crate::logic::actions::results_file;
 use crate::logic::route::Route;
 use crate::logic::words;
@@ -17,9 +17,8 @@ use crate::logic::words;
 /// Each key with its result.
 pub(super) fn ended(form: Form) -> AnyView {
     let it = form.app.acting;
-    let (results, keys) = (&it.results.get(), it.keys.get());
-    let left = keys.get(results.len()..).unwrap_or_default();
-    // Among 3,000 results, nobody would find the keys that still need a person.
+    let results = &it.results.get();
+    // Among 200 results, nobody would find the keys that still need a person.
     let (in_doubt, others): (Vec<_>, Vec<_>) =
         results.iter().partition(|result| !result.doubts.is_empty());
     let advice = (!in_doubt.is_empty()).then(|| view! {
@@ -28,20 +27,12 @@ pub(super) fn ended(form: Form) -> AnyView {
     let rows = in_doubt.into_iter().chain(others).map(row).collect_view();
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
-    let failed = it.wrong.get().map(|failure| parts::change_failed(&failure));
-    let rest = (!left.is_empty()).then(|| {
-        let text = format!("Stopped with {} left.", words::keys(left.len()));
-        view! {
-            <p id="dialog-left">{text}" Continue now, or select them again later."</p>
-            <div class="buttons start"><button type="button" on:click=move |_| form.submit()>"Continue"</button></div>
-        }
-    });
     view! {
         <p role="status">{words::sentence(results)}</p>
-        {advice}{failed}{rest}
+        {advice}
         <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
         <div class="buttons">
-            <a class="button" download="latchkey-results.csv" href=results_file(results, left)>"Save as CSV"</a>
+            <a class="button" download="latchkey-results.csv" href=results_file(results)>"Save as CSV"</a>
             <button type="button" class="primary" id="dialog-close"
                 on:click=move |_| it.open.set(false)>"Close"</button>
         </div>

@@ -9,12 +9,14 @@ mod keep;
 mod overrides;
 mod preview;
 mod send;
+mod started;
 mod supplied;
 
 use latchkey_api::keys::actions::KeyAction;
-use latchkey_api::keys::operations::{BULK_MAX, Operated, Proposal};
+use latchkey_api::keys::operations::{Operated, Proposal};
 use latchkey_api::keys::retention::KEEP_DAYS_DEFAULT;
 use latchkey_api::keys::{KeyDetail, KeySummary};
+use latchkey_api::settlements::Settlement;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -24,7 +26,7 @@ use crate::app::widgets::{dialog, fields, parts};
 use crate::logic::actions::{Task, may_run_twice};
 use crate::logic::failure::Failure;
 use crate::logic::keys::doubts::Overrides;
-use crate::logic::{time, words};
+use crate::logic::words;
 pub(crate) use supplied::{Supplied, fields as supplied_fields};
 
 /// What the dialog is about.
@@ -50,12 +52,9 @@ pub(crate) struct Acting {
     has_met_new_doubt: RwSignal<bool>,
     /// What you approve. It replaces the fields for the result.
     proposal: RwSignal<Option<Proposal>>,
-    /// Whether to send no further keys.
-    stopping: RwSignal<bool>,
-    /// How many keys are done.
-    progress: RwSignal<usize>,
+    /// The work on a large selection, once the server has taken it over.
+    started: RwSignal<Option<Settlement>>,
     wrong: RwSignal<Option<Failure>>,
-    /// Those of the first keys.
     results: RwSignal<Vec<Operated>>,
 }
 
@@ -82,8 +81,7 @@ impl Acting {
             overrides: RwSignal::default(),
             has_met_new_doubt: RwSignal::default(),
             proposal: RwSignal::default(),
-            stopping: RwSignal::default(),
-            progress: RwSignal::default(),
+            started: RwSignal::default(),
             wrong: RwSignal::default(),
             results: RwSignal::default(),
         }
@@ -132,6 +130,7 @@ impl Acting {
         self.has_met_new_doubt.set(false);
         self.proposal.set(None);
         self.wrong.set(None);
+        self.started.set(None);
         self.results.set(Vec::new());
         self.open.set(true);
         true
@@ -196,8 +195,11 @@ pub(crate) fn dialog(app: App) -> AnyView {
     let content = move || {
         fields::keep(app, it.reason, "latchkey-reason");
         let has_ended = Memo::new(move |_| !it.results.with(Vec::is_empty));
+        let has_started = Memo::new(move |_| it.started.with(Option::is_some));
         live(move || {
-            if has_ended.get() {
+            if has_started.get() {
+                untrack(|| started::progress(Form { app }))
+            } else if has_ended.get() {
                 untrack(|| ended::ended(Form { app }))
             } else {
                 Form { app }.draw()
@@ -237,18 +239,6 @@ impl Form {
             let has_doubts = it.overrides.with(|all| !all.against(it.status()).is_empty());
             if is_risky || has_doubts { "danger" } else { "primary" }
         };
-        let has_parts = keys.len() > BULK_MAX;
-        let cancel = move |_| {
-            if it.busy.get_untracked() { it.stopping.set(true) } else { it.open.set(false) }
-        };
-        let advice = move || {
-            (has_parts && it.busy.get()).then(|| view! {
-                <p class="faint">
-                    "Keep this tab open. Cancel or Esc stops, and lets you continue. After a reload, \
-                     select the remaining keys again."
-                </p>
-            })
-        };
         let running = preview::running(&keys);
         let force = match task {
             Task::Decide(action @ (KeyAction::Release | KeyAction::Resolve)) if running > 0 => {
@@ -262,9 +252,8 @@ impl Form {
                 {fields::reason(it.reason, "reasons", reasons)}
                 {force}
                 {live(move || it.wrong.get().map(|failure| parts::change_failed(&failure)))}
-                {live(advice)}
                 <div class="buttons">
-                    <button type="button" disabled=move || it.busy.get() && !has_parts on:click=cancel>
+                    <button type="button" disabled=move || it.busy.get() on:click=move |_| it.open.set(false)>
                         "Cancel"
                     </button>
                     <button type="submit" class=class disabled=incomplete>
@@ -291,15 +280,12 @@ impl Form {
 
     /// What its button says.
     fn button(self, task: Task, number: usize) -> String {
-        let it = self.app.acting;
-        match (it.busy.get(), it.progress.get()) {
-            (true, _) if it.stopping.get() && number > BULK_MAX => "Stopping\u{2026}".to_owned(),
-            (true, 0) => "Working\u{2026}".to_owned(),
-            (true, done) => {
-                format!("{} of {}\u{2026}", time::count(done as u64), time::count(number as u64))
-            }
-            (false, _) if number == 1 => task.phrase(None),
-            (false, _) => task.phrase(Some(&words::keys(number))),
+        if self.app.acting.busy.get() {
+            "Working\u{2026}".to_owned()
+        } else if number == 1 {
+            task.phrase(None)
+        } else {
+            task.phrase(Some(&words::keys(number)))
         }
     }
 }

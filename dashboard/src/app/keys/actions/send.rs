@@ -1,4 +1,6 @@
-//! Sends what you entered: one key with the doubts that you override, or many keys a part at a time.
+//! Sends what you entered: one key with the doubts that you override, or a selection.
+//!
+//! Each is a single request, so closing the tab never leaves a selection half done.
 
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::actions::KeyAction;
@@ -8,6 +10,8 @@ use latchkey_api::keys::operations::{
     SuppliedResponse,
 };
 use latchkey_api::keys::retention::BulkKeep;
+use latchkey_api::selections::{SelectionChange, StartSelection};
+use latchkey_api::settlements::Settlement;
 use leptos::ev;
 use leptos::prelude::*;
 
@@ -16,11 +20,7 @@ use crate::app::browser::{dom, fetch};
 use crate::logic::actions::Task;
 use crate::logic::words;
 
-/// How often a part of many keys is sent, and the pause in between.
-const TRIES: u32 = 5;
-const TRY_AGAIN_MS: i32 = 1_000;
-
-/// What you entered, which holds for all parts.
+/// What you entered.
 struct Change {
     task: Task,
     reason: String,
@@ -34,13 +34,9 @@ struct Change {
 // === impl Form ===
 
 impl Form {
-    /// Changes the keys that have no result yet, and shows the results.
+    /// Changes the keys, and shows the results.
     pub(super) fn submit(self) {
         let (app, it) = (self.app, self.app.acting);
-        let mut results = it.results.get_untracked();
-        it.results.set(Vec::new());
-        it.progress.set(results.len());
-        it.stopping.set(false);
         it.busy.set(true);
         it.wrong.set(None);
         it.has_met_new_doubt.set(false);
@@ -49,15 +45,20 @@ impl Form {
             if event.key() == "Escape" {
                 // Browsers close a dialog on the second Esc, whatever the dialog says.
                 event.prevent_default();
-                it.stopping.set(true);
             }
         });
         leptos::task::spawn_local(async move {
-            let failure = self.send(&mut results).await.err();
+            let (results, failure) = match self.send().await {
+                Ok(results) => (results, None),
+                Err(failure) => (Vec::new(), Some(failure)),
+            };
             leaving.remove();
             escape.remove();
             it.busy.set(false);
-            if !results.is_empty() || failure.as_ref().is_some_and(|it| it.leaves_change_unknown())
+            let has_started = it.started.with_untracked(Option::is_some);
+            if has_started
+                || !results.is_empty()
+                || failure.as_ref().is_some_and(|it| it.leaves_change_unknown())
             {
                 it.done.update(|done| *done += 1);
             }
@@ -72,8 +73,8 @@ impl Form {
         });
     }
 
-    /// Adds to `results` until a part fails, or you stop it.
-    async fn send(self, results: &mut Vec<Operated>) -> fetch::ApiResult<()> {
+    /// Returns no results for a large selection, which the server changes in the background.
+    async fn send(self) -> fetch::ApiResult<Vec<Operated>> {
         let it = self.app.acting;
         let change = Change {
             task: it.task.get_untracked(),
@@ -85,18 +86,15 @@ impl Form {
         };
         let keys: Vec<_> = it.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
         if let (Task::Decide(action), [key]) = (change.task, keys.as_slice()) {
-            results.extend(self.decide_one_key(&change, action, key).await?);
-            return Ok(());
+            return Ok(self.decide_one_key(&change, action, key).await?.into_iter().collect());
         }
-        let tries = if keys.len() > BULK_MAX { TRIES } else { 1 };
-        for part in keys.get(results.len()..).unwrap_or_default().chunks(BULK_MAX) {
-            results.extend(change.send_until_certain(part, tries).await?);
-            it.progress.set(results.len());
-            if it.stopping.get_untracked() || !it.open.get_untracked() {
-                break;
-            }
-        }
-        Ok(())
+        let Some(in_background) = change.in_background().filter(|_| keys.len() > BULK_MAX) else {
+            return change.send_several(&keys).await;
+        };
+        let start = StartSelection { keys, reason: change.reason, change: in_background };
+        let started: Settlement = fetch::upload("/settlements/selection", &start).await?;
+        it.started.set(Some(started));
+        Ok(Vec::new())
     }
 
     /// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows it.
@@ -131,27 +129,22 @@ impl Form {
 // === impl Change ===
 
 impl Change {
-    /// Sends a part again if the store was away for a moment and nothing was changed.
-    async fn send_until_certain(
-        &self,
-        part: &[Selected],
-        tries: u32,
-    ) -> fetch::ApiResult<Vec<Operated>> {
-        let mut answer = self.send_part(part).await;
-        for _ in 1..tries {
-            match &answer {
-                Err(failure) if failure.may_pass() && !failure.leaves_change_unknown() => {
-                    dom::sleep(TRY_AGAIN_MS).await;
-                    answer = self.send_part(part).await;
-                }
-                _ => break,
+    /// The change as the server's worker takes it. Lists do not offer to delete a selection.
+    fn in_background(&self) -> Option<SelectionChange> {
+        let force = self.force;
+        match self.task {
+            Task::Decide(KeyAction::Release) => Some(SelectionChange::Release { force }),
+            Task::Decide(KeyAction::Resolve) => {
+                let (status, response) = self.result.clone();
+                Some(SelectionChange::Resolve { force, status, response })
             }
+            Task::Decide(KeyAction::Delete) => None,
+            Task::Keep => Some(SelectionChange::Keep { days: self.days }),
         }
-        answer
     }
 
     /// A selection overrides no doubt.
-    async fn send_part(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
+    async fn send_several(&self, keys: &[Selected]) -> fetch::ApiResult<Vec<Operated>> {
         let (keys, reason, force) = (keys.to_vec(), self.reason.clone(), self.force);
         let operated: BulkOperated = match self.task {
             Task::Decide(KeyAction::Release) => {

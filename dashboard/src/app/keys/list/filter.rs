@@ -1,8 +1,8 @@
 //! The filters. Each choice shows how many keys it has.
 
 use latchkey_api::Named as _;
-use latchkey_api::keys::Cause;
 use latchkey_api::keys::list::{Group, Groups, KeyQuery};
+use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, Cause};
 use leptos::prelude::*;
 
 use super::Page;
@@ -49,13 +49,15 @@ fn fixed(it: Page) -> AnyView {
     let mut states = choices(&[
         ("", "Any"),
         ("stuck", "Stuck"),
-        ("approval", "Needs approval"),
+        ("approval", APPROVAL_LABEL),
+        ("asking", ASKING_LABEL),
         ("moving", "Not stuck"),
     ]);
     states.extend(listed().map(|state| (state.name().to_owned(), state.label().to_owned())));
     let state = move || {
         query.with(|it| match (it.state, it.stuck) {
             _ if it.needs_approval == Some(true) => "approval".to_owned(),
+            _ if it.asking == Some(true) => "asking".to_owned(),
             (Some(state), _) => state.name().to_owned(),
             (None, Some(stuck)) => if stuck { "stuck" } else { "moving" }.to_owned(),
             (None, None) => String::new(),
@@ -66,6 +68,7 @@ fn fixed(it: Page) -> AnyView {
         {fields::choice("State", states, state, move |text| it.ask_else(|query| {
             query.state = listed().find(|state| state.name() == text);
             query.needs_approval = (text == "approval").then_some(true);
+            query.asking = (text == "asking").then_some(true);
             query.stuck = match text.as_str() { "stuck" => Some(true), "moving" => Some(false), _ => None };
         }))}
         {fields::choice("Older than", choices(&AGES), older, move |text| {

@@ -79,7 +79,7 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
         view! { <a href=href(&Route::InFlight, &filters::write(query))>{text.to_owned()}</a> }
     };
     let proposed = key.proposed_by.as_ref().map(|author| {
-        view! { <span class="proposed" title=format!("Proposed by {author}")>"Needs approval"</span> }
+        view! { <span class="proposed">{format!("Proposed by {author}")}</span> }
     });
     view! {
         <td>{parts::key_badge(key)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>

@@ -27,12 +27,12 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
         view! { <p class="why">"The client also sent different requests with this key. They were rejected, and did not run."</p> }
     });
     let duplicate = key.suspected_duplicate.then(|| {
-        view! { <p class="why">"The request may have run twice: compare with the upstream."</p> }
+        view! { <p class="why">"The request may have run twice: compare with the service."</p> }
     });
     let is_doubt = detail.doubts.all().iter().any(|doubt| doubt.kind == DoubtKind::StillWorking);
     let listening = key.listening_until_us.map(|until| {
         let text = if is_doubt {
-            "The gateway listens for the upstream's late answer, which decides the key without you."
+            "The gateway listens for the service's late answer, which decides the key without you."
         } else {
             STILL_LISTENING
         };
@@ -63,8 +63,8 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let buttons = actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
     let retries = match (key.state, detail.on_ambiguous.as_str()) {
         _ if key.asking => "Latchkey goes on asking the service.",
-        (KeyState::Lost, "reexecute") => "The client's next retry is sent to the upstream.",
-        _ => "Retries stay blocked. Nothing is sent to the upstream.",
+        (KeyState::Lost, "reexecute") => "The client's next retry is sent to the service.",
+        _ => "Retries stay blocked. Nothing is sent to the service.",
     };
     let later = needs_decision(key.state).then(|| {
         view! {
@@ -100,7 +100,7 @@ fn doubts_notice(detail: &KeyDetail) -> Option<AnyView> {
     Some(view! { <div id="doubts">{notice}</div> }.into_any())
 }
 
-/// The key that the upstream knows, and links to where it can be searched.
+/// The key that the service knows, and links to where it can be searched.
 fn upstream(it: Page, key: &KeySummary) -> AnyView {
     let links = it.app.me().map(|me| me.links).unwrap_or_default();
     let of_rule = |link: &&LinkTemplate| link.rule.as_ref().is_none_or(|rule| *rule == key.rule);
@@ -110,7 +110,7 @@ fn upstream(it: Page, key: &KeySummary) -> AnyView {
     });
     view! {
         <p class="links">
-            "Idempotency-Key "{super::copied(it, "the upstream's key", &key.upstream_key)}{links.collect_view()}
+            "Idempotency-Key "{super::copied(it, "the upstream key", &key.upstream_key)}{links.collect_view()}
         </p>
     }
     .into_any()

@@ -35,11 +35,14 @@ struct Page {
     /// The key without the store's time, or `None` before the first response.
     detail: RwSignal<Option<KeyDetail>>,
     confirming: Confirming,
+    /// Whether the timeline shows codes, executions and fences.
+    shows_codes: RwSignal<bool>,
 }
 
 /// The page.
 pub(crate) fn page(app: App, identity: String) -> AnyView {
-    let it = Page { app, detail: RwSignal::new(None), confirming: Confirming::new(app) };
+    let (detail, shows_codes) = (RwSignal::new(None), RwSignal::new(false));
+    let it = Page { app, detail, confirming: Confirming::new(app), shows_codes };
     let path = format!("/keys/{identity}");
     let ask = move || {
         let path = path.clone();
@@ -140,7 +143,7 @@ fn known(it: Page, identity: &str) -> AnyView {
         </section>
         {part(questions::answers)}
         <section class="card" aria-labelledby="timeline-title">
-            <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}
+            <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}{timeline::unfold_button(it)}
         </section>
         <details class="card"><summary>"Details"</summary>{part(facts::facts)}</details>
         {response::response(it, identity.to_owned())}

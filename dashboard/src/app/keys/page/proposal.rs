@@ -34,7 +34,7 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
             {page.confirming.button("", end)}
         </div>
     };
-    let title = "Needs a second operator".to_owned();
+    let title = "Needs approval".to_owned();
     let notice = parts::notice(Tone::Busy, title, proposal.sentence(), Some(more.into_any()));
     view! { <div id="proposal">{notice}</div> }.into_any()
 }

@@ -37,7 +37,7 @@ fn filled(app: App, identity: &str, stored: &StoredResponse, was_asked: bool) ->
     let from = match (stored.by_operator, was_asked) {
         (true, true) => "from the service's answer or an operator. The timeline says which.",
         (true, false) => "entered by an operator.",
-        (false, _) => "from the upstream.",
+        (false, _) => "from the service.",
     };
     view! {
         <section id="response" class="card" aria-labelledby="response-title">

@@ -27,11 +27,27 @@ pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
             </li>
         }
     });
-    view! { <ol class="timeline">{rows(before)}{rejected}{rows(after)}</ol> }.into_any()
+    view! {
+        <ol class="timeline" class:unfolded=move || it.shows_codes.get()>{rows(before)}{rejected}{rows(after)}</ol>
+    }
+    .into_any()
+}
+
+/// Shows or hides the codes. Updates of the timeline do not redraw this button, so it keeps the focus.
+pub(super) fn unfold_button(page: Page) -> AnyView {
+    let shows_codes = page.shows_codes;
+    view! {
+        <div class="buttons start">
+            <button type="button" class="small quiet" id="timeline-codes"
+                aria-expanded=move || shows_codes.get().to_string()
+                on:click=move |_| shows_codes.update(|shows| *shows = !*shows)>"Technical details"</button>
+        </div>
+    }
+    .into_any()
 }
 
 fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
-    let Happening { at_us, what, execution, fence, actor, detail } = happening;
+    let Happening { at_us, what, execution, fence, actor, detail, sentence } = happening;
     let (name, tone) = if is_asking && *what == What::Held {
         (ASKING_LABEL, Tone::Busy)
     } else {
@@ -46,13 +62,14 @@ fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
         view! { <span title=id.clone()>"execution "<code>{short}</code></span> }
     });
     let fence = fence.map(|fence| view! { <span>"fence "{fence}</span> });
+    let codes = sentence.is_some().then(|| view! { <code>{detail.clone()}</code> });
     view! {
         <li class=tone.class() data-what=what.name()>
             {icon(icons::of_tone(tone))}
             <div>
                 <p><strong>{title}</strong>" "{parts::ago(it.app, *at_us)}</p>
-                <p>{detail.clone()}</p>
-                <p class="faint">{execution}" "{fence}</p>
+                <p>{happening.text().to_owned()}</p>
+                <p class="faint codes">{codes}" "{execution}" "{fence}</p>
             </div>
         </li>
     }

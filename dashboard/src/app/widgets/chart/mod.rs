@@ -13,7 +13,7 @@ use crate::app::browser::dom;
 use crate::app::browser::location::href;
 use crate::logic::chart::{Chart, ChartQuery, Unit, WINDOWS, table};
 use crate::logic::filters::{read, write};
-use crate::logic::route::Route;
+use crate::logic::route::{Link, Route};
 use crate::logic::{time, words};
 
 /// What the address asks for.
@@ -31,6 +31,17 @@ pub(crate) fn question(app: App) -> StatisticsQuery {
     let ChartQuery { rule, client, .. } = query(app);
     let (minutes, by) = (Some(minutes(app)), Some(By::Total));
     StatisticsQuery { minutes, by, rule, client, ..StatisticsQuery::default() }
+}
+
+/// The address of `link`.
+pub(crate) fn address(app: App, link: &Link) -> String {
+    match link {
+        Link::Fixed(route, fixed) => href(route, fixed),
+        Link::Window(route) => {
+            let window = ChartQuery { minutes: query(app).minutes, ..ChartQuery::default() };
+            href(route, &write(&window))
+        }
+    }
 }
 
 /// Links to the windows, and what the charts show, unless it is everything.

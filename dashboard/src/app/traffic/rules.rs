@@ -1,4 +1,4 @@
-//! The choice of window and rule, and summaries of other pages.
+//! The choice of window and rule, and the numbers of each rule.
 
 use leptos::prelude::*;
 
@@ -12,13 +12,12 @@ use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::quantile_ms;
 use crate::logic::time::count;
-use crate::logic::words;
 
 /// The choice of window and rule.
 pub(super) fn choices(app: App, data: page::Data<Data>) -> AnyView {
     view! {
         <div class="choices">
-            {chart::choices(app, &Route::Overview)}
+            {chart::choices(app, &Route::Traffic)}
             {part(data, move |data| rules(app, data))}
         </div>
     }
@@ -29,7 +28,7 @@ fn rules(app: App, data: &Data) -> AnyView {
     let query = chart::query(app);
     let link = |rule: Option<String>, text: String| {
         let current = (rule == query.rule).then_some("true");
-        let address = href(&Route::Overview, &write(&ChartQuery { rule, ..query.clone() }));
+        let address = href(&Route::Traffic, &write(&ChartQuery { rule, ..query.clone() }));
         view! { <a class="button small" href=address aria-current=current>{text}</a> }
     };
     let names = data.statistics.wholes.iter().map(|whole| whole.rule.clone());
@@ -43,34 +42,8 @@ fn rules(app: App, data: &Data) -> AnyView {
     view! { <div class="ranges" role="group" aria-label="Rule">{all}{links}</div>{of} }.into_any()
 }
 
-/// Gateways, budgets and rules.
-pub(super) fn summaries(data: page::Data<Data>) -> AnyView {
-    let gateways = |data: &Data| {
-        let sums = &data.gateways;
-        let workers = words::many(sums.workers as u64, "worker");
-        let executions = words::many(sums.executions, "request");
-        format!("{} live, {workers}, {executions} running", sums.gateways)
-    };
-    let budgets = |data: &Data| match data.budgets.total {
-        0 => "none in use".to_owned(),
-        total => {
-            format!(
-                "{} of {total} budgets rejected a retry in the last minute",
-                data.budgets.rejecting
-            )
-        }
-    };
-    view! {
-        <div class="columns">
-            <section class="card"><h2>"Gateways"</h2><p>{part(data, gateways)}</p><p><a href=href(&Route::Gateways, "")>"All gateways"</a></p></section>
-            <section class="card"><h2>"Retry budgets"</h2><p>{part(data, budgets)}</p><p><a href=href(&Route::Budgets, "")>"All budgets"</a></p></section>
-        </div>
-        {part(data, by_rule)}
-    }
-    .into_any()
-}
-
-fn by_rule(data: &Data) -> AnyView {
+/// A row for each rule that had requests.
+pub(super) fn by_rule(data: &Data) -> AnyView {
     let known = data.statistics.wholes.iter().filter(|it| !it.rule.is_empty() && it.requests > 0);
     if known.clone().next().is_none() {
         return ().into_any();
@@ -97,7 +70,7 @@ fn by_rule(data: &Data) -> AnyView {
         "Replays",
         "Re-executions",
         "Rejected",
-        "Upstream errors",
+        "Service errors",
         "Claim p99",
     ];
     parts::table("by-rule", "By rule", &heads, 1..8, rows.collect_view().into_any())

@@ -22,7 +22,7 @@ const HEADS: [&str; 8] = [
 ];
 
 /// A sentence, and the requests behind it. Nothing if no rule observes.
-pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
+pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
     let observations = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|data| data.observations.clone())).unwrap_or_default()
     });

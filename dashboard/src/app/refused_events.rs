@@ -1,19 +1,20 @@
 //! Events that did not reach the service.
 
-use latchkey_api::refused_events::RefusedEvent;
+use latchkey_api::refused_events::{RefusedEvent, RefusedEventList};
 use leptos::prelude::*;
 
-use super::super::App;
-use super::Data;
+use super::App;
+use crate::app::browser::fetch;
 use crate::app::widgets::{page, parts};
 use crate::logic::refused_events::{reason, summary};
 use crate::logic::time::count;
 use crate::logic::words::{self, Tone};
 
 /// A line for each rule and reason, and the events. Nothing if no event was refused.
-pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
+pub(crate) fn card(app: App) -> AnyView {
+    let (_, data) = page::load(app, || (), |()| fetch::get::<RefusedEventList>("/refused-events"));
     let events = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| data.refused.events.clone())).unwrap_or_default()
+        data.with(|data| data.as_ref().map(|data| data.events.clone())).unwrap_or_default()
     });
     let has_events = Memo::new(move |_| events.with(|it| !it.is_empty()));
     let lines = move || {
@@ -30,7 +31,7 @@ pub(super) fn card(app: App, data: page::Data<Data>) -> AnyView {
     parts::live(move || {
         has_events.get().then(|| {
             view! {
-                <section class="card" id="refused">
+                <section class="card" id="refusals">
                     <h2>"Refused events"</h2>
                     <div class="stack">{parts::live(lines)}</div>
                     <p>"Your service did not get these deliveries. Fix the cause, then have the sender deliver them again."</p>

@@ -1,42 +1,48 @@
-//! A card for each outage.
+//! The outages of the last day, with a card for each.
 
 use latchkey_api::keys::list::KeyQuery;
-use latchkey_api::outages::{Outage, WaitingClient};
+use latchkey_api::outages::{Outage, OutageList, WaitingClient};
 use leptos::prelude::*;
 
-use super::super::App;
-use super::super::budgets::Raising;
-use super::Data;
-use crate::app::browser::dom;
+use super::App;
+use super::budgets::Raising;
 use crate::app::browser::location::href;
+use crate::app::browser::{dom, fetch};
 use crate::app::widgets::parts::live;
-use crate::app::widgets::{page, parts};
+use crate::app::widgets::{icons, page, parts, status};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::time::{self, count};
 use crate::logic::words::{self, Tone};
 
-/// More cards would hide the rest of the page.
-const CARDS_MAX: usize = 3;
+/// The page.
+pub(crate) fn page(app: App) -> AnyView {
+    let raising = Raising::new(app);
+    let (poll, data) = page::load(app, || (), |()| fetch::get::<OutageList>("/outages"));
+    view! {
+        {status::top(app, poll, "Outages")}
+        <p class="lead">"Times in the last 24 hours in which at least half of a rule's executions failed."</p>
+        {page::content(poll, parts::failed, move || cards(app, data, raising))}
+        {raising.dialog(poll)}
+    }
+    .into_any()
+}
 
-pub(super) fn cards(app: App, data: page::Data<Data>, raising: Raising) -> AnyView {
-    let list = Memo::new(move |_| {
-        data.with(|it| it.as_ref().map(|it| it.outages.clone())).unwrap_or_default()
-    });
-    let total = Memo::new(move |_| list.with(|it| it.total));
+fn cards(app: App, data: page::Data<OutageList>, raising: Raising) -> AnyView {
+    let list = Memo::new(move |_| data.get().unwrap_or_default());
+    let numbers = Memo::new(move |_| list.with(|it| (it.outages.len(), it.total)));
     live(move || {
+        let (listed, total) = numbers.get();
+        if listed == 0 {
+            let detail = "An outage appears here after ten failures.";
+            return parts::empty(icons::CHECK, "No outages", detail, None);
+        }
         let card = |at: usize| {
-            card(
-                app,
-                Memo::new(move |_| list.with(|it| it.outages.get(at).cloned()).unwrap_or_default()),
-                raising,
-            )
+            let outage = move || list.with(|it| it.outages.get(at).cloned()).unwrap_or_default();
+            card(app, Memo::new(move |_| outage()), raising)
         };
-        let more = total.get().checked_sub(CARDS_MAX).filter(|more| *more > 0).map(|more| {
-            view! { <p>{words::many(more as u64, "more outage")}": see "<code>"latchkey outages"</code></p> }
-        });
-        view! { {(0..total.get().min(CARDS_MAX)).map(card).collect_view()}{more} }
+        view! { {(0..listed).map(card).collect_view()}{parts::shown_of(listed, total)} }.into_any()
     })
 }
 
@@ -63,10 +69,13 @@ fn card(app: App, outage: Memo<Outage>, raising: Raising) -> AnyView {
         )
     };
     let clients = move || {
-        let Outage { rule, clients, .. } = outage.get();
+        let Outage { rule, clients, from_s, .. } = outage.get();
+        // Screen readers list the tables of all cards by name.
+        let name =
+            format!("Clients that wait for {rule} since {}", time::clock(dom::to_local(from_s)));
         let rows = clients.iter().map(|client| row(app, &rule, client)).collect_view().into_any();
         let heads = ["Client", "Open keys", "Has waited for", "Still retries"];
-        (!clients.is_empty()).then(|| parts::table("", "Clients that wait", &heads, 1..3, rows))
+        (!clients.is_empty()).then(|| parts::table("", &name, &heads, 1..3, rows))
     };
     let steady = Memo::new(move |_| {
         outage.with(|it| (it.rule.clone(), it.from_s, it.over_budget > 0 || it.is_limited))

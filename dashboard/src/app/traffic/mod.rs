@@ -1,0 +1,92 @@
+//! What happened to requests: replays, latency, each rule's numbers, and the findings of observe mode.
+
+mod observations;
+mod rules;
+mod saved;
+
+use latchkey_api::overview::Overview as Data;
+use latchkey_api::statistics::{By, StatisticsQuery};
+use leptos::prelude::*;
+pub(crate) use observations::card as observations_card;
+
+use super::App;
+use super::browser::poll::Poll;
+use super::widgets::chart::{Recent, chart};
+use super::widgets::figures::figures;
+use super::widgets::page::part;
+use super::widgets::parts::live;
+use super::widgets::{chart, page, parts, status};
+use crate::logic::chart::{Chart, claim_latency, observed, outcomes};
+use crate::logic::figures::traffic;
+use crate::logic::series::{Points, points};
+
+/// The page.
+pub(crate) fn page(app: App) -> AnyView {
+    let (poll, data) = load(app);
+    view! {
+        {status::top(app, poll, "Traffic")}
+        <p class="lead">"What happened to requests with a key, for each rule."</p>
+        {page::content(poll, parts::failed, move || known(app, data))}
+    }
+    .into_any()
+}
+
+/// Loads the numbers of all rules, for the window in the address.
+pub(crate) fn load(app: App) -> (Poll, page::Data<Data>) {
+    let question = move || {
+        let minutes = Some(chart::minutes(app));
+        StatisticsQuery { minutes, by: Some(By::Rule), ..StatisticsQuery::default() }
+    };
+    let recent = Recent::new();
+    page::load(app, question, move |it| {
+        recent.within("/overview", it, |data: &mut Data| &mut data.statistics)
+    })
+}
+
+/// The chart of requests under rules that enforce.
+pub(crate) fn outcomes_chart(app: App, data: page::Data<Data>) -> AnyView {
+    let what = "Requests with a key, and in red those that failed or have no known result";
+    chart(app, "outcomes", "Request outcomes", what, drawn(app, data, outcomes))
+}
+
+/// The chart of requests under rules that only observe.
+pub(crate) fn observed_chart(app: App, data: page::Data<Data>) -> AnyView {
+    let what = "Requests that rules only observed";
+    chart(app, "observed-chart", "Observed requests", what, drawn(app, data, observed))
+}
+
+fn known(app: App, data: page::Data<Data>) -> AnyView {
+    let numbers = Memo::new(move |_| {
+        let rule = chart::query(app).rule;
+        data.with(|data| data.as_ref().map(|it| traffic(&it.statistics, rule.as_deref())))
+            .unwrap_or_default()
+    });
+    let is_observed = Memo::new(move |_| {
+        data.with(|data| data.as_ref().is_some_and(|it| it.observations.day.requests > 0))
+    });
+    let latency = drawn(app, data, claim_latency);
+    view! {
+        <div class="stack">
+            {saved::card(data)}
+            {observations::card(app, data)}
+            {rules::choices(app, data)}
+            {figures(app, numbers)}
+            <div class="columns">
+                {outcomes_chart(app, data)}
+                {chart(app, "claim-latency", "Claim latency", "Response time of the store for claims", latency)}
+            </div>
+            {live(move || is_observed.get().then(|| observed_chart(app, data)))}
+            {part(data, rules::by_rule)}
+        </div>
+    }
+    .into_any()
+}
+
+/// A chart of the rule and the time in the address.
+fn drawn(app: App, data: page::Data<Data>, make: fn(&Points) -> Chart) -> Memo<Option<Chart>> {
+    Memo::new(move |_| {
+        let query = chart::query(app);
+        let of = |it: &Data| make(&points(&it.statistics, &query.shown(), query.rule.as_deref()));
+        data.with(|data| data.as_ref().map(of))
+    })
+}

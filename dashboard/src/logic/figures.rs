@@ -1,0 +1,150 @@
+//! The numbers at the top of a page.
+
+use latchkey_api::budgets::BudgetList;
+use latchkey_api::statistics::{Open, Statistics, Sums};
+
+use super::route::{Link, Route};
+use super::series::{percent, rate, total};
+use super::time::count;
+use super::words::many;
+
+/// A number, with what it means.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Figure {
+    /// Its name in the page's markup.
+    pub name: &'static str,
+    /// Its name for people.
+    pub label: &'static str,
+    /// The number.
+    pub value: String,
+    /// The text below the number.
+    pub note: String,
+    /// Whether the number is marked.
+    pub needs_attention: bool,
+    /// The page with the details.
+    pub to: Link,
+}
+
+/// The three things that Latchkey is watched for.
+#[must_use]
+pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
+    let sums = total(statistics, None);
+    vec![in_flight(&statistics.open), conflict_rate(&sums), retry_budgets(budgets, &sums)]
+}
+
+/// What happened to the retries of `rule`, or of all rules.
+#[must_use]
+pub fn traffic(statistics: &Statistics, rule: Option<&str>) -> Vec<Figure> {
+    let sums = total(statistics, rule);
+    // These failures count under no rule.
+    let failures = total(statistics, None).state_failures;
+    vec![
+        Figure {
+            name: "replay_rate",
+            label: "Replay rate",
+            value: percent(rate(sums.replays, sums.requests())),
+            note: format!("{} of {}", count(sums.replays), count(sums.requests())),
+            needs_attention: false,
+            to: Link::Window(Route::Conflicts),
+        },
+        Figure {
+            name: "re_executions",
+            label: "Re-executions",
+            value: count(sums.re_executions),
+            note: format!("{} rejected by budgets", count(sums.over_budget)),
+            needs_attention: sums.over_budget > 0,
+            to: Link::Window(Route::Budgets),
+        },
+        Figure {
+            name: "state_failures",
+            label: "Latchkey unavailable",
+            value: count(failures),
+            note: "requests rejected".to_owned(),
+            needs_attention: failures > 0,
+            to: Link::Fixed(Route::Gateways, ""),
+        },
+    ]
+}
+
+/// How many keys the page "In flight" has: all without a final result.
+#[must_use]
+pub const fn keys_in_flight(open: &Open) -> u64 {
+    open.in_progress + open.lost + open.retryable + open.exhausted + open.held + open.asking
+}
+
+fn in_flight(open: &Open) -> Figure {
+    let more = if open.more { "+" } else { "" };
+    let mut parts = vec![format!("{} running", count(open.in_progress))];
+    if open.retryable > 0 {
+        parts.push(format!("{} waiting for retry", count(open.retryable)));
+    }
+    if open.asking > 0 {
+        parts.push(format!("asking the service about {}", count(open.asking)));
+    }
+    Figure {
+        name: "in_flight",
+        label: "In flight",
+        value: format!("{}{more}", count(keys_in_flight(open))),
+        note: parts.join(", "),
+        // Stuck keys have their own line.
+        needs_attention: false,
+        to: Link::Fixed(Route::InFlight, ""),
+    }
+}
+
+fn conflict_rate(sums: &Sums) -> Figure {
+    let (conflicts, requests) = (count(sums.conflicts), many(sums.requests(), "request"));
+    Figure {
+        name: "conflict_rate",
+        label: "Conflict rate",
+        value: percent(rate(sums.conflicts, sums.requests())),
+        note: format!("{conflicts} of {requests} found their key running"),
+        needs_attention: false,
+        to: Link::Window(Route::Conflicts),
+    }
+}
+
+fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
+    let (allowed, rejected) = (count(sums.re_executions), count(sums.over_budget));
+    let retries = format!("Retries: {allowed} allowed, {rejected} rejected");
+    let (value, note) = match (budgets.total, budgets.rejecting) {
+        (0, _) => ("None".to_owned(), "No budget is in use".to_owned()),
+        (_, 0) => ("OK".to_owned(), retries),
+        (all, rejecting) => (format!("{rejecting} of {all}"), format!("used up. {retries}")),
+    };
+    Figure {
+        name: "budgets",
+        label: "Retry budgets",
+        value,
+        note,
+        needs_attention: budgets.rejecting > 0,
+        to: Link::Window(Route::Budgets),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn in_flight_counts_each_key_of_its_page_once() {
+        let by_state = Open { in_progress: 1, lost: 2, retryable: 4, ..Open::default() };
+        let by_state = Open { exhausted: 8, held: 16, asking: 32, ..by_state };
+        let open = Open { stuck: 26, needs_approval: 3, ..by_state };
+        assert_eq!(in_flight(&open).value, "63");
+        assert_eq!(in_flight(&Open { more: true, ..open }).value, "63+");
+    }
+
+    #[test]
+    fn budgets_are_marked_only_while_they_reject_retries() {
+        let earlier = Sums { over_budget: 895, ..Sums::default() };
+        let shown = |total, rejecting| {
+            let budgets = BudgetList { total, rejecting, ..BudgetList::default() };
+            let figure = retry_budgets(&budgets, &earlier);
+            (figure.value, figure.needs_attention)
+        };
+        assert_eq!(shown(0, 0), ("None".to_owned(), false));
+        assert_eq!(shown(5, 0), ("OK".to_owned(), false));
+        assert_eq!(shown(5, 2), ("2 of 5".to_owned(), true));
+    }
+}

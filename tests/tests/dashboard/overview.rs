@@ -1,0 +1,85 @@
+//! The overview's first screen answers "do I have to do something?".
+
+use anyhow::{Context as _, ensure};
+use latchkey_tests::bench::Filler;
+use latchkey_tests::client::Client;
+use latchkey_tests::scenario::check_status;
+use latchkey_tests::stage::{Options, Setup, StoreKind};
+
+use super::looks::is_readable;
+use super::stand::{held_once, prove, prove_with};
+use super::traffic::fill_past_outages;
+
+/// A laptop and a phone, in CSS pixels.
+const SCREENS: [(u32, u32); 2] = [(1_440, 900), (390, 844)];
+
+const WORST_FIRST: [&str; 3] =
+    ["5 requests may have run twice", "58 stuck keys need a decision", "1 proposal needs approval"];
+
+/// The lines that you can read without scrolling.
+const ON_FIRST_SCREEN: &str = "[...document.querySelectorAll('.verdict a')]
+    .filter(it => scrollY + it.getBoundingClientRect().bottom <= innerHeight).map(it => it.innerText)";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_that_needs_a_person_is_on_the_first_screen_after_two_outages() {
+    let rule = |setup: &mut Setup| {
+        setup.rule("payments")["second_person"] = true.into();
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), rule, async |act, visit| {
+        let store = act.stage.store().context("no Redis")?.address();
+        fill_past_outages(store, &["refunds", "invoices"]).await?;
+        // These failures are also an ongoing outage, which is one more line.
+        Filler::new(act.stage.server.address()).leave_stuck(57).await?;
+        visit.hold(act, Client::Acme, "payments", "four-eyes").await?;
+        // `orders` runs a request again after an unknown outcome.
+        for nth in 0..5 {
+            let request = held_once("orders", &format!("twice-{nth}"));
+            let first = act.send(&request).await?;
+            check_status(&act.retry(&request, &first).await?, 201)?;
+        }
+        let anna = visit.sign_in(act, "operator", "/").await?;
+        anna.opens(act, visit, "four-eyes", "release").await?;
+        anna.submit("not at the bank", "Release").await?;
+        anna.sees("[data-outcome=needs_approval]").await?;
+
+        let ben = visit.sign_in_as_operator(act, "ben", "/").await?;
+        for line in WORST_FIRST {
+            ben.sees_named(".verdict a", line).await?;
+        }
+        for (width, height) in SCREENS {
+            ben.size(width, height).await?;
+            let mut lines: Vec<String> =
+                serde_json::from_value(ben.evaluate(ON_FIRST_SCREEN).await?)?;
+            lines.retain(|line| WORST_FIRST.contains(&line.as_str()));
+            ensure!(lines == WORST_FIRST, "at {width} px: {lines:?}");
+        }
+        let past = ben.text(".past-outages").await?;
+        ensure!(past.contains("refunds was down") && past.contains("invoices was down"), "{past}");
+        let parts = [ben.count("a.figure").await?, ben.count("figure.chart").await?];
+        ensure!(parts == [3, 1], "figures and charts: {parts:?}");
+        is_readable(&ben, "overview-busy").await?;
+
+        ben.evaluate("document.querySelector('.past-outages a').focus()").await?;
+        ben.press("Enter").await?;
+        ben.sees(".outage").await?;
+        is_readable(&ben, "outages-several").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_figure_in_flight_has_the_number_of_keys_on_its_page() {
+    prove(&[], async |act, visit| {
+        Filler::new(act.stage.server.address()).leave_open(2).await?;
+        visit.hold(act, Client::Acme, "payments", "held-one").await?;
+        check_status(&act.send(&held_once("orders", "waits-for-retry")).await?, 500)?;
+        let anna = visit.sign_in(act, "viewer", "/").await?;
+        anna.sees_named("[data-figure=in_flight] .figure-value", "4").await?;
+        anna.click("[data-figure=in_flight]").await?;
+        anna.lists(4).await?;
+        ensure!(anna.evaluate("location.search").await? == "", "the list has a filter");
+        Ok(())
+    })
+    .await;
+}
