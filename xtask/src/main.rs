@@ -49,11 +49,12 @@ Latchkey's commands
 
   cargo xtask bench [--compare] [--rounds N] [--seconds N] [--connections N] [--body BYTES]
                     [--store sqlite|redis|postgres] [--against FOLDER] [--picture FILE]
-                    [--workers N] [--tls] [--stream]
+                    [--workers N] [--tls] [--http] [--labels]
         Measures requests through Envoy alone and through Latchkey, and prints tables of medians.
         --compare  also another proxy that knows idempotency keys, at several sizes of load
         --against  also another build of Latchkey, which is then the base of the last ratios
-        --stream   also with state.stream
+        --http     also with state.stream: false
+        --labels   also with a label on each key
   cargo xtask bench outage|hostile|network|questions|scale|snapshot|start|store|strangers|stuck [--help]
         Measures retries in an outage, payments under attack, long links, many gateways, an old snapshot
         in Postgres, the admin API with many keys, a flood of forged events, stuck keys among many that

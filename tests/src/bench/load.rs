@@ -15,6 +15,9 @@ use crate::client::Client;
 /// Larger than any response here.
 pub(super) const ANSWER_BYTES_MAX: usize = 16 * 1024;
 
+/// The header with a request's label.
+pub(super) const LABEL_HEADER: &str = "x-order";
+
 /// Which keys are sent.
 #[derive(Clone, Debug)]
 pub(super) enum Keys {
@@ -30,6 +33,8 @@ pub(super) struct Load {
     /// The proxy under test.
     pub(super) proxy: Proxy,
     pub(super) keys: Keys,
+    /// Whether each request also has its key as a label.
+    pub(super) has_labels: bool,
     /// Bytes in each body.
     pub(super) body: usize,
 }
@@ -150,6 +155,10 @@ impl Load {
             self.body
         );
         self.keys.write(into, connection, number);
+        if self.has_labels {
+            let _ = write!(into, "\r\n{LABEL_HEADER}: ");
+            self.keys.write(into, connection, number);
+        }
         into.extend_from_slice(b"\r\n\r\n");
         into.resize(into.len() + self.body, b'x');
     }

@@ -78,8 +78,10 @@ pub struct Deployment {
     pub build: Option<&'static Path>,
     /// Whether gateways and server use mutual TLS.
     pub tls: bool,
-    /// Whether gateways have `state.stream`.
-    pub stream: bool,
+    /// Whether gateways have `state.stream: false`. Otherwise they have their build's default.
+    pub http: bool,
+    /// Whether each key has a label of its own.
+    pub labels: bool,
 }
 
 /// How much is measured.

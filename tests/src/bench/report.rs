@@ -28,7 +28,15 @@ pub(super) struct Row {
     /// Next to Envoy alone: requests per second, Envoy's CPU time, and that of all processes.
     to_bare: [f64; 3],
     /// Next to the same request through the base on the same store: p50, and all CPU time.
-    to_base: [f64; 2],
+    to_base: [Ratio; 2],
+    /// The p50, next to that of the same request through the peer.
+    to_peer: Ratio,
+}
+
+/// The median of the rounds' ratios, and the range in which it lies with a confidence of 95 %.
+struct Ratio {
+    median: f64,
+    range: (f64, f64),
 }
 
 /// The processes whose time is counted, in the order of the table's columns.
@@ -59,9 +67,10 @@ impl fmt::Display for Report {
             writeln!(
                 f,
                 "\n**{size}**\n\n| through | request | per s | p50 ms | p99 ms | Envoy µs | server µs \
-                 | store µs | state calls | per s ÷ bare | Envoy ÷ bare | all ÷ bare | p50 ÷ base | all ÷ base |\n\
+                 | store µs | state calls | per s ÷ bare | Envoy ÷ bare | all ÷ bare | p50 ÷ base | all ÷ base \
+                 | p50 ÷ peer |\n\
                  |---|---|{}",
-                "---:|".repeat(12)
+                "---:|".repeat(13)
             )?;
             for row in self.rows.iter().filter(|row| row.size == *size) {
                 row.fmt(f)?;
@@ -69,7 +78,8 @@ impl fmt::Display for Report {
         }
         writeln!(
             f,
-            "\nCPU time in µs and state calls are per request. Bare is Envoy alone. The base is the other build, or else this one with its defaults."
+            "\nCPU time in µs and state calls are per request. Bare is Envoy alone. The base is the other build, or else this one with its defaults.\n\
+             The brackets after a ratio show how much it varies: its median lies there with a confidence of 95 %."
         )
     }
 }
@@ -79,6 +89,10 @@ impl fmt::Display for Report {
 impl Sample {
     fn per_request(&self, value: f64) -> f64 {
         value / self.measured.requests() as f64
+    }
+
+    fn p50_s(&self) -> f64 {
+        self.measured.quantile(0.5).as_secs_f64()
     }
 
     fn envoy_s(&self) -> f64 {
@@ -112,16 +126,18 @@ impl Row {
             Duration::from_secs_f64(of(&|it| it.measured.quantile(share).as_secs_f64()))
         };
         let ratio = |is_base: &dyn Fn(&Sample) -> bool, value: fn(&Sample) -> f64| {
-            of(&|it| {
+            let in_round = |own: &&Sample| {
                 let mut round =
-                    samples.iter().filter(|base| (base.round, base.size) == (it.round, it.size));
-                round.find(|base| is_base(base)).map_or(f64::NAN, |base| value(it) / value(base))
-            })
+                    samples.iter().filter(|it| (it.round, it.size) == (own.round, own.size));
+                round.find(|it| is_base(it)).map(|base| value(own) / value(base))
+            };
+            Ratio::of(alike.iter().filter_map(in_round).collect())
         };
-        let to_bare = |value| ratio(&|it| it.case.proxy == Proxy::Bare, value);
+        let to_bare = |value| ratio(&|it| it.case.proxy == Proxy::Bare, value).median;
         let build = samples.iter().find_map(|it| it.deployment.build);
+        let labels = one.deployment.labels && build.is_some();
         let base = (
-            Deployment { build, tls: false, stream: false, ..one.deployment },
+            Deployment { build, tls: false, http: false, labels, ..one.deployment },
             Case { proxy: Proxy::Direct, ..one.case },
         );
         let to_base = |value| ratio(&|it| (it.deployment, it.case) == base, value);
@@ -144,10 +160,8 @@ impl Row {
                 to_bare(Sample::envoy_s),
                 to_bare(Sample::all_s),
             ],
-            to_base: [
-                to_base(|it| it.measured.quantile(0.5).as_secs_f64()),
-                to_base(Sample::all_s),
-            ],
+            to_base: [to_base(Sample::p50_s), to_base(Sample::all_s)],
+            to_peer: ratio(&|it| it.case == Case { proxy: Proxy::Peer, ..one.case }, Sample::p50_s),
         }
     }
 
@@ -160,10 +174,11 @@ impl Row {
         };
         let build = if self.deployment.build.is_some() { ", other build" } else { "" };
         let tls = if self.deployment.tls { ", TLS" } else { "" };
-        let stream = if self.deployment.stream { ", stream" } else { "" };
+        let http = if self.deployment.http { ", HTTP" } else { "" };
+        let labels = if self.deployment.labels { ", labels" } else { "" };
         match self.case.proxy {
             Proxy::Bare => "Envoy alone".to_owned(),
-            Proxy::Direct => format!("Latchkey, {store}{build}{tls}{stream}"),
+            Proxy::Direct => format!("Latchkey, {store}{build}{tls}{http}{labels}"),
             Proxy::AtOnce => format!("Latchkey, {store}, at once"),
             Proxy::Listener => format!("Latchkey, {store}, internal listener"),
             Proxy::Observed => format!("Latchkey, {store}, observe mode"),
@@ -190,10 +205,31 @@ impl fmt::Display for Row {
             }
         }
         write!(f, " {:.2} |", self.state_calls)?;
-        for ratio in self.to_bare.iter().chain(&self.to_base) {
+        for ratio in self.to_bare {
             write!(f, " {ratio:.2} |")?;
         }
+        for Ratio { median, range: (low, high) } in self.to_base.iter().chain([&self.to_peer]) {
+            if median.is_nan() {
+                write!(f, " |")?;
+            } else {
+                write!(f, " {median:.2} ({low:.2}-{high:.2}) |")?;
+            }
+        }
         writeln!(f)
+    }
+}
+
+// === impl Ratio ===
+
+impl Ratio {
+    /// The number of ratios below the true median is binomial, so it is within `0.98 √n` of `n / 2`.
+    fn of(mut ratios: Vec<f64>) -> Self {
+        ratios.sort_by(f64::total_cmp);
+        let count = ratios.len() as f64;
+        let left_out = ((count - 1.0) / 2.0 - 0.98 * count.sqrt()).max(0.0) as usize;
+        let (low, high) = (ratios.get(left_out), ratios.iter().nth_back(left_out));
+        let range = low.copied().zip(high.copied()).unwrap_or((f64::NAN, f64::NAN));
+        Self { median: median(ratios), range }
     }
 }
 
@@ -210,7 +246,13 @@ pub(super) fn median(mut values: Vec<f64>) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use super::median;
+    use super::{Ratio, median};
+
+    #[test]
+    fn the_range_of_a_median_is_that_of_the_sign_test() {
+        let range = |count: u32| Ratio::of((1..=count).map(f64::from).collect()).range;
+        assert_eq!([range(5), range(20), range(100)], [(1.0, 5.0), (6.0, 15.0), (40.0, 61.0)]);
+    }
 
     #[test]
     fn the_median_is_in_the_middle() {

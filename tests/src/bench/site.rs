@@ -6,7 +6,7 @@ use anyhow::{Context as _, ensure};
 use serde_json::json;
 
 use super::cpu::CpuTime;
-use super::load::{Keys, Load};
+use super::load::{Keys, LABEL_HEADER, Load};
 use super::{Case, Deployment, Proxy, Sample, Size};
 use crate::stage::{Gateway, Options, Service, Setup, Stage};
 
@@ -42,14 +42,17 @@ impl Site {
         cases: Vec<Case>,
         workers: u32,
     ) -> anyhow::Result<Self> {
-        let Deployment { store, build, tls, stream } = deployment;
+        let Deployment { store, build, tls, http, labels } = deployment;
         let has = |proxy| cases.contains(&Case::first(proxy));
         let options =
             Options { bench: true, build, peer: has(Proxy::Peer), tls, ..Options::on(store) };
         let set_up = |setup: &mut Setup| {
             setup.workers = workers;
-            if stream {
-                setup.filter["state"]["stream"] = true.into();
+            if http {
+                setup.filter["state"]["stream"] = false.into();
+            }
+            if labels {
+                setup.rule("direct")["label"] = LABEL_HEADER.into();
             }
             if has(Proxy::AtOnce) { add_rules(setup) } else { Ok(()) }
         };
@@ -77,7 +80,8 @@ impl Site {
             let processes = self.processes(case.proxy, gateway);
             let calls_before = self.stage.counted("batches").await?;
             let before = CpuTime::of(&processes);
-            let load = Load { to: gateway.address(), proxy: case.proxy, keys, body: size.body };
+            let (to, has_labels) = (gateway.address(), self.deployment.labels);
+            let load = Load { to, proxy: case.proxy, keys, has_labels, body: size.body };
             let measured = load.run(size.connections, duration).await;
             let measured = measured.with_context(|| format!("{case:?}, {size}"))?;
             let cpu = CpuTime::of(&processes).since(&before);

@@ -54,9 +54,12 @@ struct Cost {
     /// Also measures with mutual TLS between gateways and server.
     #[arg(long)]
     tls: bool,
-    /// Also measures with `state.stream`.
+    /// Also measures with `state.stream: false`.
+    #[arg(long, alias = "stream")]
+    http: bool,
+    /// Also measures with a label on each key, in both builds.
     #[arg(long)]
-    stream: bool,
+    labels: bool,
     /// Where to put a picture of it, as SVG.
     #[arg(long, value_name = "FILE")]
     picture: Option<PathBuf>,
@@ -218,7 +221,8 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
         compare,
         against,
         tls,
-        stream,
+        http,
+        labels,
         picture,
     } = cost;
     let size =
@@ -227,15 +231,23 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
     let plan = Plan { rounds, duration: seconds, sizes: sizes.collect(), peer: compare, workers };
     // Needed until the program ends.
     let build = against.map(|folder| &*folder.leak() as &Path);
-    let usual =
-        store.iter().map(|&store| Deployment { store, build: None, tls: false, stream: false });
-    let others = usual.clone().flat_map(|it| {
-        [Deployment { build, ..it }, Deployment { tls, ..it }, Deployment { stream, ..it }]
-            .into_iter()
-            .filter(move |other| *other != it)
-    });
-    let deployments = usual.chain(others);
-    let report = bench::run(plan, &deployments.collect::<Vec<_>>()).await?;
+    let mut deployments = Vec::new();
+    for store in store {
+        let usual = Deployment { store, build: None, tls: false, http: false, labels: false };
+        for deployment in [
+            usual,
+            Deployment { build, ..usual },
+            Deployment { tls, ..usual },
+            Deployment { http, ..usual },
+            Deployment { labels, ..usual },
+            Deployment { labels, build, ..usual },
+        ] {
+            if !deployments.contains(&deployment) {
+                deployments.push(deployment);
+            }
+        }
+    }
+    let report = bench::run(plan, &deployments).await?;
     println!("{report}");
     save(picture, || report.picture())?;
     Ok(ExitCode::SUCCESS)
