@@ -8,8 +8,8 @@
 //! * [`clocks`]: what a server knows of the store's clocks.
 //! * [`tables`]: the ways to keep side data, which is everything but the records of keys.
 //! * `formats`: how records and stamps are stored.
-//! * `incidents`: what can go wrong with a request, and the record of [`duplicates`].
 //! * `allowances`: limits the side data that senders without authentication cause.
+//! * `incidents`: what can go wrong with a request, and the record of [`duplicates`].
 //! * [`labels`]: the keys that have had each label.
 //! * [`expiries`]: the notes of keys that have expired undecided.
 //! * [`strangers`]: drops what senders without authentication have left, oldest first.

@@ -24,6 +24,9 @@ const BYTE_ORDER_MARK: &str = "\u{feff}";
 /// An auditor may start both files at once.
 const DOWNLOADS_MAX: usize = 2;
 
+/// Excel shows a longer number as 1.2E+11, and saves it like that.
+const DIGITS_MAX: usize = 11;
+
 /// The content of a file.
 pub(crate) trait Parts: Send + 'static {
     /// The names of the columns.
@@ -35,9 +38,46 @@ pub(crate) trait Parts: Send + 'static {
 
 /// One line, with its end. No cell becomes a formula or a second line, or moves a terminal's cursor.
 pub(crate) fn line(cells: &[&str]) -> String {
-    let escaped: Vec<String> = cells.iter().copied().map(shown).collect();
+    let escaped: Vec<String> = cells.iter().copied().map(as_text).collect();
     let cells: Vec<&str> = escaped.iter().map(String::as_str).collect();
     csv_line(&cells, ',') + "\n"
+}
+
+/// CSV cannot say that a cell is text, and a spreadsheet ignores quotes. So a text that a spreadsheet would
+/// change gets a leading `'`. A text that begins with `'` gets one too, so a program can always remove one.
+fn as_text(cell: &str) -> String {
+    let text = shown(cell);
+    let content = text.trim();
+    let is_formula = content.starts_with(['=', '+', '-', '@']);
+    if is_formula
+        || text.starts_with('\'')
+        || is_changed_as_number(content)
+        || is_like_date(content)
+    {
+        format!("'{text}")
+    } else {
+        text
+    }
+}
+
+/// `0042`, `1.50` and `12e3` would change. `7012` stays as it is.
+fn is_changed_as_number(text: &str) -> bool {
+    if is_digits(text) {
+        return text.len() > DIGITS_MAX || (text.len() > 1 && text.starts_with('0'));
+    }
+    // Rust also reads "inf" and "NaN" as numbers.
+    let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
+    has_digit && text.replace(',', ".").parse::<f64>().is_ok()
+}
+
+/// For example `2026-11` or `3/4`.
+fn is_like_date(text: &str) -> bool {
+    let parts: Vec<&str> = text.split(['-', '/', '.']).collect();
+    (2..=3).contains(&parts.len()) && parts.iter().all(|part| is_digits(part) && part.len() <= 4)
+}
+
+fn is_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// The response with the whole file.
@@ -76,5 +116,22 @@ impl<P: Parts> Download<P> {
         let part = self.parts.next(&self.admin).await;
         let lines = part.map_err(|error| io::Error::other(error.detail))?;
         Ok(lines.map(|lines| (lines, self)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::line;
+
+    #[test]
+    fn only_a_text_that_a_spreadsheet_would_change_gets_an_apostrophe() {
+        let formulas = ["=1+1", " =A1", "@sum", "+4917012345", "-12", "'quoted"];
+        let numbers = ["0042", "123456789012345678", "1.50", "12e3", "2026-11", "3/4"];
+        for text in formulas.into_iter().chain(numbers) {
+            assert_eq!(line(&[text]), format!("'{text}\n"));
+        }
+        for text in ["", "0", "7012", "order-7", "inf", "127.0.0.1", "2026-11-30 14:02:11"] {
+            assert_eq!(line(&[text]), format!("{text}\n"));
+        }
     }
 }

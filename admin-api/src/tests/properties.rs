@@ -21,11 +21,15 @@ const TEXTS: [&str; 12] =
     ["", "payments", "acme", "prod", "held", "true", "0", "-1", "\u{0}", "é\u{202e}", "a b", "%"];
 
 /// Choices, one byte each; 0 when there are none left.
-struct Choices<'a>(std::slice::Iter<'a, u8>);
+struct Choices<'a> {
+    bytes: std::slice::Iter<'a, u8>,
+    /// The id of the world's request that may have run twice.
+    duplicate_id: &'a str,
+}
 
 impl Choices<'_> {
     fn below(&mut self, count: usize) -> usize {
-        let byte = self.0.next().copied().unwrap_or(0);
+        let byte = self.bytes.next().copied().unwrap_or(0);
         usize::from(byte) % count.max(1)
     }
 
@@ -38,7 +42,8 @@ impl Choices<'_> {
     fn text(&mut self, name: &str) -> String {
         let identity = identity("a").to_hex();
         let good = match name {
-            "identity" => &identity,
+            "identity" => identity.as_str(),
+            "ids" => self.duplicate_id,
             "namespace" => "prod",
             "client" => "acme",
             "rule" => "payments",
@@ -229,8 +234,10 @@ fn responses_to_any_request_match_the_document() {
             if **used.borrow() % 50 == 0 {
                 *world.borrow_mut() = runtime.block_on(ready());
             }
-            let world = world.borrow();
-            let (which, request) = contract.request(&world, &mut Choices(bytes.iter()));
+            let current = world.borrow();
+            let (world, duplicate_id) = &*current;
+            let mut choices = Choices { bytes: bytes.iter(), duplicate_id };
+            let (which, request) = contract.request(world, &mut choices);
             let (path, method, operation) = &contract.operations[which];
             let reply = runtime.block_on(world.send(request));
             let status = reply.status.as_u16();
@@ -263,10 +270,13 @@ fn responses_to_any_request_match_the_document() {
     }
 }
 
-/// A world with a key that most requests are about.
-async fn ready() -> World {
+/// A world with a key that most requests are about, and the id of a request that may have run twice.
+async fn ready() -> (World, String) {
     let world = World::start().await;
     super::monitoring::outages::use_budget(&world, "acme").await;
     world.complete("a").await;
-    world
+    super::monitoring::duplicates::run_twice(&world, "twice").await;
+    let duplicates = world.get("/duplicates").await;
+    let duplicate_id = duplicates["entries"][0]["id"].as_str().unwrap().to_owned();
+    (world, duplicate_id)
 }

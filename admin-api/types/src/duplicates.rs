@@ -23,6 +23,9 @@ pub enum DuplicateCause {
     DataLoss,
     /// A retry ran after an operator's release.
     Release,
+    /// A retry ran, and its rule is open to strangers and has reached its daily limit of entries. For up to a
+    /// day, the rule's further retries are only in the server's log.
+    DailyLimit,
 }
 
 impl DuplicateCause {
@@ -37,6 +40,7 @@ impl DuplicateCause {
             Self::OrderPaidTwice => "Another key has the same order",
             Self::DataLoss => "The store lost the key",
             Self::Release => "Retried after a release",
+            Self::DailyLimit => "Daily limit reached: more retries are in the server's log",
         }
     }
 }

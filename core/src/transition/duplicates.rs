@@ -3,9 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::Step;
-use crate::operation::{Claimed, Event, FilterEvent, OperatorEvent, Reply};
+use crate::operation::{Claimed, Event, FilterEvent, OperatorEvent, OperatorReply, Reply};
 use crate::record::{Fence, Record, State};
+use crate::strangers::Leftover;
 use crate::time::StoreTime;
+
+/// An entry stays much longer than a key. So each day, strangers get this fraction of their limit for keys.
+const KEYS_PER_DAILY_ENTRY: u32 = 10;
 
 /// Why a request may have run twice. Stores have these names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +29,8 @@ pub enum Cause {
     DataLoss,
     /// A retry ran after an operator's release. It is not counted, because the operator has said that it is safe.
     Release,
+    /// A retry ran, and its rule has used up [`Finding::daily_limit`]. Further retries get no entry that day.
+    DailyLimit,
 }
 
 /// An attempt that may be a duplicate, or may have one.
@@ -77,12 +83,39 @@ impl Finding {
         };
         Some(Self { cause, fence, at: now })
     }
+
+    /// What it means if the service has said "done" about the attempt with `fence`, and the key could not note
+    /// that. The key was deleted during the question, so its next retry runs, or has run.
+    #[must_use]
+    pub fn of_unnoted_done(
+        reply: &Reply,
+        fence: Fence,
+        is_order_paid_twice: bool,
+        now: StoreTime,
+    ) -> Option<Self> {
+        if matches!(reply, Reply::Operator(OperatorReply::NotedDone)) {
+            return None;
+        }
+        Some(Self { cause: Cause::of_done(is_order_paid_twice), fence, at: now })
+    }
+
+    /// How many such findings of the key's rule get an entry in a day. Only what a stranger can cause alone has a
+    /// limit: a forged event that makes the service fail, and its retry.
+    #[must_use]
+    pub fn daily_limit(&self, record: &Record) -> Option<u32> {
+        let strangers = record.terms.strangers?;
+        let is_retry = matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost);
+        if is_retry && strangers.limits(Leftover::Failed) {
+            Some(strangers.keys_max.div_ceil(KEYS_PER_DAILY_ENTRY))
+        } else {
+            None
+        }
+    }
 }
 
 impl Cause {
     /// The cause if the service's "done" shows a duplicate.
-    #[must_use]
-    pub const fn of_done(is_order_paid_twice: bool) -> Self {
+    const fn of_done(is_order_paid_twice: bool) -> Self {
         if is_order_paid_twice { Self::OrderPaidTwice } else { Self::LateDone }
     }
 }

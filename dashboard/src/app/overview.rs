@@ -10,7 +10,7 @@ use super::widgets::parts::live;
 use super::widgets::{chart, icons, page, parts, status};
 use super::{App, traffic};
 use crate::logic::figures::watched;
-use crate::logic::overview::{Clock, Finding, findings, only_observes, past_outages};
+use crate::logic::overview::{Clock, Finding, findings, notes, only_observes};
 use crate::logic::route::Route;
 use crate::logic::time;
 
@@ -30,7 +30,7 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
             data.with(|data| data.as_ref().map(|it| find(it, local_clock))).unwrap_or_default()
         })
     };
-    let (found, past) = (lines_of(findings), lines_of(past_outages));
+    let (found, past) = (lines_of(findings), lines_of(notes));
     let numbers = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|it| watched(&it.statistics, &it.budgets)))
             .unwrap_or_default()
@@ -66,7 +66,7 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
         <div class="stack">
             {live(verdict)}
             {live(summary)}
-            {live(move || lines(app, "past-outages", "Outages that are over", &past.get()))}
+            {live(move || lines(app, "past-outages", "Notes", &past.get()))}
             <div class="choices">{chart::choices(app, &Route::Overview)}</div>
             {live(one_chart)}
         </div>

@@ -29,6 +29,8 @@ const USUAL_STATUSES: [u16; 2] = [303, 402];
 
 const OUTAGES: Link = Link::Fixed(Route::Outages, "");
 
+const UNCHECKED: Link = Link::Fixed(Route::Duplicates, "?checked=false");
+
 /// Writes a time, which is in s since the Unix epoch.
 pub type Clock = fn(u64) -> String;
 
@@ -63,9 +65,19 @@ pub fn findings(overview: &Overview, clock: Clock) -> Vec<Finding> {
     worst_first.into_iter().flatten().collect()
 }
 
-/// A line for each of the latest outages that are over, and one for the rest.
+/// What may need nobody. These lines do not replace "All clear".
 #[must_use]
-pub fn past_outages(overview: &Overview, clock: Clock) -> Vec<Finding> {
+pub fn notes(overview: &Overview, clock: Clock) -> Vec<Finding> {
+    let mut lines = past_outages(overview, clock);
+    if overview.duplicates.is_cut && overview.duplicates.count == 0 {
+        let text = "May have run twice: only the newest entries were counted".to_owned();
+        lines.push(Finding { tone: Tone::Calm, text, to: UNCHECKED });
+    }
+    lines
+}
+
+/// A line for each of the latest outages that are over, and one for the rest.
+fn past_outages(overview: &Overview, clock: Clock) -> Vec<Finding> {
     let list = &overview.outages;
     let is_unavailable_shown = unavailable(overview).is_some();
     let mut lines = Vec::new();
@@ -115,8 +127,7 @@ fn duplicates(overview: &Overview) -> Option<Finding> {
     let unchecked = overview.duplicates;
     let at_least = if unchecked.is_cut { "At least " } else { "" };
     let text = format!("{at_least}{} may have run twice", many(unchecked.count, "request"));
-    let to = Link::Fixed(Route::Duplicates, "?checked=false");
-    (unchecked.count > 0).then_some(Finding { tone: Tone::Bad, text, to })
+    (unchecked.count > 0).then_some(Finding { tone: Tone::Bad, text, to: UNCHECKED })
 }
 
 fn ongoing_outages(overview: &Overview, clock: Clock) -> Option<Finding> {
@@ -355,6 +366,17 @@ mod tests {
             assert_eq!(texts(findings(&overview, clock)), [line]);
             assert_eq!(past_outages(&overview, clock), []);
         }
+    }
+
+    #[test]
+    fn a_cut_count_of_duplicates_says_so_also_if_it_is_zero() {
+        let mut overview = overview(Sums::default(), Open::default());
+        overview.duplicates.is_cut = true;
+        assert!(findings(&overview, clock).is_empty());
+        assert!(texts(notes(&overview, clock))[0].contains("only the newest"));
+        overview.duplicates.count = 7;
+        assert_eq!(texts(findings(&overview, clock)), ["At least 7 requests may have run twice"]);
+        assert!(notes(&overview, clock).is_empty());
     }
 
     #[test]

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tracing::{error, warn};
 
+use crate::allowances::{Allowances, Share};
 use crate::tables::side_data::{SideData, Text};
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Kept, Name, StoreError, Write};
@@ -23,6 +24,8 @@ const UNWRITTEN_MAX: usize = 10_000;
 
 /// How many entries are written or deleted at once.
 const CHUNK: usize = 500;
+
+const DAY_US: u64 = 86_400_000_000;
 
 /// The bytes of a name that are in use. The others are 0.
 const ID_BYTES: usize = 16;
@@ -79,6 +82,9 @@ pub struct Duplicate {
     /// Who has checked the entry.
     #[serde(default)]
     pub check: Option<Check>,
+    /// See [`Finding::daily_limit`]. It only decides whether the entry is written.
+    #[serde(skip)]
+    pub daily_limit: Option<u32>,
 }
 
 /// An operator's word that they have looked into an entry.
@@ -110,6 +116,7 @@ impl Duplicate {
             fence: finding.fence.0,
             cause: finding.cause,
             check: None,
+            daily_limit: finding.daily_limit(record),
         }
     }
 
@@ -159,19 +166,24 @@ pub struct ListedDuplicate {
 ///
 /// **Promise: durable.** A server writes an entry after the key's record, and before it replies. If that write
 /// fails, the payment goes on, and the entry waits in memory for [`Self::flush`].
+///
+/// Retry budgets limit how fast the lists grow. What strangers can cause also has a daily limit on each server.
 #[derive(Debug)]
 pub struct Duplicates {
     side_data: SideData,
     unwritten: Mutex<BTreeMap<Name, Duplicate>>,
+    of_strangers: Allowances,
 }
 
 impl Duplicates {
     pub(crate) fn new(side_data: SideData) -> Self {
-        Self { side_data, unwritten: Mutex::default() }
+        Self { side_data, unwritten: Mutex::default(), of_strangers: Allowances::default() }
     }
 
     /// Writes the entries that do not exist yet. After a failure, [`Self::flush`] writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
+        let duplicates: Vec<_> =
+            duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
         // The caller can be cancelled during the write, so the entries are remembered first.
         self.remember(&duplicates);
         if let Err(error) = self.write(duplicates).await {
@@ -290,6 +302,26 @@ impl Duplicates {
             }
         }
         Ok(())
+    }
+
+    /// The entry, unless its rule is over its daily limit. The first entry above the limit says so in the list.
+    fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
+        let Some(limit) = duplicate.daily_limit else { return Some(duplicate) };
+        let (name, now) = (duplicate.name(), self.side_data.moment().now);
+        let share =
+            Share { namespace: &duplicate.namespace, rule: &duplicate.rule, lifetime_us: DAY_US };
+        if self.of_strangers.admit(share, &name.0, limit, now) {
+            return Some(duplicate);
+        }
+        if self.of_strangers.admit(share, &name.0, limit.saturating_add(1), now) {
+            return Some(Duplicate { cause: Cause::DailyLimit, ..duplicate });
+        }
+        warn!(
+            ?duplicate,
+            "a request may have run twice, and is not listed, because its rule is open to strangers and \
+             has reached its daily limit. Raise stranger_keys_max if these requests are real"
+        );
+        None
     }
 
     fn remember(&self, duplicates: &[Duplicate]) {

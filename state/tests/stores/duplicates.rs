@@ -28,6 +28,7 @@ fn entry(at_us: u64, cause: Cause) -> Duplicate {
         fence: at_us,
         cause,
         check: None,
+        daily_limit: None,
     }
 }
 

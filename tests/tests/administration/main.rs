@@ -1,6 +1,7 @@
 //! What administrators do to a store, through the whole product. The service's ledger says what ran twice.
 
 mod copies;
+mod duplicates;
 mod files;
 mod losses;
 mod mute;

@@ -44,14 +44,22 @@ pub(crate) async fn with(
     on_store_loss: &str,
     proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>,
 ) {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    let config = file.path().to_owned();
-    std::fs::write(&config, format!("store = {url:?}")).unwrap();
-    let flags = Box::leak(Box::new(["--config", &*config.display().to_string().leak()]));
     let rules = |setup: &mut Setup| {
         setup.rule("payments")["on_store_loss"] = on_store_loss.into();
         Ok(())
     };
+    with_rules(url, rules, proof).await;
+}
+
+pub(crate) async fn with_rules(
+    url: &str,
+    rules: impl Fn(&mut Setup) -> anyhow::Result<()>,
+    proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>,
+) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let config = file.path().to_owned();
+    std::fs::write(&config, format!("store = {url:?}")).unwrap();
+    let flags = Box::leak(Box::new(["--config", &*config.display().to_string().leak()]));
     let options = Options { flags, ..Options::on(StoreKind::Sqlite) };
     Stage::prove_with(options, rules, async |stage| proof(&mut Site { stage, config }).await).await;
 }

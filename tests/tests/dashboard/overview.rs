@@ -7,7 +7,8 @@ use latchkey_tests::scenario::check_status;
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 
 use super::looks::is_readable;
-use super::stand::{held_once, prove, prove_with};
+use super::settlements::tab_to;
+use super::stand::{held_once, prove, prove_with, with_labels};
 use super::traffic::fill_past_outages;
 
 /// A laptop and a phone, in CSS pixels.
@@ -79,6 +80,43 @@ async fn the_figure_in_flight_has_the_number_of_keys_on_its_page() {
         anna.click("[data-figure=in_flight]").await?;
         anna.lists(4).await?;
         ensure!(anna.evaluate("location.search").await? == "", "the list has a filter");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_possible_duplicate_is_checked_by_keyboard_and_is_in_both_files() {
+    // A download leaves the page, where the test cannot follow it. So the page fetches the link that has the focus.
+    const FOCUSED_FILE: &str = "fetch(document.activeElement.href).then(it => it.text())";
+
+    prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
+        let request = held_once("orders", "order-7012");
+        let first = act.send(&request).await?;
+        check_status(&act.retry(&request, &first).await?, 201)?;
+        let anna = visit.sign_in(act, "operator", "/").await?;
+        anna.click_named(".verdict a", "1 request may have run twice").await?;
+
+        tab_to(&anna, "#duplicates button").await?;
+        anna.press("Enter").await?;
+        anna.sees_named("dialog[open] h2", "Mark checked: order-7012").await?;
+        anna.type_keys("refunded").await?;
+        anna.press("Enter").await?;
+        anna.has_no_dialog().await?;
+        // The overview's link shows only the entries that nobody has checked.
+        anna.until("the entry has left the list", "!document.querySelector('#duplicates')").await?;
+
+        for (path, action) in [("/duplicates", "May have run twice"), ("/audit", "check_duplicate")]
+        {
+            anna.goto(&format!("{}{path}", visit.url)).await?;
+            anna.sees("main tbody tr").await?;
+            tab_to(&anna, "a[download$='.csv']").await?;
+            let file = anna.evaluate(FOCUSED_FILE).await?;
+            let file = file.as_str().context("no file")?;
+            let lines: Vec<_> = file.lines().filter(|line| line.contains("refunded")).collect();
+            ensure!(lines.len() == 1 && lines[0].contains(action), "{file}");
+            ensure!(lines[0].contains(",order-7012,acme,orders,"), "{file}");
+        }
         Ok(())
     })
     .await;

@@ -85,7 +85,7 @@ async fn confirm(seat: &Seat, button: &str) -> anyhow::Result<()> {
 }
 
 /// Presses Tab until `selector` has the focus.
-async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
+pub(super) async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
     seat.sees(selector).await?;
     let has_focus = format!("document.activeElement.matches({})", json!(selector));
     for _ in 0..40 {

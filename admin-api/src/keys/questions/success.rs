@@ -4,8 +4,8 @@
 //! the record raises a doubt against a release.
 
 use latchkey_core::doubt::has_other_key_paid;
-use latchkey_core::operation::{Event, Operation, OperatorEvent, OperatorReply, Reply, Seen};
-use latchkey_core::transition::duplicates::{Cause, Finding};
+use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
+use latchkey_core::transition::duplicates::Finding;
 use latchkey_state::duplicates::Duplicate;
 use latchkey_state::{Incident, IncidentKind, StoreError};
 
@@ -51,15 +51,15 @@ async fn apply(
         Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
     let mut applied = admin.driver.apply(vec![operation]).await?;
     for result in applied.results {
-        if result? != Reply::Operator(OperatorReply::NotedDone) {
-            // The key was deleted during the question, so its next retry runs.
+        let reply = result?;
+        if let Some(finding) =
+            Finding::of_unnoted_done(&reply, record.fence, is_order_paid_twice, applied.now)
+        {
             let kind = IncidentKind::SuspectedDuplicate;
             let incident = Incident::new(attempt.identity, &record.subject, kind);
             incident.log();
             applied.incidents.push(incident);
             // The driver has no record from which it could write the entry.
-            let cause = Cause::of_done(is_order_paid_twice);
-            let finding = Finding { cause, fence: record.fence, at: applied.now };
             let duplicate = Duplicate::new(attempt.identity, record, finding);
             admin.driver.bookkeeping().duplicates.note(vec![duplicate]).await;
         }

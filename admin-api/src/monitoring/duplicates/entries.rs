@@ -73,6 +73,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::OrderPaidTwice => DuplicateCause::OrderPaidTwice,
             Cause::DataLoss => DuplicateCause::DataLoss,
             Cause::Release => DuplicateCause::Release,
+            Cause::DailyLimit => DuplicateCause::DailyLimit,
         },
         check: duplicate.check.map(check),
     }

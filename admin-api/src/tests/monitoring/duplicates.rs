@@ -5,7 +5,7 @@ use latchkey_api::audit::{Action, AuditEntry};
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
-use latchkey_core::record::OnAmbiguous;
+use latchkey_core::record::{OnAmbiguous, Strangers};
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ async fn retry(world: &World, name: &str, on_ambiguous: OnAmbiguous) {
     assert!(matches!(reply, Reply::Claimed(_)), "{reply:?}");
 }
 
-async fn run_twice(world: &World, name: &str) {
+pub(crate) async fn run_twice(world: &World, name: &str) {
     let first = world.claim(name, OnAmbiguous::Reexecute).await;
     world.filter(name, FilterEvent::Fail(fail(&first, FailKind::Ambiguous))).await;
     retry(world, name, OnAmbiguous::Reexecute).await;
@@ -109,6 +109,37 @@ async fn a_repeated_claim_writes_the_entry_that_a_crashed_server_did_not_write()
     let world = world.restarted().await;
     retry(&world, "a", OnAmbiguous::Reexecute).await;
     assert_eq!(causes(&world).await, ["unknown_outcome"]);
+}
+
+async fn forge_twice(world: &World, name: &str) {
+    let strangers = Some(Strangers { keys_max: 20, is_certain: true, are_events: true });
+    for execution in [1, 2] {
+        let mut forged = claim(name, OnAmbiguous::Reexecute, execution);
+        forged.terms.strangers = strangers;
+        let reply = world.filter(name, FilterEvent::Claim(forged.clone())).await;
+        let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };
+        let failure = fail(&forged.ticket(claimed), FailKind::Ambiguous);
+        world.filter(name, FilterEvent::Fail(failure)).await;
+    }
+}
+
+#[tokio::test]
+async fn strangers_get_few_entries_a_day_and_the_list_says_so() {
+    let world = World::start().await;
+    for number in 0..10 {
+        forge_twice(&world, &format!("forged-{number}")).await;
+    }
+    let mut listed = causes(&world).await;
+    listed.sort();
+    assert_eq!(listed, ["daily_limit", "unknown_outcome", "unknown_outcome"]);
+
+    run_twice(&world, "payment").await;
+    assert_eq!(entries(&world, "?search=label-of-payment").await.len(), 1);
+
+    world.clock.advance(DAY_US + SECOND_US);
+    world.driver.ping().await.unwrap();
+    forge_twice(&world, "tomorrow").await;
+    assert_eq!(entries(&world, "?search=label-of-tomorrow").await[0]["cause"], "unknown_outcome");
 }
 
 #[tokio::test]
