@@ -205,19 +205,29 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
 /// What speaks against a new run of a [stored error](crate::transition::stored_error).
 ///
 /// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key must not pay again.
+///
+/// If the new key got 404 too, only one of both may run again. That is the later key, which the client
+/// still uses. But if the earlier key was deleted, its retry can run already, and the later key stays.
 #[must_use]
 pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
+    let mut runs_instead = None;
     for other in others.keys.iter().filter(|other| is_same_order(&case, other)) {
         match other.standing {
             Standing::Succeeded => return Some(Doubt::OtherKeySucceeded(other.clone())),
             Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
                 return Some(Doubt::OtherKeyOpen(other.clone()));
             }
-            Standing::Declined => {}
+            Standing::Declined => {
+                let is_later = other.at >= record.changed_at;
+                let is_gone = other.identity.is_none();
+                if is_later || is_gone {
+                    runs_instead = Some(Doubt::OtherKeyOpen(other.clone()));
+                }
+            }
         }
     }
-    others.gap.filter(|_| !record.terms.label_repeats).map(Doubt::CannotCheck)
+    runs_instead.or_else(|| cannot_check(&case))
 }
 
 /// Whether the key's next retry runs even without a release.

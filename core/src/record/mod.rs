@@ -245,8 +245,9 @@ pub struct Sealed {
     pub redirect: Option<Box<Redirect>>,
     /// The `Location` of a 3xx. Older gateways send none, and older servers drop it.
     pub location: Option<Box<LocationDigest>>,
-    /// Whether Envoy has followed a redirect of the service to get this response.
-    pub is_after_redirect: bool,
+    /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
+    /// Older gateways did not look, and older servers drop it.
+    pub shows_no_work: bool,
 }
 
 /// Lets a server with the gateways' secret compare a `Location` without opening the response.

@@ -4,7 +4,8 @@
 //! after the repair. An operator can delete such keys by rule, status and time. Nobody looks at each of
 //! them, so only a key that shows no sign of an effect qualifies.
 
-use crate::http::classify::status::may_hide_success;
+use crate::http::classify::status::{may_follow_work, may_hide_success};
+use crate::label::Standing;
 use crate::record::{CompletedBy, LocationDigest, Record, State};
 use crate::time::StoreTime;
 
@@ -30,11 +31,11 @@ pub enum Obstacle {
     NoRejection,
     /// An operator or the service has resolved the key.
     Resolved,
-    /// An earlier attempt may have had an effect, or the record does not say.
+    /// This attempt or an earlier one may have had an effect, or the record does not say.
     MayHaveActed,
     /// The redirect does not lead to the `Location` that the operator has named.
     OtherLocation,
-    /// An older gateway or server has stored the redirect, without the digest of its `Location`.
+    /// The redirect has no `Location`, or several.
     LocationUnknown,
 }
 
@@ -66,7 +67,8 @@ pub const fn needs_location(status: u16) -> bool {
 /// Whether any key with `status` can qualify. A rule can make 408 or 499 final, but the work may be done.
 #[must_use]
 pub fn can_qualify(status: u16) -> bool {
-    needs_location(status) || (matches!(status, 400..=499) && !may_hide_success(status))
+    let may_have_acted = may_hide_success(status) || may_follow_work(status);
+    needs_location(status) || (matches!(status, 400..=499) && !may_have_acted)
 }
 
 /// The key's stored status, if keys with that status can qualify.
@@ -89,7 +91,7 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::NoRejection);
     }
     // A payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
-    if record.may_have_acted() || outcome.is_after_redirect {
+    if record.may_have_acted() || !outcome.shows_no_work {
         return Some(Obstacle::MayHaveActed);
     }
     if !needs_location(outcome.status) {
@@ -99,4 +101,15 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::LocationUnknown);
     };
     if named == Some(*stored) { None } else { Some(Obstacle::OtherLocation) }
+}
+
+/// What the key with this `record` has done for its order, if another key of that order is to run again.
+///
+/// Nobody looks at these keys. So an error that could not run again itself counts as an unknown outcome.
+#[must_use]
+pub fn standing_of(record: &Record) -> Standing {
+    let standing = Standing::of(record);
+    let may_have_acted =
+        matches!(obstacle(record, None), Some(Obstacle::NoRejection | Obstacle::MayHaveActed));
+    if standing == Standing::Declined && may_have_acted { Standing::Unknown } else { standing }
 }

@@ -344,8 +344,7 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
 }
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
-    let Sealed { status, version, secret, salt, text, redirect, location, is_after_redirect } =
-        sealed;
+    let Sealed { status, version, secret, salt, text, redirect, location, shows_no_work } = sealed;
     let redirect = redirect.map(|it| [it.from, it.to].concat()).unwrap_or_default();
     let location = location.map(|digest| digest.0.to_vec()).unwrap_or_default();
     wire::Sealed {
@@ -356,7 +355,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         text,
         redirect,
         location,
-        is_after_redirect,
+        shows_no_work,
     }
 }
 
@@ -378,7 +377,7 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
         } else {
             Some(Box::new(LocationDigest(fixed(&sealed.location, "location")?)))
         },
-        is_after_redirect: sealed.is_after_redirect,
+        shows_no_work: sealed.shows_no_work,
     })
 }
 

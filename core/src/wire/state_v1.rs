@@ -379,9 +379,9 @@ pub struct Sealed {
     /// For a 3xx: the keyed digest of the salt and its `Location`.
     #[prost(bytes = "vec", tag = "7")]
     pub location: ::prost::alloc::vec::Vec<u8>,
-    /// Whether Envoy has followed a redirect of the service to get this response.
+    /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
     #[prost(bool, tag = "8")]
-    pub is_after_redirect: bool,
+    pub shows_no_work: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {

@@ -35,6 +35,8 @@ pub(super) struct Execution {
     pub(super) adopt_by_us: Option<u64>,
     /// Whether Envoy ever redirected it. If so, it has reached an upstream.
     pub(super) redirected: bool,
+    /// See [`has_sign_of_work`](latchkey_core::http::classify::UpstreamResponse::has_sign_of_work).
+    pub(super) has_sign_of_work: bool,
     pub(super) delivery: Delivery,
     /// Where its outcome sends the client.
     pub(super) redirect: Option<Box<Redirect>>,
@@ -230,6 +232,7 @@ impl Execution {
             cross_origin,
             adopt_by_us: None,
             redirected: false,
+            has_sign_of_work: false,
             delivery,
             redirect: None,
             key_echo: None,

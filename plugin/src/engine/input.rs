@@ -1,5 +1,6 @@
 //! What the filter tells an engine.
 
+use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
     ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
     SERVICE_TIME_HEADER, UpstreamResponse,
@@ -143,12 +144,6 @@ impl CallResult {
         Ending::of((*status)?, headers, is_whole.then_some(body.as_slice()))
     }
 
-    /// Whether the internal listener has followed a redirect to get this answer.
-    pub(super) fn is_after_redirect(&self) -> bool {
-        let Self::Ended { headers, .. } = self else { return false };
-        headers.iter().any(|(name, _)| name == REDIRECTED_HEADER)
-    }
-
     /// The parts that tell what an answer means.
     pub(super) fn classified(&self) -> UpstreamResponse<'_> {
         match self {
@@ -167,6 +162,7 @@ impl CallResult {
                     outcome: first(OUTCOME_HEADER),
                     challenge: status.and_then(|status| Challenge::of(status, headers, body)),
                     follows_payment: false,
+                    has_receipt: has_receipt(headers),
                     changes_transport: false,
                     advice: Advice::of(first),
                     follows_unknown: false,

@@ -124,7 +124,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.redirected |= answer.is_after_redirect();
+        execution.note_sign_of_work(&answer, true);
         // Only the state gets this answer. The client has got the timeout instead.
         let report = execution.interpret(rule, answer, arrival).report;
         if !report.is_unknown() {

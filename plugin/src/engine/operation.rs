@@ -4,6 +4,7 @@ use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Ticket, Timing};
 use latchkey_core::record::{Outcome, Sealed};
 use latchkey_core::seal::Lock;
+use latchkey_core::transition::stored_error::is_error_or_redirect;
 
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
@@ -74,7 +75,7 @@ impl Execution {
         let sealed = lock.seal(secrets, self.salt_for(outcome), outcome.clone())?;
         let outcome = Sealed {
             redirect: self.redirect.clone(),
-            is_after_redirect: self.redirected,
+            shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
             ..sealed
         };
         Some(FilterEvent::Complete { ticket, outcome })

@@ -2,7 +2,7 @@
 
 use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::http::classify::{Meaning, Origin, Route, meaning, origin};
+use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
@@ -53,7 +53,7 @@ impl Engine {
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.redirected |= answer.is_after_redirect();
+        execution.note_sign_of_work(&answer, is_whole);
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
         // If a renewal is under way, the report goes out after its reply.
@@ -175,16 +175,31 @@ impl Execution {
         arrival: Arrival,
         on_ambiguous: OnAmbiguous,
     ) -> (Origin, Meaning) {
-        let ending = answer.rpc_ending(arrival.is_whole);
-        let mut response =
-            answer.classified_for(&self.delivery, self.has_payment).with_ending(ending);
-        response.redirected |= self.redirected;
-        response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
+        let response = self.upstream_response(answer, arrival.is_whole);
         let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
         let origin =
             if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
         let meaning_by_rule = meaning(origin, &response, on_ambiguous, &rule.statuses);
         (origin, self.claim.terms.meaning(meaning_by_rule, response.status))
+    }
+
+    /// What tells the meaning of `answer` for this execution.
+    fn upstream_response<'a>(
+        &self,
+        answer: &'a CallResult,
+        is_whole: bool,
+    ) -> UpstreamResponse<'a> {
+        let ending = answer.rpc_ending(is_whole);
+        let mut response =
+            answer.classified_for(&self.delivery, self.has_payment).with_ending(ending);
+        response.redirected |= self.redirected;
+        response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
+        response
+    }
+
+    /// A tombstone no longer shows what came before its status, so the execution remembers that.
+    pub(super) fn note_sign_of_work(&mut self, answer: &CallResult, is_whole: bool) {
+        self.has_sign_of_work |= self.upstream_response(answer, is_whole).has_sign_of_work();
     }
 
     /// How long a client should wait before the next attempt.

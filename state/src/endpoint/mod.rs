@@ -282,6 +282,7 @@ impl Endpoint {
             conflicts.dropped_clashes(),
             client_reports.dropped(),
             conflicts.dropped_retries(),
+            self.0.replayed_errors.dropped(),
         ];
         dropped.extend([statistics.dropped(), observations.dropped(), budgets.dropped()]);
         dropped.extend(driver.bookkeeping().dropped());

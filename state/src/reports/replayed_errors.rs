@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::statistics::{Note, Width};
 use crate::tables::buffered::{Buffered, Mergeable};
+use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 
 /// The most pairs of a rule and a status. The pair that was replayed longest ago makes room.
@@ -121,6 +122,10 @@ impl ReplayedErrors {
         let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
         let rerun = Replays { namespace, rule, status, rerun_at_us: now.0, ..Replays::default() };
         self.0.add(&[], now, |groups| groups.add(&rerun));
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.0.dropped("replayed_errors")
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {

@@ -1,11 +1,13 @@
-//! From a customer's order number to a recorded result.
+//! From a customer's order number to a recorded result, and decisions about many keys.
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
-use latchkey_tests::scenario::{Act, check_problem};
+use latchkey_tests::scenario::{Act, check_problem, check_status, pay, pay_without_key};
+use latchkey_tests::stage::{Options, StoreKind};
 use serde_json::json;
 
-use super::stand::{Seat, Visit, held_once, prove};
+use super::looks::is_readable;
+use super::stand::{Seat, Visit, held_once, prove, prove_with, with_labels};
 
 const STUCK: [&str; 4] =
     ["order-7011-left-stuck", "order-7012-left-stuck", "order-7013-left-stuck", "order-7021"];
@@ -75,6 +77,68 @@ async fn an_order_number_leads_to_a_recorded_result_without_a_mouse() {
         anna.press("Enter").await?;
         anna.outcomes().await?;
         is_recorded(act).await
+    })
+    .await;
+}
+
+/// Presses Tab until the element with this `selector` has the focus.
+async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
+    let has_focus = format!("document.activeElement.matches({})", json!(selector));
+    for _ in 0..60 {
+        if seat.evaluate(&has_focus).await? == true {
+            return Ok(());
+        }
+        seat.press("Tab").await?;
+    }
+    anyhow::bail!("Tab does not lead to {selector}")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stored_errors_run_again_after_a_preview_without_a_mouse() {
+    prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
+        let payment = |order: &str| pay("/payments/flaky?status=404&times=1", order);
+        for order in ["order-7011", "order-7011", "order-7012"] {
+            check_status(&act.send(&payment(order)).await?, 404)?;
+        }
+        let with_new_key = pay_without_key("/payments", "order-7012").key("second-try");
+        check_status(&act.send(&with_new_key).await?, 201)?;
+
+        let anna = visit.sign_in(act, "operator", "/stored-errors").await?;
+        anna.sees("#stored-errors button").await?;
+        is_readable(&anna, "stored-errors-listed").await?;
+        tab_to(&anna, "#stored-errors button").await?;
+        anna.press("Enter").await?;
+        anna.sees_named("dialog[open] button", "Preview").await?;
+        tab_to(&anna, "dialog[open] button[type=submit]").await?;
+        anna.press("Enter").await?;
+        anna.sees_named("dialog[open] button", "Run again").await?;
+        let preview = anna.text("dialog[open] [role=status]").await?;
+        for part in ["1 key can run again", "order-7011", "1 key left out: another key"] {
+            ensure!(preview.contains(part), "{part}: {preview}");
+        }
+        is_readable(&anna, "dialog-rerun").await?;
+
+        // Without a reason, the button only leads to the reason's field.
+        tab_to(&anna, "dialog[open] button[type=submit]").await?;
+        anna.press("Enter").await?;
+        let in_field = "document.activeElement.matches('input[list=rerun-reasons]')";
+        anna.until("the reason's field has the focus", in_field).await?;
+        check_status(&act.send(&payment("order-7011")).await?, 404)?;
+        anna.type_keys("bad deploy").await?;
+        anna.press("Enter").await?;
+        anna.sees_named("dialog[open] p", "Deleted 1 key. The next retry of each runs.").await?;
+        anna.press("Escape").await?;
+        anna.has_no_dialog().await?;
+        check_status(&act.send(&payment("order-7011")).await?, 201)?;
+        check_status(&act.send(&payment("order-7012")).await?, 404)?;
+
+        anna.follow("Audit log").await?;
+        anna.sees("#audit tbody tr").await?;
+        let entry = anna.text("#audit tbody tr").await?;
+        for part in ["order-7011", "bad deploy (stored status 404 of rule payments)"] {
+            ensure!(entry.contains(part), "{part}: {entry}");
+        }
+        Ok(())
     })
     .await;
 }

@@ -61,6 +61,7 @@ tested_pages! {
     server: "docs/server.md",
     services: "docs/services.md",
     settling: "docs/settling.md",
+    stored_errors: "docs/stored-errors.md",
     stores: "docs/stores.md",
     stuck_keys: "docs/stuck-keys.md",
     timeouts: "docs/timeouts.md",

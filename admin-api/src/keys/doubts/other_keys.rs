@@ -32,6 +32,8 @@ pub(crate) enum Search {
     Whole(NamedBy),
     /// Only in the labels' histories. That finds each key that has run since a whole search.
     LabelHistories,
+    /// The same for stored errors that are to run again.
+    BeforeRerun,
 }
 
 /// What the index has for one key.
@@ -60,9 +62,7 @@ pub(crate) async fn other_keys(
 ) -> Vec<OtherKeys> {
     let needs_search = |record: &Record| {
         let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
-        let may_run_again =
-            search == Search::LabelHistories && stored_error::status_of(record).is_some();
-        (record.unresolved() || may_run_again) && has_name
+        (record.unresolved() || search == Search::BeforeRerun) && has_name
     };
     let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
@@ -97,7 +97,7 @@ async fn find(
             let searched = timeout(index_limit, search_index(admin, &subjects, by)).await;
             searched.ok().and_then(Result::ok).unwrap_or_default()
         }
-        Search::LabelHistories => Vec::new(),
+        Search::LabelHistories | Search::BeforeRerun => Vec::new(),
     };
 
     let mut identities = BTreeSet::new();
@@ -108,7 +108,7 @@ async fn find(
     for found in &from_index {
         identities.extend(found.same_label.identities.iter().chain(&found.same_key.identities));
     }
-    let records = read_records(admin, identities).await;
+    let records = read_records(admin, identities, search).await;
 
     let mut all = Vec::with_capacity(keys.len());
     for (at, ((identity, record), history)) in keys.iter().zip(&histories).enumerate() {
@@ -153,7 +153,7 @@ async fn search_index(
     Ok(found)
 }
 
-async fn read_records(admin: &Admin, identities: BTreeSet<Identity>) -> Records {
+async fn read_records(admin: &Admin, identities: BTreeSet<Identity>, search: Search) -> Records {
     let read = |identity| async move { (identity, admin.driver.get(identity).await) };
     let mut reading =
         futures_util::stream::iter(identities).map(read).buffer_unordered(READ_AT_ONCE);
@@ -161,7 +161,10 @@ async fn read_records(admin: &Admin, identities: BTreeSet<Identity>) -> Records 
     while let Some((identity, result)) = reading.next().await {
         let Ok(record) = result else { continue };
         let other = record.map(|record| OtherRecord {
-            standing: Standing::of(&record),
+            standing: match search {
+                Search::Whole(_) | Search::LabelHistories => Standing::of(&record),
+                Search::BeforeRerun => stored_error::standing_of(&record),
+            },
             changed_at: record.changed_at,
             subject: record.subject,
         });

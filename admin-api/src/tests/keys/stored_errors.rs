@@ -3,16 +3,31 @@
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_core::operation::{Claim, FilterEvent, Reply};
-use latchkey_core::record::{OnAmbiguous, Outcome, REST_US};
+use latchkey_core::record::{OnAmbiguous, Outcome, REST_US, Sealed};
 use latchkey_core::seal::Lock;
 use serde_json::{Value, json};
 
 use crate::Rights;
+use crate::tests::auth::namespaces::only;
 use crate::tests::world::{SECOND_US, World, claim, identity, secret};
 
 /// A claim from a filter that keeps a trail.
 fn request(name: &str, execution: u8) -> Claim {
     Claim { deliveries: vec![[0; 32]], ..claim(name, OnAmbiguous::Hold, execution) }
+}
+
+/// The first claim of the key `name` for `order`.
+fn request_for(order: &str, name: &str) -> Claim {
+    let mut claim = request(name, 1);
+    order.clone_into(&mut claim.subject.label);
+    claim
+}
+
+/// The key `name` of `order` gets `status`, a second after whatever came before.
+async fn answer_next(world: &World, order: &str, name: &str, status: u16) {
+    world.clock.advance(SECOND_US);
+    world.driver.ping().await.unwrap();
+    answer(world, request_for(order, name), status, None).await;
 }
 
 async fn answer(world: &World, claim: Claim, status: u16, location: Option<&str>) {
@@ -23,7 +38,8 @@ async fn answer(world: &World, claim: Claim, status: u16, location: Option<&str>
     let identity = identity(&name);
     let lock = Lock { identity: &identity, key: &name, fingerprint: &ticket.candidate.fingerprint };
     let response = Outcome::Tombstone { status, location: location.map(Vec::from) };
-    let outcome = lock.seal(&[secret()], [1; 16], response).unwrap();
+    let sealed = lock.seal(&[secret()], [1; 16], response).unwrap();
+    let outcome = Sealed { shows_no_work: true, ..sealed };
     world.filter(&name, FilterEvent::Complete { ticket, outcome }).await;
 }
 
@@ -112,7 +128,7 @@ async fn a_redirect_to_the_login_runs_again_and_one_to_a_receipt_does_not() {
     let world = World::start().await;
     answer(&world, request("signed-out", 1), 302, Some("/login")).await;
     answer(&world, request("paid", 1), 302, Some("/login/receipts/7")).await;
-    for status in [201, 302, 408, 500] {
+    for status in [201, 302, 408, 409, 500] {
         let errors = json!({ "rule": "payments", "status": status });
         world.post("/stored-errors/preview", &errors).await.check(422, "unprocessable");
     }
@@ -135,6 +151,62 @@ async fn an_order_that_another_key_pays_after_the_preview_does_not_run_again() {
     let skipped = json!([{ "reason": "other_key", "keys": 1 }]);
     assert_eq!(send(&world, &not_found(), &keys).await["skipped"], skipped);
     assert!(!retry_runs(&world, "first", 2).await);
+}
+
+#[tokio::test]
+async fn only_the_last_key_of_an_order_runs_again_however_often_you_ask() {
+    let world = World::start().await;
+    answer_next(&world, "1001", "declined", 402).await;
+    answer_next(&world, "1001", "first", 404).await;
+    answer_next(&world, "1001", "last", 404).await;
+    world.endpoint.flush(true).await.unwrap();
+    let skipped = json!([{ "reason": "other_key_failed", "keys": 1 }]);
+    assert_eq!(preview(&world, &not_found()).await["skipped"], skipped);
+    assert_eq!(rerun(&world, &not_found()).await["deleted"], 1);
+
+    let keys =
+        json!([{ "identity": identity("first").to_hex(), "seen": world.seen("first").await }]);
+    assert_eq!(send(&world, &not_found(), &keys).await["skipped"], skipped);
+    assert!(!retry_runs(&world, "first", 2).await);
+    assert!(retry_runs(&world, "last", 2).await);
+}
+
+#[tokio::test]
+async fn a_key_stays_if_an_earlier_key_of_its_order_can_run_already() {
+    let world = World::start().await;
+    answer_next(&world, "1001", "first", 404).await;
+    world.endpoint.flush(true).await.unwrap();
+    assert_eq!(rerun(&world, &not_found()).await["deleted"], 1);
+    answer_next(&world, "1001", "last", 404).await;
+    let skipped = json!([{ "reason": "other_key_failed", "keys": 1 }]);
+    assert_eq!(preview(&world, &not_found()).await["skipped"], skipped);
+}
+
+#[tokio::test]
+async fn a_key_stays_if_another_key_of_its_order_runs_or_may_have_paid() {
+    let world = World::start().await;
+    world.filter("running", FilterEvent::Claim(request_for("1001", "running"))).await;
+    world.hold("held").await;
+    answer_next(&world, "1003", "conflict", 409).await;
+    for (order, name) in [("1001", "a"), ("label-of-held", "b"), ("1003", "c")] {
+        answer_next(&world, order, name, 404).await;
+    }
+    let skipped = json!([{ "reason": "other_key", "keys": 3 }]);
+    assert_eq!(preview(&world, &not_found()).await["skipped"], skipped);
+}
+
+#[tokio::test]
+async fn an_operator_of_another_namespace_finds_and_deletes_nothing() {
+    let anna = World::start().await;
+    let ben = anna.for_user("ben", only("cards", Role::Operator)).await;
+    answer(&anna, request("a", 1), 404, None).await;
+    assert!(!retry_runs(&anna, "a", 2).await);
+    assert_eq!(ben.get("/stored-errors").await["errors"], json!([]));
+    let found = preview(&ben, &not_found()).await;
+    assert_eq!((&found["keys"], &found["skipped"]), (&json!([]), &json!([])));
+    let keys = preview(&anna, &not_found()).await["keys"].take();
+    assert_eq!(send(&ben, &not_found(), &keys).await["deleted"], 0);
+    assert!(!retry_runs(&anna, "a", 3).await);
 }
 
 #[tokio::test]

@@ -13,7 +13,8 @@ pub const LOCATION_BYTES_MAX: usize = 2_048;
 
 /// What an operator must know before the change.
 pub const WARNING: &str = "Latchkey deletes these keys, so the next retry of each runs once, as a new request. \
-    Fix the cause first, and make sure that your service did nothing before it sent this status.";
+    Fix the cause first, and make sure that your service did nothing before it sent this status. \
+    Only a label shows that two keys pay the same order.";
 
 /// The replays of one stored status under one rule. The numbers are approximate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,14 +83,16 @@ pub struct StoredErrors {
 pub enum SkipReason {
     /// An operator or the service has resolved the key.
     Resolved,
-    /// An earlier attempt may have had an effect.
+    /// An attempt may have had an effect, or an older version has stored the response.
     MayHaveActed,
     /// The redirect has another `Location`.
     OtherLocation,
-    /// The redirect was stored without the digest of its `Location`.
+    /// The redirect has no `Location`, or several.
     LocationUnknown,
-    /// Another key of the same order has succeeded, or is open.
+    /// Another key of the same order has succeeded, may have had an effect, or is open.
     OtherKey,
+    /// Another key of the same order has failed later, or was deleted. Only one key of an order runs again.
+    OtherKeyFailed,
     /// The key or the other keys of its order could not be checked.
     CannotCheck,
     /// You cannot change the key's namespace.
@@ -161,13 +164,12 @@ impl SkippedKeys {
     pub fn sentence(&self) -> String {
         let why = match self.reason {
             SkipReason::Resolved => "an operator or your service has recorded the result",
-            SkipReason::MayHaveActed => "an earlier attempt may have had an effect",
+            SkipReason::MayHaveActed => "an attempt may have had an effect",
             SkipReason::OtherLocation => "the redirect has another Location",
-            SkipReason::LocationUnknown => {
-                "the Location is unknown. An older version may have stored the redirect"
-            }
-            SkipReason::OtherKey => "another key of the same order has succeeded, or is still open",
-            SkipReason::CannotCheck => "Latchkey could not check all keys of the order. Try again",
+            SkipReason::LocationUnknown => "the Location is unknown",
+            SkipReason::OtherKey => "another key of the order may have paid, or is still open",
+            SkipReason::OtherKeyFailed => "the order has a later key, or one that was deleted",
+            SkipReason::CannotCheck => "Latchkey could not check all keys of the order",
             SkipReason::Forbidden => "you can read the namespace, but not change its keys",
             SkipReason::Changed => "changed since the preview. Preview again",
         };

@@ -57,6 +57,12 @@ pub fn is_payment(name: &str) -> bool {
     matches!(name, "payment-signature" | "x-payment")
 }
 
+/// Whether a response with these `headers` says that a payment was processed.
+#[must_use]
+pub fn has_receipt(headers: &[(String, Vec<u8>)]) -> bool {
+    headers.iter().any(|(name, _)| RECEIPTS.contains(&name.as_str()))
+}
+
 /// Whether the body of a response with `status` can make it a challenge.
 #[must_use]
 pub const fn depends_on_body(status: u16) -> bool {
@@ -68,7 +74,7 @@ impl Challenge {
     #[must_use]
     pub fn of(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> Option<Self> {
         let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
-        if RESULTS_OF_WORK.contains(&status) || RECEIPTS.into_iter().any(has) {
+        if RESULTS_OF_WORK.contains(&status) || has_receipt(headers) {
             return None;
         }
         let asks_for_credentials = (400..500).contains(&status)

@@ -61,6 +61,8 @@ pub struct UpstreamResponse<'a> {
     pub challenge: Option<Challenge>,
     /// Whether the request had a payment: see [`challenge::is_payment`].
     pub follows_payment: bool,
+    /// See [`challenge::has_receipt`].
+    pub has_receipt: bool,
     /// Whether it only sends the request to another scheme or port: see [`crate::request::redirect`].
     pub changes_transport: bool,
     /// What its headers say about a retry.
@@ -78,6 +80,21 @@ impl UpstreamResponse<'_> {
     #[must_use]
     pub fn with_ending(self, ending: Option<Ending>) -> Self {
         Self { status: ending.map(Ending::status).or(self.status), ending, ..self }
+    }
+
+    /// Whether the service may have done its work before this response, whatever the status says.
+    ///
+    /// For example, a gRPC-Web call sends the payment's message, and then ends with `NOT_FOUND`.
+    #[must_use]
+    pub fn has_sign_of_work(&self) -> bool {
+        // The filter turns Envoy's retries off, but a later filter can turn them on again.
+        let was_retried = !matches!(self.attempts, None | Some(b"" | b"0" | b"1"));
+        let has_sent_message = matches!(self.ending, Some(Ending::FailedAfterMessage(_)));
+        self.redirected
+            || was_retried
+            || has_sent_message
+            || self.follows_payment
+            || self.has_receipt
     }
 }
 
@@ -472,6 +489,22 @@ mod tests {
         assert_eq!(means(404, Some(b"final")), Meaning::Final);
         let unknown = meaning(Origin::Unknown, &saying(None), OnAmbiguous::Hold, &statuses);
         assert_eq!(unknown, Meaning::Failed(FailKind::Ambiguous), "not the upstream's 500");
+    }
+
+    #[test]
+    fn whatever_came_before_an_error_is_a_sign_of_work() {
+        let first_try = UpstreamResponse { attempts: Some(b"1"), ..UpstreamResponse::default() };
+        assert!(!first_try.has_sign_of_work());
+        assert!(!first_try.with_ending(Some(Ending::Failed(Code::UNKNOWN))).has_sign_of_work());
+        for response in [
+            UpstreamResponse { attempts: Some(b"2"), ..first_try },
+            UpstreamResponse { redirected: true, ..first_try },
+            UpstreamResponse { follows_payment: true, ..first_try },
+            UpstreamResponse { has_receipt: true, ..first_try },
+            first_try.with_ending(Some(Ending::FailedAfterMessage(Code::UNKNOWN))),
+        ] {
+            assert!(response.has_sign_of_work(), "{response:?}");
+        }
     }
 
     #[test]

@@ -64,3 +64,11 @@ pub(crate) fn is_usually_final(status: u16) -> bool {
 pub(crate) fn may_hide_success(status: u16) -> bool {
     usual(status, OnAmbiguous::Hold) == UNKNOWN
 }
+
+/// Whether services also send the rejection `status` after their work, or because of an earlier run.
+pub(crate) const fn may_follow_work(status: u16) -> bool {
+    // * 406: Rails sends it after the action has run (rails/rails#23160).
+    // * 409, 423: the same operation exists already, or is still running (the draft, §2.7).
+    // * 424: a part of the work has run (RFC 4918 §11.4).
+    matches!(status, 406 | 409 | 423 | 424)
+}

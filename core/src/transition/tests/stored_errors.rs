@@ -14,7 +14,7 @@ fn attempt(store: &mut Store, number: u8) -> Ticket {
 }
 
 fn with_status(status: u16) -> Sealed {
-    Sealed { status, ..outcome(1) }
+    Sealed { status, shows_no_work: true, ..outcome(1) }
 }
 
 fn stored(outcome: Sealed) -> Store {
@@ -33,10 +33,10 @@ fn is_deleted(mut store: Store, location: Option<LocationDigest>) -> bool {
 
 #[test]
 fn only_a_rejection_runs_again() {
-    for status in [400, 404, 409, 413, 422, 423] {
+    for status in [400, 402, 404, 405, 413, 422] {
         assert!(is_deleted(stored(with_status(status)), None), "{status}");
     }
-    for status in [200, 201, 302, 304, 408, 499, 500, 501] {
+    for status in [200, 201, 302, 304, 406, 408, 409, 423, 424, 499, 500, 501] {
         assert!(!is_deleted(stored(with_status(status)), None), "{status}");
     }
 }
@@ -64,8 +64,8 @@ fn an_error_after_an_unknown_attempt_stays_even_after_a_release() {
 }
 
 #[test]
-fn an_error_behind_a_redirect_that_envoy_followed_stays() {
-    assert!(!is_deleted(stored(Sealed { is_after_redirect: true, ..with_status(404) }), None));
+fn an_error_stays_unless_its_gateway_has_seen_no_sign_of_work() {
+    assert!(!is_deleted(stored(Sealed { shows_no_work: false, ..with_status(404) }), None));
 }
 
 #[test]

@@ -80,7 +80,7 @@ pub(crate) fn run(
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
-fn as_it_is(_: &mut Setup) -> anyhow::Result<()> {
+pub(super) fn as_it_is(_: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 

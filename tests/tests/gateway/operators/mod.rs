@@ -5,4 +5,5 @@ pub(crate) mod decisions;
 mod doubts;
 mod server_log;
 mod settlements;
+mod stored_errors;
 pub(crate) mod traces;

@@ -7,6 +7,7 @@ use latchkey_api::keys::stored_errors::{
 };
 use latchkey_core::doubt::{self, Doubt};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::label::Standing;
 use latchkey_core::record::{LocationDigest, Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error::{self, Obstacle, Selection};
@@ -89,11 +90,14 @@ impl Criteria {
             verdicts.push(verdict);
         }
 
-        let others = other_keys(admin, &actor.sees(), &qualified, Search::LabelHistories).await;
+        let others = other_keys(admin, &actor.sees(), &qualified, Search::BeforeRerun).await;
         for ((place, (_, record)), others) in places.into_iter().zip(qualified).zip(others) {
             verdicts[place] = match doubt::against_rerun(record, &others) {
                 None => continue,
                 Some(Doubt::CannotCheck(_)) => Verdict::Skipped(SkipReason::CannotCheck),
+                Some(Doubt::OtherKeyOpen(other)) if other.standing == Standing::Declined => {
+                    Verdict::Skipped(SkipReason::OtherKeyFailed)
+                }
                 Some(_) => Verdict::Skipped(SkipReason::OtherKey),
             };
         }

@@ -95,7 +95,7 @@ async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> 
 /// Preview which stored errors can run again
 ///
 /// Only a 4xx qualifies, or a redirect with the exact `location`. A key does not qualify if it was resolved,
-/// if an earlier attempt may have had an effect, or if another key has paid its order. This changes nothing.
+/// if an attempt may have had an effect, or if another key may pay its order. This changes nothing.
 #[utoipa::path(
     post, path = "/stored-errors/preview", operation_id = "preview_stored_errors", tag = "operations",
     request_body = StoredErrors,
