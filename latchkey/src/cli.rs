@@ -86,6 +86,9 @@ pub enum OperatorCommand {
     /// FIRST and AGAIN ran. REFUSED are retries that were held, too early, out of attempts or over budget:
     /// `latchkey conflicts` has each reason. FAILURES ended without a final result. UNKEYED had no key, and
     /// STATE could not reach Latchkey. FAILURES, UNKEYED and STATE are not counted by rule.
+    ///
+    /// MISMATCHES counts reused keys, and UPSTREAM ERRORS counts errors of your service. Suspected
+    /// duplicates are requests that may have run twice.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 

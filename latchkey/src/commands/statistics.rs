@@ -101,7 +101,8 @@ fn observed(wholes: &[Whole]) {
     }
 }
 
-/// Request outcomes, a line for each rule or client.
+/// Request outcomes, a line for each rule or client. Scripts find columns by their headings, so these
+/// keep the words of the metrics.
 fn sums(wholes: &[Whole], unnamed: &str) -> Table {
     let mut table = Table::new(&[
         "RULE",
@@ -111,14 +112,14 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "AGAIN",
         "REPLAYS",
         "CONFLICTS",
-        "KEY REUSED",
+        "MISMATCHES",
         "REFUSED",
         "FAILURES",
         "UNKEYED",
         "STATE",
         "CLAIM P50",
         "CLAIM P99",
-        "SERVICE ERRORS",
+        "UPSTREAM ERRORS",
     ]);
     // Failures count under no rule, but their rule's line has them as service errors.
     let has_more = |it: &&Whole| {
@@ -176,17 +177,17 @@ fn now(statistics: &Statistics) -> String {
     if open.asking > 0 {
         rows.push((ASKING_LABEL, number(open.asking)));
     }
-    if open.needs_approval > 0 {
-        rows.push((APPROVAL_LABEL, format!("{} of these", number(open.needs_approval))));
-    }
     rows.extend([
         ("stuck", number(open.stuck)),
         ("oldest running", open.oldest_in_progress_s.map(|s| format!("{s}s")).unwrap_or_default()),
-        ("may have run twice, ever", ever.suspected_duplicates.to_string()),
+        ("suspected duplicates, ever", ever.suspected_duplicates.to_string()),
         ("take-overs, ever", ever.take_overs.to_string()),
         ("holds, ever", ever.holds.to_string()),
         ("restored, ever", ever.restored.to_string()),
         ("expired unresolved, ever", ever.expired_unresolved.to_string()),
     ]);
+    if open.needs_approval > 0 {
+        rows.push((APPROVAL_LABEL, number(open.needs_approval)));
+    }
     fields(&rows)
 }

@@ -279,6 +279,12 @@ fn stats_shows_request_outcomes() {
     for wanted in ["payments", "\\u{1b}[2J", "Needs decision              1"] {
         assert!(told.contains(wanted), "{wanted}: {told}");
     }
+    // Scripts read these words of release 0.3.0, and count the columns.
+    let heads: Vec<_> = told.lines().next().unwrap().split_whitespace().collect();
+    let released = "RULE CLIENT REQUESTS FIRST AGAIN REPLAYS CONFLICTS MISMATCHES REFUSED FAILURES \
+                    UNKEYED STATE CLAIM P50 CLAIM P99 UPSTREAM ERRORS";
+    assert!(heads.join(" ").starts_with(released), "{told}");
+    assert!(told.contains("\nsuspected duplicates, ever  0\n"), "{told}");
     let none = world.run(&["stats", "--rule", "another"]).ok();
     assert!(none.err.contains("No requests in the last 15 minutes"), "{none:?}");
     world.run(&["stats", "--minutes", "0"]).code(2);

@@ -185,11 +185,16 @@ impl KeySummary {
     pub const fn state_label(&self) -> &'static str {
         if self.proposed_by.is_some() {
             APPROVAL_LABEL
-        } else if self.asking {
-            ASKING_LABEL
         } else {
-            self.state.label()
+            self.state_label_without_proposal()
         }
+    }
+
+    /// The same for the command line. A script that looks for "Needs decision" must also find a held key
+    /// with a proposal.
+    #[must_use]
+    pub const fn state_label_without_proposal(&self) -> &'static str {
+        if self.asking { ASKING_LABEL } else { self.state.label() }
     }
 
     /// What happened to the last attempt, in a sentence.

@@ -8,6 +8,9 @@ use latchkey_api::questions::AnsweredQuestion;
 use crate::commands::shared::table::{Table, fields};
 use crate::text;
 
+/// Digits of an execution in a timeline.
+const EXECUTION_DIGITS: usize = 8;
+
 /// The details of a key.
 pub(super) fn all(detail: &KeyDetail) -> String {
     let mut output = facts(detail);
@@ -68,7 +71,7 @@ fn facts(detail: &KeyDetail) -> String {
     let ago = |at_us: u64| format!("{} ({} ago)", text::time(at_us), text::age(at_us, now));
     let expires = detail.summary.expires_at_us;
     let left = text::span(expires.saturating_sub(now));
-    let too_long = key.stuck && key.state == KeyState::InProgress && key.proposed_by.is_none();
+    let too_long = key.stuck && key.state == KeyState::InProgress;
     let too_long = if too_long { " for too long" } else { "" };
     let name = match &*key.key {
         "" => "not stored any more".to_owned(),
@@ -85,7 +88,7 @@ fn facts(detail: &KeyDetail) -> String {
     fields(&[
         ("key", name),
         ("label", key.label.clone()),
-        ("state", format!("{}{too_long}: {}", key.state_label(), meaning(key))),
+        ("state", format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))),
         ("why", key.why().unwrap_or_default()),
         ("request", key.request.clone()),
         ("request id", key.request_id.clone()),
@@ -133,14 +136,17 @@ fn meaning(key: &KeySummary) -> &'static str {
     }
 }
 
+/// Scripts count columns, so only the last one has words for people.
 fn timeline(timeline: &[Happening], now_us: u64) -> String {
     let mut table = Table::new(&["WHEN", "AGO", "WHAT", "WHO", "DETAIL"]);
     for happening in timeline {
+        let execution = happening.execution.as_deref().unwrap_or_default();
+        let execution = execution.chars().take(EXECUTION_DIGITS).collect();
         table.add([
             text::time(happening.at_us),
             text::age(happening.at_us, now_us),
-            happening.what.label().to_owned(),
-            happening.actor.clone().unwrap_or_default(),
+            happening.what.name().to_owned(),
+            happening.actor.clone().unwrap_or(execution),
             happening.text().to_owned(),
         ]);
     }
