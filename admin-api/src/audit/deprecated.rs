@@ -13,6 +13,7 @@ const NEWER_ACTIONS: &[Action] = &[
     Action::DeclineProposal,
     Action::RevokeReportLink,
     Action::CheckDuplicate,
+    Action::ChangeSelection,
 ];
 
 /// Whether the sender of `headers` can read an entry with `action`. Newer command lines call

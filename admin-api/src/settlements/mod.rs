@@ -42,7 +42,6 @@ mod upload;
 
 pub use file::reader::child::run_as_file_reader;
 use plan::Plan;
-use plan::verdict::Tally;
 pub use run::columns::restore_columns;
 use run::parts::Part;
 use run::progress::Progress;
@@ -165,7 +164,8 @@ async fn start(
             tally.text()
         )));
     }
-    save(&admin, &actor, name, reason, tally, &parts).await.map(Json)
+    let progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    save(&admin, &actor, progress, &parts).await.map(Json)
 }
 
 /// Change selected keys in the background
@@ -186,16 +186,16 @@ async fn start_selection(
     let reason = audit::reason(&reason)?;
     let (tally, parts) = selection::split(&keys, change)?;
     let name = format!("Selection of {}", latchkey_api::text::many(keys.len() as u64, "key"));
-    save(&admin, &actor, name, reason, tally, &parts).await.map(Json)
+    let mut progress = Progress::new(&admin, &actor, name, reason, tally, parts.len());
+    progress.is_selection = true;
+    save(&admin, &actor, progress, &parts).await.map(Json)
 }
 
 /// Stores a new settlement, which any server's worker then runs.
 async fn save(
     admin: &Admin,
     actor: &Actor,
-    name: String,
-    reason: &str,
-    tally: Tally,
+    mut progress: Progress,
     parts: &[Part],
 ) -> ApiResult<Settlement> {
     let steps = || parts.iter().flat_map(Part::steps);
@@ -203,7 +203,6 @@ async fn save(
     if let Some(step) = steps().find(|step| step.paid.is_some()) {
         operations::check_secret(admin, actor, step.identity()?).await?;
     }
-    let mut progress = Progress::new(admin, actor, name, reason, tally, parts.len());
     if let Some(first) = steps().next() {
         let record = admin.driver.get(first.identity()?).await?;
         progress.namespace = record.map(|record| record.subject.namespace);
@@ -215,7 +214,7 @@ async fn save(
         }
         run::progress::add(admin, &progress).await
     };
-    audited(admin, actor, &progress, reason, saving).await?;
+    audited(admin, actor, &progress, &progress.reason, saving).await?;
     Ok(progress.shown())
 }
 
@@ -228,7 +227,7 @@ async fn audited<T>(
     change: impl Future<Output = ApiResult<T>>,
 ) -> ApiResult<T> {
     let about = About {
-        action: Action::Settle,
+        action: if progress.is_selection { Action::ChangeSelection } else { Action::Settle },
         subject: progress.id.clone(),
         label: progress.name.clone(),
     };

@@ -53,4 +53,6 @@ pub enum Action {
     RevokeReportLink,
     /// A request that may have run twice was marked as checked.
     CheckDuplicate,
+    /// A change of many selected keys in the background was started, stopped, continued or deleted.
+    ChangeSelection,
 }

@@ -306,14 +306,17 @@ pub enum SettlementState {
     Done,
 }
 
-/// A file that settles keys.
+/// A file that settles keys, or a selection of keys that the server changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Settlement {
     /// Its id: 16 hexadecimal digits.
     pub id: String,
-    /// The file's name.
+    /// The file's name, or a name such as `Selection of 250 keys`.
     pub name: String,
+    /// Whether an operator has selected the keys. Otherwise a file names them.
+    #[serde(default)]
+    pub is_selection: bool,
     /// Who started it, or continued it last. It changes keys in their name, and stops if their token ends.
     pub actor: String,
     /// Why.
@@ -334,7 +337,7 @@ pub struct Settlement {
     pub summary: String,
 }
 
-/// The latest settlements, up to 20 for each namespace.
+/// The latest settlements: up to 20 files and 10 selections for each namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SettlementList {

@@ -171,6 +171,7 @@ pub const fn action(action: Action) -> &'static str {
         Action::DeclineProposal => "Decline proposal",
         Action::RevokeReportLink => "Revoke report link",
         Action::CheckDuplicate => "Mark checked",
+        Action::ChangeSelection => "Change selection",
     }
 }
 

@@ -1,6 +1,6 @@
 //! From a customer's order number to a recorded result, and decisions about many keys.
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{Act, check_problem, check_status, pay, pay_without_key};
 use latchkey_tests::stage::{Options, StoreKind};
@@ -177,11 +177,14 @@ async fn three_thousand_stuck_keys_are_released_by_client_and_cause() {
         anna.sees_named(".selection-bar p", "3,000 keys selected").await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
         anna.submit("the provider has none of them", "Release 3,000 keys").await?;
-        let outcomes = anna.outcomes().await?;
-        let all = outcomes.as_object().context("no outcomes")?;
-        let told = anna.text("dialog[open]").await?.chars().take(600).collect::<String>();
-        ensure!(all.len() as u64 == NIGHT, "{} outcomes: {told}", all.len());
-        ensure!(all.values().all(|outcome| *outcome == json!("released")));
+        // The server changes so many keys in the background. Each wait is for one of its parts.
+        let done = "document.querySelector('dialog[open] progress')?.value";
+        for least in (200..=NIGHT).step_by(200) {
+            anna.until("the dialog shows progress", &format!("{done} >= {least}")).await?;
+        }
+        anna.sees_named("dialog[open] [role=status]", "3,000 released.").await?;
+        let stuck = visit.api(act, &anna.token, "/keys?stuck=true", None).await?;
+        ensure!(stuck["total"] == json!(0), "{} keys are still stuck", stuck["total"]);
         act.does(format_args!("released {NIGHT} keys in {:?}", started.elapsed()));
         Ok(())
     })

@@ -13,6 +13,8 @@ use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, Release, Resolve, SeenKey,
     Selected,
 };
+use latchkey_api::problem::Code;
+use tracing::Instrument as _;
 
 use super::names::identity;
 use crate::Admin;
@@ -163,7 +165,13 @@ async fn several(
     }
     let select = |it: Selected| Ok(Target { identity: identity(&it.identity)?, seen: it.seen });
     let selected = keys.into_iter().map(select).collect::<ApiResult<_>>()?;
-    let results = run(admin, actor, selected, command).await?;
+    // A separate task continues if the operator closes the tab after confirming.
+    let actor = actor.clone();
+    let running = async move { run(admin, &actor, selected, command).await };
+    let results = tokio::spawn(running.in_current_span()).await.map_err(|_| {
+        let why = "We don't know whether the keys were changed. Check the audit log.";
+        ApiError::new(Code::Internal, why)
+    })??;
     Ok(Json(BulkOperated { results }))
 }
 

@@ -54,6 +54,9 @@ impl From<StoredActor> for (String, String, String) {
 pub(crate) struct Progress {
     pub(crate) id: String,
     pub(crate) name: String,
+    /// Whether an operator has selected its keys. Otherwise a file names them.
+    #[serde(default)]
+    pub(crate) is_selection: bool,
     /// Who started it or continued it last.
     pub(crate) actor: StoredActor,
     /// How they signed in.
@@ -94,6 +97,7 @@ impl Progress {
         Self {
             id: random_hex::<8>(),
             name,
+            is_selection: false,
             actor: StoredActor::of(actor),
             proof: actor.proof.clone(),
             scope: actor.changes(),
@@ -128,6 +132,7 @@ impl Progress {
         Settlement {
             id: self.id.clone(),
             name: self.name.clone(),
+            is_selection: self.is_selection,
             actor: self.actor.name.clone(),
             reason: self.reason.clone(),
             started_at_us: self.started_at_us,

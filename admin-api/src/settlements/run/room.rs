@@ -1,7 +1,8 @@
 //! How many settlements the store keeps.
 //!
 //! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
-//! other shares have filled the room for all, the new one is rejected.
+//! other shares have filled the room for all, the new one is rejected. Selections have a share of their
+//! own, so that a night of releases does not delete the result of a provider's file.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
@@ -18,6 +19,8 @@ pub(crate) struct Amount {
 }
 
 const SHARE_MAX: Amount = Amount { settlements: 20, parts: 1_024 };
+
+const SELECTIONS_SHARE_MAX: Amount = Amount { settlements: 10, parts: 512 };
 
 pub(crate) const TOTAL_MAX: Amount = Amount { settlements: 200, parts: 2_048 };
 
@@ -46,12 +49,17 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     let all = progress::all(admin).await?;
     // An operator of one namespace cannot see the settlements of those who have more, and must not
     // delete them either.
-    let mut same_share: Vec<&Progress> =
-        all.iter().filter(|old| old.namespace == new.namespace && old.scope == new.scope).collect();
+    let is_same_share = |old: &&Progress| {
+        old.namespace == new.namespace
+            && old.scope == new.scope
+            && old.is_selection == new.is_selection
+    };
+    let mut same_share: Vec<&Progress> = all.iter().filter(is_same_share).collect();
     let mut share = Amount::of(same_share.iter().copied().chain([new]));
     let mut total = Amount::of(all.iter().chain([new]));
+    let usual_max = if new.is_selection { SELECTIONS_SHARE_MAX } else { SHARE_MAX };
     // One large file can be more than a share.
-    let share_max = Amount { parts: SHARE_MAX.parts.max(new.parts), ..SHARE_MAX };
+    let share_max = Amount { parts: usual_max.parts.max(new.parts), ..usual_max };
 
     same_share.retain(|old| old.state != SettlementState::Running);
     same_share.sort_by_key(|old| old.state == SettlementState::Stopped);

@@ -162,3 +162,16 @@ async fn the_audit_log_gets_the_outcome_also_if_the_client_hangs_up() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(audited(&world).await, ["released"; 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_selection_is_changed_also_if_the_client_hangs_up_while_its_keys_are_read() {
+    let (mut world, body) = held().await;
+    fail(&mut world, Fault::IsSlow, 0, usize::MAX).await;
+    // The new server learns the tokens, so that the next request gets to its keys.
+    world.get("/me").await;
+    let request = world.post("/keys/release", &body);
+    assert!(tokio::time::timeout(Duration::from_millis(1_500), request).await.is_err());
+    assert!(!is_released(&world, "a").await);
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert_eq!(audited(&world).await, ["released"; 3]);
+}

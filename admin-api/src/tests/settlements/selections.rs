@@ -1,8 +1,9 @@
 //! Selected keys that the server changes in the background.
 
+use latchkey_api::audit::Action;
 use serde_json::{Value, json};
 
-use super::{finish, held, result, state, work_until};
+use super::{choices, finish, held, preview, result, start, state, work_until};
 use crate::tests::world::{Response, SECOND_US, World, identity};
 
 /// Starts `change` for the first `number` orders, as they are now.
@@ -61,4 +62,25 @@ async fn a_selection_that_would_fail_for_every_key_does_not_start() {
     }
     select(&world, 0, json!({ "release": {} })).await.check(422, "unprocessable");
     assert_eq!(world.get("/settlements").await["settlements"], json!([]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn selections_are_audited_and_kept_apart_from_files() {
+    let world = held(0..2).await;
+    let file = "order,status\n1,paid\n";
+    start(&world, file, &preview(&world, file, &choices("{}")).await).await;
+    finish(&world).await;
+    for _ in 0..11 {
+        world.clock.advance(SECOND_US);
+        world.driver.ping().await.unwrap();
+        assert_eq!(select(&world, 1, json!({ "keep": { "days": 30 } })).await.status, 200);
+        finish(&world).await;
+    }
+    let listed = world.get("/settlements").await["settlements"].take();
+    let kinds: Vec<_> =
+        listed.as_array().unwrap().iter().map(|it| it["is_selection"] == true).collect();
+    assert_eq!(kinds, [vec![true; 10], vec![false]].concat());
+    let entries = world.get("/audit?action=settle").await["entries"].take();
+    assert!(!entries.to_string().contains("Selection"), "{entries}");
+    assert!(world.audit().await.iter().any(|entry| entry.action == Action::ChangeSelection));
 }

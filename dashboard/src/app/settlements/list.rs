@@ -43,20 +43,24 @@ pub(super) fn list(confirming: Confirming, poll: Poll, data: Data<SettlementList
             cards.is_empty().then(|| view! { <p class="faint">"None in the last 7 days."</p> });
         view! { {cards}{none} }
     };
-    view! { <div class="settle"><h2 id="settlements" tabindex="-1">"Settlements"</h2>{live(cards)}</div> }.into_any()
+    view! { <div class="settle"><h2 id="settlements" tabindex="-1">"Settlements and selections"</h2>{live(cards)}</div> }.into_any()
 }
 
 fn card(confirming: Confirming, poll: Poll, first: Settlement, now: Memo<Settlement>) -> AnyView {
     let app = confirming.app;
-    let Settlement { id, name, reason, started_at_us, changes, .. } = first;
+    let Settlement { id, name, is_selection, reason, started_at_us, changes, .. } = first;
     let (state, wrong) = (Memo::new(move |_| now.get().state), RwSignal::new(None::<Failure>));
     on_change(move || state.get(), move || app.say(now.get_untracked().summary));
     let runs = move || state.get() == SettlementState::Running;
     let result = format!("{}{PREFIX}/settlements/{id}/result", dom::base());
     let delete = Question {
         action: "Delete",
-        title: format!("Delete the settlement of {name}"),
-        consequence: "This deletes the file and its result, so download the result first if you need \
+        title: if is_selection {
+            "Delete this selection".to_owned()
+        } else {
+            format!("Delete the settlement of {name}")
+        },
+        consequence: "This deletes the stored lines and their results, so download the result first if you need \
                       it. The keys stay as they are, and the audit log keeps its entries.",
         path: format!("/settlements/{id}/delete"),
         body: RequestBody::Empty,

@@ -143,6 +143,7 @@ fn outcome(entry: &AuditEntry) -> &'static str {
             | Action::WithdrawProposal
             | Action::DeclineProposal
             | Action::CheckDuplicate
+            | Action::ChangeSelection
             | Action::RevokeReportLink,
         ) => "done",
     }

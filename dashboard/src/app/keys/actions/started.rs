@@ -28,7 +28,7 @@ pub(super) fn progress(form: Form) -> AnyView {
         <p role="status">{live(summary)}</p>
         <p class="faint">
             "The server changes these keys, so you can close this tab. To stop it, or to see the result later, open "
-            <a href=list on:click=move |_| acting.open.set(false)>"the list of settlements"</a>"."
+            <a href=list on:click=move |_| acting.open.set(false)>"Settlements and selections"</a>"."
         </p>
         <div class="buttons">
             <a class="button" download="latchkey-results.csv" href=result>"Download result"</a>
