@@ -72,7 +72,7 @@ groups:
         protection. Their retries run again. Why: a rule no longer matches, because its path or host
         or that of the API has changed. Or clients no longer send keys, or a proxy removes them. What
         to do: if `latchkey_unmatched` rose, correct the rule's `match`. If `latchkey_unkeyed` rose,
-        undo the latest change of the client or the proxy. Then check the upstream for duplicates.
+        undo the latest change of the client or the proxy. Then check the service for duplicates.
         If you removed a rule on purpose, silence this alert for a week.
       runbook: docs/metrics.md#what-the-filter-counts
       runbook_url: >-
@@ -119,7 +119,7 @@ groups:
         about as many more pass without protection. Their retries run again. Why: the rule no longer
         matches, or its clients no longer send keys. What to do: search the gateways' access logs for
         a `latchkey_outcome` of `unmatched` or `unkeyed`. Correct the rule's `match`, or undo the
-        latest change of the client. Then check the upstream for duplicates. If you removed the rule
+        latest change of the client. Then check the service for duplicates. If you removed the rule
         on purpose, silence this alert for 4 days.
       runbook: docs/metrics.md#what-the-access-log-can-tell
       runbook_url: >-
@@ -146,7 +146,7 @@ groups:
         retries run again. Why: a rule says `client.missing: bypass`, and authentication no longer
         names the client. Or it says `on_state_failure: pass`, and the state is down. What to do: if
         LatchkeyStateFailures is firing, start there. Otherwise undo the latest change of the
-        authentication. Then check the upstream for duplicates.
+        authentication. Then check the service for duplicates.
       runbook: docs/identify.md
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/identify.md
@@ -166,7 +166,7 @@ groups:
         {{ $labels.instance }} runs without the filter, so retries through it run again. Why: its
         configuration lacks the filter, or Envoy could not load the listener that has it. What to
         do: take this gateway out of rotation. Read its log, and compare its configuration with that
-        of the others. Then check the upstream for duplicates.
+        of the others. Then check the service for duplicates.
       runbook: docs/metrics.md#what-envoy-counts
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/metrics.md#what-envoy-counts
@@ -204,7 +204,7 @@ groups:
   # Any increase: with `hold` this counter stays at zero. The alert needs both expressions.
   # `increase` misses what was counted while servers were replaced or the store was down. The
   # difference to the value of half an hour ago misses what was counted after the store was wiped.
-  # CHANGE: if rules use `reexecute` and their upstreams deduplicate by the derived key, a few are
+  # CHANGE: if rules use `reexecute` and their services deduplicate by the derived key, a few are
   # normal. Replace the zeros with your normal number.
   - alert: LatchkeySuspectedDuplicates
     expr: |
@@ -219,17 +219,17 @@ groups:
       summary: Requests may have run twice
       description: >-
         About {{ $value | printf "%.0f" }} requests may have run twice in the last half hour. Why: a
-        rule uses `reexecute` and the upstream did not respond, or a gateway died or was
+        rule uses `reexecute` and the service did not respond, or a gateway died or was
         disconnected for longer than a lease. Retries of keys that an operator released do not count.
-        What to do: find requests with `latchkey_attempt` above 1 in the gateways' access logs, on
-        Envoy's standard output. Check in the upstream, by their `request_id` or the
-        derived Idempotency-Key, whether they ran twice, and undo the duplicates. If the number
-        keeps rising, repair the upstream first or set the rule to `hold`. Retries are then
+        What to do: open the dashboard's page May have run twice, or run `latchkey duplicates`.
+        Check in your service, by each label or upstream key, whether the request ran twice. Undo
+        the duplicates, and mark the entries as checked. If the number
+        keeps rising, repair the service first or set the rule to `hold`. Retries are then
         rejected, and nothing else runs twice. A huge number after a failover of the store is not a
         count: the store has lost data, and retries of lost requests may have run again.
-      runbook: docs/guarantees.md#what-is-counted
+      runbook: docs/duplicates.md
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-is-counted
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/duplicates.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeySuspectedDuplicates'}" }}{{ end }}
   # It ends with the acknowledgement, which is in the store, so a restart does not end it.
   - alert: LatchkeyStoreLostData
@@ -243,7 +243,7 @@ groups:
         rule says `on_store_loss: reject`. Then all its new requests get 503. Why: the store was
         emptied, restored, replaced or damaged, or it failed over to a replica that lagged behind.
         What to do: the server's log and `latchkey store check` name the missing time. Restore your
-        latest backup, and tell the owners of the upstreams. Then run `latchkey store acknowledge`.
+        latest backup, and tell the owners of the services. Then run `latchkey store acknowledge`.
       runbook: docs/backups.md#if-the-store-has-lost-data
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/backups.md#if-the-store-has-lost-data
@@ -262,13 +262,13 @@ groups:
         LatchkeyStoreLostData has more. Why: the store was wiped, evicts keys, or failed over to a replica that
         lagged behind. What to do: check whether the number keeps rising. Redis needs
         `maxmemory-policy noeviction` and free memory. After a failover, check whether you can still
-        read the old primary. Tell the owners of the upstreams when the store lost records, so that
+        read the old primary. Tell the owners of the services when the store lost records, so that
         they can look for duplicates of older requests.
       runbook: docs/guarantees.md#what-happens-when-something-dies
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-happens-when-something-dies
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRecordsRestored'}" }}{{ end }}
-  # 20 in 15 minutes: more than one a minute, which is too many to check by hand. An upstream or a
+  # 20 in 15 minutes: more than one a minute, which is too many to check by hand. A service or a
   # gateway is failing. CHANGE with your traffic, in both places. The counter includes keys that the
   # service decides without you. So where servers have `--ask`, the second part counts instead by how
   # many the keys that need a decision have grown.
@@ -289,9 +289,9 @@ groups:
       summary: Many requests end with an unknown outcome
       description: >-
         About {{ $value | printf "%.0f" }} requests ended with an unknown outcome in the last 15
-        minutes. Their retries get 409 until you release or resolve the keys. Why: an upstream
+        minutes. Their retries get 409 until you release or resolve the keys. Why: a service
         returns 500, 502, 503 or 504, is too slow, or closes connections without a response. Or
-        gateways died while requests were running. What to do: repair the upstream or the gateway
+        gateways died while requests were running. What to do: repair the service or the gateway
         first, because every new request may add a key. Do not set the rule to `reexecute` to get
         rid of the keys: payments may run twice. Then continue with LatchkeyKeysHeld, which names
         the rules.
@@ -319,9 +319,9 @@ groups:
         {{ range $i, $it := printf "topk(10, max by (rule) (latchkey_held_keys{job=%q, namespace=%q}) > 0)" $labels.job $labels.namespace | query | sortByLabel "rule" -}}
         {{ if $i }}, {{ end }}{{ or $it.Labels.rule "others" }} ({{ $it.Value }}){{ else }}unknown while no server reports them{{ end }}.
         Their retries get 409, and nothing runs again. Why: the rule uses `hold`, and a response was
-        lost, the upstream returned 500, 502, 503 or 504, or a gateway died. If the rule uses `ask`,
+        lost, the service returned 500, 502, 503 or 504, or a gateway died. If the rule uses `ask`,
         the key's page says why the service has not decided it. What to do: this can
-        wait until morning. Check in the upstream, by the derived Idempotency-Key, whether each
+        wait until morning. Check in the service, by the upstream key, whether each
         request went through. Then resolve or release its key with `latchkey keys` or in the
         dashboard. Keys without a decision expire after `held_ttl_s`. If you need more time, run
         `latchkey keys keep`.
@@ -347,7 +347,7 @@ groups:
         Some requests ran `retry.attempts_max` times without a known result. Their retries get 409,
         and nothing runs again. Why: each attempt timed out, got an error such as 500, or lost its
         gateway. What to do: this can wait until morning. Find the keys with
-        `latchkey keys list --stuck`. Check in the upstream, by the derived Idempotency-Key, whether
+        `latchkey keys list --stuck`. Check in the service, by the upstream key, whether
         each request went through. Then resolve or release its key. Keys without a decision expire
         after `held_ttl_s`. If you need more time, run `latchkey keys keep`.
       runbook: docs/stuck-keys.md
@@ -387,7 +387,7 @@ groups:
         have had an effect. If a client retries now, the request runs as a new one. Why: no operator
         made a decision within `held_ttl_s`, or the client did not retry an unknown outcome within
         `ttl_s`. What to do: `latchkey audit --action expire` lists the keys with their labels and
-        upstream keys. Find the requests in the upstream, and tell the clients the results. Then
+        upstream keys. Find the requests in the service, and tell the clients the results. Then
         look for warnings in `latchkey keys list --stuck`, and give those keys more time with
         `latchkey keys keep`. A higher `held_ttl_s` helps only new keys. Then silence this alert.
       runbook: docs/stuck-keys.md#when-a-stuck-key-expires
@@ -603,7 +603,7 @@ groups:
         do: find the size of the jump in the server's log, and repair the time synchronisation of the
         store's machine. After a jump of over an hour, you have six hours for that before stuck keys
         and the audit log expire by the wrong time. If the jump is close to a rule's `ttl_s` or
-        larger, check the upstream for duplicates. Then silence this alert.
+        larger, check the service for duplicates. Then silence this alert.
       runbook: docs/guarantees.md#stores-and-faults
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#stores-and-faults
@@ -748,7 +748,7 @@ groups:
       description: >-
         Clients get 422. If they then use a new key, they may pay twice. Why: the API's host or path
         has changed, or a client changes its requests between retries. What to do: undo the latest
-        change of the gateway or the client. Then check the upstream for duplicates.
+        change of the gateway or the client. Then check the service for duplicates.
       runbook: docs/problems.md
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/problems.md
@@ -781,7 +781,7 @@ groups:
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/metrics.md#what-envoy-counts
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyListenerRejected'}" }}{{ end }}
-  # Any for 5 minutes: clients get 503 although the upstream may be healthy.
+  # Any for 5 minutes: clients get 503 although the service may be healthy.
   - alert: LatchkeyGatewayOverloaded
     expr: sum by (job, namespace, instance) (rate(latchkey_overloads[5m])) > 0
     for: 5m
@@ -791,9 +791,9 @@ groups:
       description: >-
         {{ $labels.instance }} rejects {{ $value | printf "%.2f" }} requests a second before they
         run. Why: a worker has reached `limits.executions_max` (4096 by default) or
-        `limits.bytes_max`. Usually the upstream is slow, or the state is slow and outcomes wait to
-        be stored. High traffic is a rare cause. What to do: compare executions in flight with first
-        executions on the dashboard. If only executions in flight grow, the upstream or the state is
+        `limits.bytes_max`. Usually the service is slow, or the state is slow and outcomes wait to
+        be stored. High traffic is a rare cause. What to do: compare running executions with first
+        executions in Grafana. If only running executions grow, the service or the state is
         slow: repair it, or lower `execute.timeout_ms`. If both grow, add gateways. Raise a limit
         only if the machine has enough memory.
       runbook: docs/filter.md#fields
@@ -812,11 +812,11 @@ groups:
       summary: A retry budget has rejected retries for 15 minutes
       description: >-
         {{ $value | printf "%.2f" }} retries a second are rejected, because too many others ran.
-        Nothing runs twice, and no key is lost. Why: an upstream fails, so most requests need a
+        Nothing runs twice, and no key is lost. Why: a service fails, so most requests need a
         retry. Or a client retries without waiting. Or the budget is too small. What to do: check
-        the upstream, and repair it. Do not disable the budget while the upstream is down: the
-        retries would keep it down. If the upstream is healthy, wait until the budget has let all
-        waiting retries through. Raise `ratio` if the upstream can handle more.
+        the service, and repair it. Do not disable the budget while the service is down: the
+        retries would keep it down. If the service is healthy, wait until the budget has let all
+        waiting retries through. Raise `ratio` if the service can handle more.
       runbook: docs/filter.md#retry-budgets
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/filter.md#retry-budgets
@@ -839,10 +839,10 @@ groups:
       summary: Many clients retry while their request is still running
       description: >-
         {{ $value | humanizePercentage }} of the requests with keys get 409, because another request
-        with the same key is still running. Why: the upstream is slower than the clients' timeout.
-        Or a client uses one key for all its requests (mismatches rise too). Or a gateway died, and
-        its leases have not ended yet. What to do: compare the upstream's latency with the clients'
-        timeout. If the upstream is slow, repair it. Otherwise find the client on the dashboard's
+        with the same key is still running. Why: the service is slower than the clients' timeout.
+        Or a client uses one key for all its requests (reused keys rise too). Or a gateway died, and
+        its leases have not ended yet. What to do: compare the service's latency with the clients'
+        timeout. If the service is slow, repair it. Otherwise find the client on the dashboard's
         Rejections page, or with `latchkey stats --by client`. If requests are always slow, set
         `on_conflict: wait`: clients then get the response instead of 409.
       runbook: docs/filter.md#duplicates-that-wait
@@ -891,7 +891,7 @@ groups:
         purpose. What to do: if LatchkeyGatewayCutOff is firing, start there. Otherwise find the
         Envoys that are missing, and check that all others still have the filter in their
         configuration. Without it, requests run without protection. Requests that ran on a dead
-        gateway appear as keys that need a decision or as suspected duplicates.
+        gateway appear as keys that need a decision or as requests that may have run twice.
       runbook: docs/guarantees.md#what-happens-when-something-dies
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/guarantees.md#what-happens-when-something-dies

@@ -303,7 +303,7 @@ lints! {
          `initial_stream_window_size`. A route's `request_body_buffer_limit` raises all three.";
     BufferTooSmallToStore = ("buffer-too-small-to-store", Error):
         "Envoy holds the response of an attached execution until it is stored. If it exceeds this \
-         buffer, the client gets a 500 although the upstream executed the request."
+         buffer, the client gets a 500 although the service executed the request."
         => "Raise the limit that the finding names above `store.response_body_max_bytes`.";
     RepliesRewritten = ("replies-rewritten", Error):
         "Envoy treats the filter's responses and replays as local replies. This setting would \
@@ -311,8 +311,8 @@ lints! {
         => "Remove `body_format` from `local_reply_config`, and give each mapper a \
          `response_flag_filter`. Latchkey's responses have no response flags.";
     MarkersMissing = ("markers-missing", Error):
-        "Two headers tell the filter whether a response comes from the upstream or from Envoy, and \
-         whether the request reached the upstream. Without them, every outcome is unknown."
+        "Two headers tell the filter whether a response comes from the service or from Envoy, and \
+         whether the request reached the service. Without them, every outcome is unknown."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener.";
     ResponseHeadersLimited = ("response-headers-limited", Error):
         "The internal listener adds headers to the service's response. If the response then exceeds \
@@ -326,7 +326,7 @@ lints! {
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
          It sets `x-envoy-max-retries: 0`.";
     RouteRetriesUnsent = ("route-retries-unsent", Note):
-        "Envoy retries only what did not reach the upstream. Nothing is executed twice."
+        "Envoy retries only what did not reach the service. Nothing is executed twice."
         => "You do not need to change anything.";
     RouteHedges = ("route-hedges", Error):
         "Envoy could execute a request several times at once under one claim."
@@ -336,7 +336,7 @@ lints! {
         "Every execution is copied to another cluster, without a claim."
         => "Give guarded requests a route, or a cluster, without `request_mirror_policies`.";
     RouteRedirects = ("route-redirects", Error):
-        "Envoy would follow the upstream's redirect with another request under the same claim."
+        "Envoy would follow the service's redirect with another request under the same claim."
         => "Give guarded requests a route without `internal_redirect_policy`.";
     ObservedRetries = ("observed-retries", Warning):
         "An observing rule leaves Envoy's retries on. Envoy can send a payment to your service twice, \

@@ -44,7 +44,7 @@ pub(crate) type Points = PeriodCache<Scope, (String, Vec<Point>)>;
 
 /// List outages
 ///
-/// Times in which a rule's upstream was down, what the retry budgets did, and which clients still wait.
+/// Times in which a rule's service was down, what the retry budgets did, and which clients still wait.
 #[utoipa::path(
     get, path = "/outages", operation_id = "list_outages", tag = "statistics", params(OutageQuery),
     responses((status = 200, body = OutageList), ApiError),

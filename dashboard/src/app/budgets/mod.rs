@@ -41,7 +41,7 @@ pub(crate) fn page(app: App) -> AnyView {
         {status::top(app, poll, "Retry budgets")}
         <p class="lead">
             "Retries are capped at a share of new requests plus a small allowance. Over the cap, \
-             retries are delayed so that a struggling upstream can recover."
+             retries are delayed so that a struggling service can recover."
         </p>
         {page::content(poll, parts::failed, move || known(app, data, number, raising))}
         {raising.dialog(poll)}

@@ -60,7 +60,7 @@ fn limits(case: &Case<'_>, cluster: &Node<'_>, services: &[&Node<'_>], found: &m
         let largest = services.iter().map(|it| limit(it)).max().unwrap_or(default);
         let limit = limit(cluster);
         if limit < largest.saturating_add(added) {
-            let what = format!("{field} is {limit}, but {largest} for the upstream's cluster");
+            let what = format!("{field} is {limit}, but {largest} for the service's cluster");
             let instead = format!("{field}: {}", largest.saturating_mul(2));
             let place = place(case, cluster, field);
             found.add(Lint::ResponseHeadersLimited, place, what, instead);
