@@ -136,8 +136,13 @@ collections! {
     /// The blocks that chain the audit log. The audit log deletes them after their entries.
     Chain: "chain", Log, ByOwner;
 
-    /// Changes of keys that wait for a second operator.
-    Proposals: "proposals", Table, StoreDrops;
+    /// Changes of keys that wait for a second operator. The store drops them. Only pointers to some of
+    /// their keys are listed.
+    Proposals: "proposals", Table, SweptByField {
+        ends: &[End::at("until_us")],
+        in_doubt: InDoubt::Wait,
+        if_damaged: IfDamaged::Delete,
+    };
 
     /// The keys that have had each label.
     Labels: "labels", OwnLayout, StoreDrops;

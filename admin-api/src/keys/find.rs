@@ -81,7 +81,7 @@ async fn search_among(
 ) -> ApiResult<FoundKeys> {
     let Wanted { query, text, .. } = *wanted;
     let open = open_keys(admin, waiting).await?;
-    let within: Vec<_> = open.within(&wanted.scope).collect();
+    let within = open.with_proposed(&wanted.scope);
     let names: Vec<_> = wanted.keys.iter().map(String::as_str).collect();
     let indexed =
         admin.driver.bookkeeping().search.find(&names, admin.driver.moment().now, READ_MAX).await?;

@@ -27,7 +27,8 @@ const GROUPS_MAX: usize = 50;
 
 /// List the keys without a final result
 ///
-/// Completed keys are not listed, because there are too many. Find them by name.
+/// Completed keys are not listed, because there are too many. Find them by name. Only
+/// `needs_approval=true` also lists the completed keys with a proposal.
 #[utoipa::path(
     get, path = "/keys", operation_id = "list_keys", tag = "keys", params(KeyQuery),
     responses((status = 200, body = KeyPage), ApiError),
@@ -40,7 +41,11 @@ pub(crate) async fn list(
     let limit = within("limit", query.limit.unwrap_or(LIMIT), PAGE_MAX)?;
     let page = within("page", query.page.unwrap_or(1), PAGES_MAX)?;
     let open = open_keys(&admin, waiting_keys(&query)).await?;
-    let all: Vec<_> = open.within(&actor.sees()).collect();
+    let all: Vec<_> = if query.needs_approval == Some(true) {
+        open.with_proposed(&actor.sees())
+    } else {
+        open.within(&actor.sees()).collect()
+    };
     let mut keys: Vec<_> =
         all.iter().copied().filter(|key| matches(key, &query, open.now_us)).collect();
     keys.sort_unstable_by(|a, b| {

@@ -11,7 +11,7 @@ use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
 use tokio::time::timeout;
 
-use super::operations::proposal;
+use super::operations::{proposal, proposed_keys};
 use super::view::View;
 use crate::Admin;
 use crate::auth::scope::Scope;
@@ -49,6 +49,8 @@ pub(crate) enum WaitingKeys {
 /// The keys without a final result at one moment.
 pub(crate) struct OpenKeys {
     keys: Vec<KeySummary>,
+    /// The keys with a proposal that are not among `keys`, such as a completed one that is to be deleted.
+    other_proposed: Vec<KeySummary>,
     /// Whether the store has more.
     pub(crate) more: bool,
     /// The store's time.
@@ -81,6 +83,15 @@ impl OpenKeys {
     pub(crate) fn within(&self, scope: &Scope) -> impl Iterator<Item = &KeySummary> + use<'_> {
         let scope = scope.clone();
         self.keys.iter().filter(move |key| scope.has(&key.namespace))
+    }
+
+    /// The same, and the other keys whose proposal waits.
+    pub(crate) fn with_proposed(&self, scope: &Scope) -> Vec<&KeySummary> {
+        self.keys
+            .iter()
+            .chain(&self.other_proposed)
+            .filter(|key| scope.has(&key.namespace))
+            .collect()
     }
 
     fn counted(&self, scope: &Scope) -> Open {
@@ -162,23 +173,24 @@ async fn open_unless(
 }
 
 async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
-    let (began, mut keys, mut counted) = (Instant::now(), Vec::new(), BTreeMap::new());
+    let (began, mut keys) = (Instant::now(), Vec::new());
+    let mut counted = BTreeMap::<String, Open>::new();
     let mut records = admin.driver.open_records(match waiting {
         WaitingKeys::Skipped => ReadLimits::STUCK,
         WaitingKeys::Some => ReadLimits::with_waiting(SOME_WAITING),
         WaitingKeys::All => ReadLimits::with_waiting(OPEN_READ_MAX),
     });
     let mut has_dropped_keys = false;
+    let mut proposed = proposed_keys::read(admin).await?;
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
-        let undecided: Vec<_> = page
-            .iter()
-            .filter(|(_, record)| view.is_stuck(record) || view.is_asking(record))
-            .collect();
-        let mut authors = proposal::authors(admin, &undecided).await?;
+        let without_pointer: Vec<_> =
+            page.iter().filter(|(_, record)| !proposed_keys::needs_pointer(view, record)).collect();
+        let mut authors = proposal::authors(admin, &without_pointer).await?;
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);
-            key.proposed_by = authors.remove(identity);
+            let by_pointer = proposed.keys.remove(identity).map(|proposed| proposed.author);
+            key.proposed_by = authors.remove(identity).or(by_pointer);
             count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
             keys.push(key);
         }
@@ -187,10 +199,19 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
         }
     }
     has_dropped_keys |= keep_most_urgent(&mut keys);
+    let mut other_proposed = Vec::new();
+    for (identity, proposed) in proposed.keys {
+        let mut key = View::now(admin).summary(&identity, &proposed.record);
+        key.proposed_by = Some(proposed.author);
+        counted.entry(key.namespace.clone()).or_default().needs_approval += 1;
+        other_proposed.push(key);
+    }
     let has_unread_keys = records.lacks_stuck_keys()
+        || proposed.is_cut
         || (waiting != WaitingKeys::Skipped && records.lacks_waiting_keys());
     Ok(OpenKeys {
         keys,
+        other_proposed,
         more: has_dropped_keys || has_unread_keys,
         now_us: admin.driver.moment().now.0,
         counted,

@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::NotifyError;
 use crate::Admin;
-use crate::keys::operations::proposal;
+use crate::keys::operations::{proposal, proposed_keys};
 use crate::monitoring::data_loss::status;
 
 /// How many keys of one kind are told apart. The store then has an entry of 150 kB. More keys are only counted.
@@ -135,13 +135,20 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     let mut stuck = Situation::empty(Kind::StuckKeys, read_at);
     let mut proposed = Situation::empty(Kind::Proposals, read_at);
     let mut expiring = Situation::empty(Kind::ExpiringKeys, read_at);
+    let by_pointer = proposed_keys::read(admin).await?.keys;
+    for (identity, key) in &by_pointer {
+        let version = format!("{} {}", key.record.revision, key.author);
+        proposed.add_key(identity, &key.record, &version, Some(key.author.as_str()));
+    }
     let mut records = admin.driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
         let moment = admin.driver.moment();
         let keys: Vec<_> = page.iter().collect();
         let authors = proposal::authors(admin, &keys).await?;
         for (identity, record) in keys {
-            if let Some(author) = authors.get(identity) {
+            if let Some(author) = authors.get(identity)
+                && !by_pointer.contains_key(identity)
+            {
                 let version = format!("{} {author}", record.revision);
                 proposed.add_key(identity, record, &version, Some(author));
             }

@@ -1,21 +1,16 @@
 //! Events that did not reach the service.
 
-use latchkey_api::refused_events::{RefusedEvent, RefusedEventList};
+use latchkey_api::refused_events::RefusedEvent;
 use leptos::prelude::*;
 
 use super::App;
-use crate::app::browser::fetch;
-use crate::app::widgets::{page, parts};
+use crate::app::widgets::parts;
 use crate::logic::refused_events::{reason, summary};
 use crate::logic::time::count;
 use crate::logic::words::{self, Tone};
 
 /// A line for each rule and reason, and the events. Nothing if no event was refused.
-pub(crate) fn card(app: App) -> AnyView {
-    let (_, data) = page::load(app, || (), |()| fetch::get::<RefusedEventList>("/refused-events"));
-    let events = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| data.events.clone())).unwrap_or_default()
-    });
+pub(crate) fn card(app: App, events: Memo<Vec<RefusedEvent>>) -> AnyView {
     let has_events = Memo::new(move |_| events.with(|it| !it.is_empty()));
     let lines = move || {
         let notice = |(what, advice): (String, &str)| {

@@ -30,6 +30,7 @@ pub(crate) mod keep;
 mod outcome;
 mod prepare;
 pub(crate) mod proposal;
+pub(crate) mod proposed_keys;
 mod run;
 pub(crate) mod stored_errors;
 pub(crate) mod supplied;

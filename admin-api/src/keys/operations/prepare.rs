@@ -19,11 +19,12 @@ use tokio::time::{Instant, timeout_at};
 use super::super::doubts::{Search, after_answer, of_case, other_keys};
 use super::command::{Requester, Target, What, late};
 use super::grounds::{Grounds, Weighed};
-use super::{outcome, proposal, supplied};
+use super::{outcome, proposal, proposed_keys, supplied};
 use crate::Admin;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::secret::response_cipher;
+use crate::keys::view::View;
 
 /// The time limit for reading keys after a change. Browsers give up after 15 s in total.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,6 +46,8 @@ pub(crate) struct Change {
     pub(super) proposed_by: Option<String>,
     /// How the operator signed in. A proposal ends with that.
     pub(super) proof: Option<Proof>,
+    /// Whether lists find a proposal for this key only through a pointer.
+    pub(super) needs_pointer: bool,
     pub(super) label: Option<String>,
     pub(super) key: Option<AuditedKey>,
     /// The label, or else the key. A completed record no longer has the key.
@@ -108,6 +111,7 @@ pub(crate) async fn prepare_with(
         namespace: None,
         proposed_by: None,
         proof: actor.proof.clone(),
+        needs_pointer: false,
         label: None,
         key: None,
         name: String::new(),
@@ -200,6 +204,7 @@ pub(crate) async fn prepare_with(
     let (status, despite) = (change.status, doubts::kinds(&change.despite));
     let id = String::new();
     let own = Proposal { id, actor, reason, action, seen, force, status, response, despite };
+    change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), &record);
     let first = proposal::read(admin, identity, &record).await?;
     change.step = match (first, unchanged) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::outcome::ChangeError;
+use super::proposed_keys;
 use crate::Admin;
 use crate::auth::author::Author;
 use crate::auth::{Proof, names};
@@ -190,12 +191,18 @@ pub(super) async fn write(
     identity: Identity,
     proposal: &Proposal,
     proof: Option<&Proof>,
+    needs_pointer: bool,
 ) -> Result<(), ChangeError> {
     let name = Name(identity.0);
     let unprepared = |problem: ApiError| ChangeError::Unprepared(problem.detail);
     let cipher = Cipher::new(&admin.settings.secrets, name).await.map_err(unprepared)?;
     let tokens =
         admin.access.token_ids(&admin.driver, &proposal.actor).await.map_err(unprepared)?;
+    if needs_pointer {
+        // The pointer is written first, and must not expire first.
+        let until = admin.driver.moment().now.plus(WAITS_US + APPROVAL_US);
+        proposed_keys::add(admin, identity, proposal.seen, until).await?;
+    }
     let put = |earlier: Option<StoredProposal>, moment: Moment| {
         // To repeat a proposal does not call back an approval that is on its way.
         let repeated = earlier.filter(|earlier| id(&earlier.details.proposal) == id(proposal));

@@ -120,14 +120,18 @@ pub(crate) async fn commit(
 
 async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     let (mut operations, mut proposing) = (Vec::new(), Vec::new());
-    for Intent { change: Change { identity, step, proof, .. }, .. } in &intents {
+    for Intent { change: Change { identity, step, proof, needs_pointer, .. }, .. } in &intents {
         match step {
             Step::Apply(event) => {
                 operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
-            Step::Propose(it, _) => {
-                proposing.push(proposal::write(&admin, *identity, it, proof.as_ref()))
-            }
+            Step::Propose(it, _) => proposing.push(proposal::write(
+                &admin,
+                *identity,
+                it,
+                proof.as_ref(),
+                *needs_pointer,
+            )),
             Step::Doubted { .. } | Step::Skip(_) => {}
         }
     }

@@ -3,7 +3,9 @@
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, Phase};
 use latchkey_api::keys::operations::Proposal;
-use latchkey_state::{Collection, Name};
+use latchkey_core::operation::{FilterEvent, Reply};
+use latchkey_core::record::{OnAmbiguous, REST_US};
+use latchkey_state::{Collection, Name, Store as _};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -11,7 +13,7 @@ use super::approvals::{change, hold, key};
 use crate::keys::operations::{Grounds, Requester, Target, What, prepare};
 use crate::secrets::cipher::Cipher;
 use crate::tests::auth::namespaces::only;
-use crate::tests::world::{Response, SECOND_US, World, identity};
+use crate::tests::world::{Response, SECOND_US, World, claim, identity, outcome};
 use crate::{Actor, Rights};
 
 /// Proposes to release the key, and returns the proposal's id.
@@ -78,6 +80,47 @@ async fn a_list_shows_which_keys_wait_for_an_approval_until_their_proposals_end(
         }
         anna.driver.ping().await.unwrap();
         assert_eq!(ben.get("/keys?needs_approval=true").await["total"], 0, "{end_of_it}");
+    }
+}
+
+#[tokio::test]
+async fn a_proposal_for_a_running_or_completed_key_is_counted_listed_and_found() {
+    for (action, body, done) in
+        [("release", json!({ "force": true }), "released"), ("forget", json!({}), "forgotten")]
+    {
+        let anna = World::start().await;
+        let ben = hold(&anna, "no-proposal").await;
+        let mut claim = claim("a", OnAmbiguous::Reexecute, 1);
+        claim.terms.second_person = true;
+        let Reply::Claimed(claimed) = anna.filter("a", FilterEvent::Claim(claim.clone())).await
+        else {
+            panic!("a was not claimed")
+        };
+        if action == "forget" {
+            let ticket = claim.ticket(claimed);
+            anna.filter("a", FilterEvent::Complete { ticket, outcome: outcome("a") }).await;
+            anna.clock.advance(REST_US + SECOND_US);
+            anna.driver.ping().await.unwrap();
+        }
+        assert_eq!(change(&anna, action, body.clone()).await, "needs_approval");
+
+        assert_eq!(ben.get("/statistics").await["open"]["needs_approval"], 1, "{action}");
+        let waiting = ben.get("/keys?needs_approval=true").await;
+        let wanted = identity("a").to_hex();
+        assert_eq!(
+            (&waiting["total"], &waiting["keys"][0]["identity"]),
+            (&json!(1), &json!(wanted))
+        );
+        // The command line lists only the first digits of an identity.
+        let found = ben.post("/keys/find", &json!({ "text": &wanted[..12] })).await.json();
+        assert_eq!(found["keys"][0]["identity"], wanted);
+        assert_eq!(ben.get("/keys?state=completed").await["total"], 0);
+        let carla = anna.for_user("carla", only("cards", Role::Operator)).await;
+        assert_eq!(carla.get("/keys?needs_approval=true").await["total"], 0);
+
+        assert_eq!(change(&ben, action, body).await, done);
+        assert_eq!(ben.get("/keys?needs_approval=true").await["total"], 0, "{action}");
+        assert!(anna.store.list(Collection::Proposals, None, 10).await.unwrap().is_empty());
     }
 }
 

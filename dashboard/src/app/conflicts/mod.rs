@@ -3,6 +3,7 @@
 mod causes;
 mod tables;
 
+use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
@@ -25,6 +26,8 @@ struct Data {
     whole: Statistics,
     /// The keys that were rejected.
     keys: ConflictList,
+    /// The events that did not reach the service.
+    refused: RefusedEventList,
 }
 
 /// The page.
@@ -36,13 +39,16 @@ pub(crate) fn page(app: App) -> AnyView {
     };
     let recent = Recent::new();
     let (poll, data) = page::load(app, question, move |it| ask(recent, it));
+    let events = Memo::new(move |_| {
+        data.with(|data| data.as_ref().map(|data| data.refused.events.clone())).unwrap_or_default()
+    });
     view! {
         {status::top(app, poll, "Rejections")}
         <p class="lead">
             "Requests with a key that were rejected. A few are normal; many point to a client bug or \
              an outage."
         </p>
-        {refused_events::card(app)}
+        {refused_events::card(app, events)}
         {page::content(poll, parts::failed, move || known(app, data))}
         {causes::causes()}
     }
@@ -57,6 +63,7 @@ async fn ask(
         over_time: recent.get(over_time).await?,
         whole: fetch::get(&format!("/statistics{}", write(&whole))).await?,
         keys: fetch::get(&format!("/conflicts?minutes={}", whole.minutes.unwrap_or(60))).await?,
+        refused: fetch::get("/refused-events").await?,
     })
 }
 
