@@ -9,8 +9,8 @@ use data_encoding::BASE64;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
+use latchkey_core::http::classify::is_usually_final;
 use latchkey_core::label::is_success;
-use latchkey_core::questions::is_status_of_result;
 use latchkey_core::record::Record;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -50,7 +50,7 @@ pub(crate) struct InvalidResult {
 
 /// Whether a "done" with this `result` may mean that money has moved. Only a final rejection, such as 402, does not.
 pub(crate) fn may_be_success(result: &Result<DoneResult, InvalidResult>) -> bool {
-    status_of(result).is_none_or(|status| is_success(status) || !is_status_of_result(status))
+    status_of(result).is_none_or(|status| is_success(status) || !is_usually_final(status))
 }
 
 const fn status_of(result: &Result<DoneResult, InvalidResult>) -> Option<u16> {
@@ -196,7 +196,8 @@ fn read_response(response: Value) -> Result<DoneResult, String> {
             "response.{name}: is unknown. Use `status`, `headers`, and `body` or `body_base64`."
         ));
     }
-    if !is_status_of_result(raw.status) {
+    // With 503 or 429, the client would hear both that the request is done and that it should come back.
+    if !is_usually_final(raw.status) {
         return Err(format!(
             "response.status: {} is not a final result. Use a status such as 201 or 402.",
             raw.status

@@ -1,6 +1,7 @@
 //! What responses mean, and how Latchkey's own are written. None of it needs a rule.
 
 pub mod classify;
+pub(crate) mod inflate;
 pub mod problem;
 pub mod retry_after;
 pub mod rpc;

@@ -10,7 +10,6 @@ pub use asked_rules::{AskedRule, AskedRuleError, AskedRules};
 
 use serde::{Deserialize, Serialize};
 
-use crate::http::classify::status::is_usually_final;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
@@ -68,13 +67,6 @@ impl UnknownOutcome {
 pub fn pause_us(count: u32) -> u64 {
     let factor = 2_u64.saturating_pow(count.saturating_sub(1));
     FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
-}
-
-/// Whether an answer "done" can have this status. With 503 or 429, the service would tell the client both that
-/// the request is done and that it should come back.
-#[must_use]
-pub fn is_status_of_result(status: u16) -> bool {
-    is_usually_final(status)
 }
 
 impl Record {

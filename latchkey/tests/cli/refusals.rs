@@ -36,6 +36,7 @@ fn missing_rights_get_advice() {
     let release = ["keys", "release", &identity, "--reason", "why", "--yes", "--json"];
     let told = world.run_as(&viewer, &release, "").code(2);
     assert!(told.err.contains("--role operator"), "{told:?}");
+    assert!(!told.err.contains("Needs decision"), "a viewer got a preview: {told:?}");
     assert_eq!(told.json()["code"], "forbidden");
     let told = world.run_as("lk_none", &["keys", "list"], "").code(2);
     assert!(told.err.contains("401 unauthenticated"), "{told:?}");

@@ -10,6 +10,7 @@ pub(crate) mod status;
 
 pub use advice::Advice;
 pub use challenge::Challenge;
+pub use status::is_usually_final;
 
 use super::rpc::{Code, Ending};
 use crate::operation::FailKind;

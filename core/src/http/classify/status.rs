@@ -56,7 +56,8 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
 }
 
 /// Whether `status` usually ends a request, so that retries get it again.
-pub(crate) fn is_usually_final(status: u16) -> bool {
+#[must_use]
+pub fn is_usually_final(status: u16) -> bool {
     usual(status, OnAmbiguous::Hold) == FINAL
 }
 

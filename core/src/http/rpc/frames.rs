@@ -1,11 +1,12 @@
 //! The frames of gRPC-Web and Connect: one byte of flags, four bytes of length, and the content.
 
 use std::borrow::Cow;
-use std::io::Read as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use flate2::read::{GzDecoder, ZlibDecoder};
+
+use crate::http::inflate::inflate;
 
 /// Marks gRPC-Web's last frame, which has the trailers.
 pub(super) const TRAILERS: u8 = 0x80;
@@ -18,7 +19,7 @@ const COMPRESSED: u8 = 0x01;
 /// Enough for a failure without a message. gRPC's libraries allow 8 to 16 KiB of trailers.
 pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
 
-/// The most that is decompressed. A few bytes could otherwise fill the gateway's memory.
+/// The most that is decompressed.
 const INFLATED_MAX_BYTES: usize = 1024 * 1024;
 
 /// The content of the first frame with the flag `last`. `None` if the body ends before it.
@@ -58,13 +59,11 @@ pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
 
 /// `bytes` without their `encoding`. `None` if that is unknown, or the result is too large.
 pub(super) fn inflated<'a>(bytes: &'a [u8], encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
-    let limit = INFLATED_MAX_BYTES as u64;
-    let mut plain = Vec::new();
-    let read = match encoding.trim_ascii().to_ascii_lowercase().as_slice() {
+    let plain = match encoding.trim_ascii().to_ascii_lowercase().as_slice() {
         b"" | b"identity" => return Some(bytes.into()),
-        b"gzip" => GzDecoder::new(bytes).take(limit).read_to_end(&mut plain),
-        b"deflate" => ZlibDecoder::new(bytes).take(limit).read_to_end(&mut plain),
+        b"gzip" => inflate(GzDecoder::new(bytes), INFLATED_MAX_BYTES),
+        b"deflate" => inflate(ZlibDecoder::new(bytes), INFLATED_MAX_BYTES),
         _ => return None,
     };
-    (read.ok()? < INFLATED_MAX_BYTES).then_some(plain.into())
+    plain.ok().map(Cow::Owned)
 }

@@ -5,6 +5,7 @@ use std::io::Read;
 
 use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
+use crate::http::inflate::{InflateError, inflate};
 use crate::key::FieldError;
 
 /// A few kilobytes can expand to this much, and the worker's other requests wait meanwhile.
@@ -21,10 +22,10 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
     for (count, coding) in codings.filter(|it| !matches!(*it, b"" | b"identity")).enumerate() {
         let inflated = match coding {
             _ if count >= CODINGS_MAX => Err(FieldError::Compressed),
-            b"gzip" | b"x-gzip" => inflate(MultiGzDecoder::new(&*content)),
+            b"gzip" | b"x-gzip" => content_of(MultiGzDecoder::new(&*content)),
             // Some senders leave out the zlib header (RFC 9110 §8.4.1.2).
-            b"deflate" => match inflate(ZlibDecoder::new(&*content)) {
-                Err(FieldError::Compressed) => inflate(DeflateDecoder::new(&*content)),
+            b"deflate" => match content_of(ZlibDecoder::new(&*content)) {
+                Err(FieldError::Compressed) => content_of(DeflateDecoder::new(&*content)),
                 result => result,
             },
             _ => Err(FieldError::Compressed),
@@ -39,14 +40,11 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
     Ok(content)
 }
 
-fn inflate(decoder: impl Read) -> Result<Vec<u8>, FieldError> {
-    let mut content = Vec::new();
-    let result = decoder.take(INFLATED_BYTES_MAX as u64 + 1).read_to_end(&mut content);
-    match result {
-        Ok(length) if length > INFLATED_BYTES_MAX => Err(FieldError::TooLarge),
-        Ok(_) => Ok(content),
-        Err(_) => Err(FieldError::Compressed),
-    }
+fn content_of(decoder: impl Read) -> Result<Vec<u8>, FieldError> {
+    inflate(decoder, INFLATED_BYTES_MAX).map_err(|error| match error {
+        InflateError::TooLarge => FieldError::TooLarge,
+        InflateError::Invalid => FieldError::Compressed,
+    })
 }
 
 fn is_plain_text(body: &[u8]) -> bool {

@@ -5,6 +5,7 @@
 
 use clap::Args;
 use latchkey_api::Named as _;
+use latchkey_api::access::{Me, Role};
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{
@@ -94,6 +95,7 @@ pub(super) fn change_keys(
     let (action, force) = (wanted.action, wanted.force);
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
+    check_role(&client)?;
     let (keys, now_us) = find::selected(&client, which)?;
     if keys.is_empty() {
         return Err(Failure::NotDone("No matching keys. Nothing was changed.".to_owned()));
@@ -132,6 +134,16 @@ pub(super) fn change_keys(
     }
     report(&results, change.server.json);
     is_done(action, &results)
+}
+
+/// Fails for a viewer, who should not read a preview and confirm it first.
+fn check_role(client: &Client) -> Result<(), Failure> {
+    if client.get::<Me>("/me", &())?.body.role == Role::Viewer {
+        // Scripts read the server's own 403. A release without keys gets it, and can change nothing.
+        let nothing = BulkRelease { keys: Vec::new(), reason: String::new(), force: false };
+        client.post::<BulkOperated>("/keys/release", &nothing)?;
+    }
+    Ok(())
 }
 
 /// What will happen to the keys in each state.
