@@ -55,6 +55,7 @@ const THREADS_END: Duration = Duration::from_secs(1);
 
 /// Serves until a signal stops the server.
 pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
+    refuse_huge_pages();
     let _last_lines = logs::start(&config.logs);
     for variable in crate::config::unknown_variables(&process_variables()) {
         warn!(
@@ -74,6 +75,14 @@ pub(crate) fn serve_until_signalled(config: &Config) -> Result<(), ServeError> {
     // Closing a file can take longer than the runtimes wait, and the next start would take that for a crash.
     drop(file_store);
     served
+}
+
+/// With transparent huge pages, one used byte keeps 2 MiB in memory, which nearly doubles what the server takes.
+/// The allocator's feature `no_thp` would not help on systems that give huge pages to every program.
+fn refuse_huge_pages() {
+    // If a sandbox forbids this, the server only takes more memory.
+    #[cfg(target_os = "linux")]
+    let _may_be_forbidden = rustix::thread::disable_transparent_huge_pages(true);
 }
 
 fn runtime(name: &str, threads: usize) -> Result<Runtime, ServeError> {

@@ -101,6 +101,15 @@ fn what_was_acknowledged_survives_the_server_being_killed() {
     assert!(in_progress, "{refused:?}");
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn the_server_takes_no_huge_pages() {
+    let home = Home::default();
+    let server = home.serve(&[], &[]);
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}
+
 #[test]
 fn only_the_owner_can_read_the_files() {
     let home = Home::default();
