@@ -61,6 +61,7 @@ mod memory {
 
 mod sqlite {
     mod file;
+    mod size;
     mod starts;
 
     suite_of_all!(crate::support::sqlite::Sqlite);

@@ -6,7 +6,7 @@ use latchkey_tests::tools::fetched_or_skip;
 
 use crate::site::{CONTINUES, SQLITE, on};
 
-const PAGE: usize = 4096;
+const PAGE: usize = 512;
 const WAY_OUT: &str = "latchkey store restore";
 
 #[tokio::test(flavor = "multi_thread")]

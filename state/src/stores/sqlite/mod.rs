@@ -8,6 +8,7 @@
 
 mod background_check;
 mod damage;
+mod rows;
 pub(crate) mod schema;
 mod trust;
 mod writer;
@@ -216,14 +217,21 @@ impl Store for SqliteStore {
 
     async fn space(&self) -> Result<Space, StoreError> {
         let measure = |connection: &Connection| {
-            let select = "SELECT page_count * page_size, freelist_count * page_size
+            let select = "SELECT page_count, freelist_count, page_size
                           FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
-            let (used, reusable) = connection.query_row(select, [], |row| row.try_into())?;
+            let (pages, free_pages, page_bytes): (u64, u64, u64) =
+                connection.query_row(select, [], |row| row.try_into())?;
+            let (used, reusable) = (pages * page_bytes, free_pages * page_bytes);
+            let file_limit = SpaceLimit {
+                free: schema::PAGES_MAX.saturating_sub(pages) * page_bytes + reusable,
+                capacity: schema::PAGES_MAX * page_bytes,
+            };
             let disk = connection.path().and_then(|path| rustix::fs::statvfs(path).ok());
-            let limit = disk.map(|disk| SpaceLimit {
+            let disk_limit = disk.map(|disk| SpaceLimit {
                 free: (disk.f_bavail * disk.f_frsize).saturating_add(reusable),
                 capacity: disk.f_blocks * disk.f_frsize,
             });
+            let limit = disk_limit.map(|disk_limit| disk_limit.min(file_limit));
             Ok(Space { used, limit })
         };
         self.read(measure).await

@@ -23,6 +23,20 @@ pub(crate) const FIRST_VERSION: i32 = 3;
 /// no longer than gateways wait.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The page size of new files. Existing files keep theirs, and every version reads every size.
+///
+/// A commit writes each page that it has changed as a whole, and a row can waste half a page. With SQLite's usual
+/// 4,096 bytes, a payment writes 35 kB to the log, and a record of 2,200 bytes takes 4,096. With 512 bytes, a payment
+/// writes 11 kB, and no record wastes more than 260 bytes. The price is that a whole check needs more reads.
+pub(super) const PAGE_BYTES: u64 = 512;
+
+/// The most pages that a file can have (sqlite.org/limits.html).
+pub(super) const PAGES_MAX: u64 = 0xffff_fffe;
+
+/// How many small pages the log collects before a commit also moves them into the file, which takes three more
+/// flushes. SQLite's usual 1,000 would be full after 50 payments.
+const LOG_PAGES: u64 = 4_000;
+
 const RIGHTS: &str = "This user has to be able to write to the file and to its folder";
 
 /// `entries` is an ordinary table, because its rows may hold a response each: a search walks the small
@@ -56,7 +70,11 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreEr
     keep_log(&connection, true).map_err(unavailable)?;
     connection.busy_timeout(BUSY_TIMEOUT).map_err(unavailable)?;
     // Before anything changes another program's file.
-    is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
+    let is_new = is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
+    if is_new {
+        // Starting the log writes the first page, and so settles the size.
+        connection.pragma_update(None, "page_size", PAGE_BYTES).map_err(unavailable)?;
+    }
     if start_log(&connection).map_err(unavailable)? != "wal" {
         return Err(StoreError::Unfit(format!(
             "{} cannot have a write-ahead log. Put it on a local file system",
@@ -66,7 +84,16 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, StoreEr
     connection.pragma_update(None, "synchronous", synchronous).map_err(unavailable)?;
     // What was deleted must not stay in the file.
     connection.pragma_update(None, "secure_delete", "on").map_err(unavailable)?;
+    if has_small_pages(&connection).map_err(unavailable)? {
+        connection.pragma_update(None, "wal_autocheckpoint", LOG_PAGES).map_err(unavailable)?;
+    }
     Ok(connection)
+}
+
+/// Whether the file has pages of [`PAGE_BYTES`]. Files that 0.3.0 or an older version has created have larger ones.
+pub(super) fn has_small_pages(connection: &Connection) -> rusqlite::Result<bool> {
+    let page_bytes: u64 = connection.pragma_query_value(None, "page_size", |row| row.get(0))?;
+    Ok(page_bytes == PAGE_BYTES)
 }
 
 /// Returns the journal's mode. If two servers change it at once, SQLite fails one without waiting, to avoid

@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
-use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior, params};
+use rusqlite::{Connection, Transaction, TransactionBehavior, params};
 use tokio::sync::{mpsc, oneshot};
 
 use super::background_check::StepLock;
 use super::damage::{Damage, Overwrites};
-use super::schema::{empty_log, keep_log};
-use super::value;
+use super::rows::Rows;
+use super::schema::{empty_log, has_small_pages, keep_log};
 use crate::stores::KEPT_LONGER_US;
 use crate::stores::clock::wall_time;
-use crate::{Change, Collection, Kept, StoreError, SwapResult, Swapped, Version, Write};
+use crate::{Change, Collection, Entry, StoreError, SwapResult, Swapped, Write};
 
 /// How many jobs may wait. More senders than this wait to get in.
 const QUEUE_JOBS_MAX: usize = 1024;
@@ -54,6 +54,7 @@ pub(super) struct Writer {
 /// What the thread has.
 struct Writing {
     connection: Connection,
+    has_small_pages: bool,
     damage: Damage,
     overwrites: Overwrites,
     step_lock: StepLock,
@@ -71,8 +72,11 @@ impl Writer {
         step_lock: StepLock,
     ) -> Result<Self, StoreError> {
         let overwrites = Overwrites::new(&connection, &damage);
+        let has_small_pages =
+            has_small_pages(&connection).map_err(|error| damage.explain(&error))?;
         let mut writing = Writing {
             connection,
+            has_small_pages,
             damage,
             overwrites,
             step_lock,
@@ -129,7 +133,8 @@ impl Writing {
     fn run(&mut self, mut jobs: Vec<Job>) {
         self.overwrites.before_write(&self.connection, &self.damage);
         let done = self.damage.none().and_then(|()| {
-            write(&mut self.connection, &mut jobs).map_err(|error| self.damage.explain(&error))
+            write(&mut self.connection, self.has_small_pages, &mut jobs)
+                .map_err(|error| self.damage.explain(&error))
         });
         if done.iter().flatten().any(|result| matches!(result, Done::DropExpired(_))) {
             self.empty_log();
@@ -185,12 +190,17 @@ fn answer(jobs: Vec<Job>, results: Vec<Done>) {
     }
 }
 
-fn write(connection: &mut Connection, jobs: &mut [Job]) -> rusqlite::Result<Vec<Done>> {
+fn write(
+    connection: &mut Connection,
+    has_small_pages: bool,
+    jobs: &mut [Job],
+) -> rusqlite::Result<Vec<Done>> {
     // Immediate: another server may write to the file, and what is read must still be so when it is
     // written.
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     let (now, mut counts) = (wall_time(), Counts::default());
-    let done = jobs.iter_mut().map(|job| job.run(&transaction, now, &mut counts));
+    let rows = Rows { connection: &transaction, has_small_pages };
+    let done = jobs.iter_mut().map(|job| job.run(&rows, now, &mut counts));
     let done = done.collect::<Result<_, _>>()?;
     count(&transaction, &counts)?;
     transaction.commit()?;
@@ -202,26 +212,19 @@ fn write(connection: &mut Connection, jobs: &mut [Job]) -> rusqlite::Result<Vec<
 impl Job {
     fn run(
         &mut self,
-        transaction: &Transaction<'_>,
+        rows: &Rows<'_>,
         now: StoreTime,
         counts: &mut Counts,
     ) -> rusqlite::Result<Done> {
         match self {
             Self::Swap(collection, writes, _) => {
                 let writes = std::mem::take(writes).into_iter();
-                let results =
-                    writes.map(|write| swap(transaction, *collection, write, now, counts));
+                let results = writes.map(|write| swap(rows, *collection, write, now, counts));
                 Ok(Done::Swap(results.collect::<Result<_, _>>()?))
             }
             Self::DropExpired(limit, _) => {
                 let ended_us = now.0.saturating_sub(KEPT_LONGER_US);
-                let dropped = transaction
-                    .prepare_cached(
-                        "DELETE FROM entries WHERE id IN
-                         (SELECT id FROM entries WHERE ends_at_us < ?1 LIMIT ?2)",
-                    )?
-                    .execute(params![ended_us, *limit])?;
-                Ok(Done::DropExpired(dropped))
+                Ok(Done::DropExpired(rows.delete_ended(ended_us, *limit)?))
             }
         }
     }
@@ -235,7 +238,7 @@ impl Job {
 }
 
 fn swap(
-    transaction: &Transaction<'_>,
+    rows: &Rows<'_>,
     collection: Collection,
     write: Write,
     now: StoreTime,
@@ -245,47 +248,16 @@ fn swap(
     if now > void_after {
         return Ok(Swapped::Void);
     }
-    let present: Option<(i64, i64)> = transaction
-        .prepare_cached("SELECT id, version FROM entries WHERE collection = ?1 AND name = ?2")?
-        .query_row(params![collection as u8, name.0], |row| Ok((row.get(0)?, row.get(1)?)))
-        .optional()?;
-    let version = present.map(|(_, version)| Version(version.cast_unsigned()));
+    let present = rows.find(collection, name)?;
     match (present, change) {
         (None, _) if expected.is_some() => return Ok(Swapped::Changed(None)),
-        (Some((id, _)), _) if version != expected => {
-            let mut select =
-                transaction.prepare_cached("SELECT version, value FROM entries WHERE id = ?1")?;
-            return Ok(Swapped::Changed(Some(select.query_row([id], |row| value(row, 0))?)));
+        (Some(row), _) if Some(row.version) != expected => {
+            return Ok(Swapped::Changed(Some(rows.value(row)?)));
         }
         (_, Change::Nothing | Change::Read) | (None, Change::Delete) => {}
-        (Some((id, _)), Change::Delete) => {
-            transaction.prepare_cached("DELETE FROM entries WHERE id = ?1")?.execute([id])?;
-        }
+        (Some(row), Change::Delete) => rows.delete(row)?,
         (present, Change::Put(value, kept)) => {
-            let ends_at_us = match kept {
-                Kept::Listed => None,
-                Kept::Until(end) => Some(i64::try_from(end.0).unwrap_or(i64::MAX)),
-            };
-            let version = value.version.0.cast_signed();
-            match present {
-                None => transaction
-                    .prepare_cached(
-                        "INSERT INTO entries (collection, name, version, ends_at_us, value)
-                         VALUES (?1, ?2, ?3, ?4, ?5)",
-                    )?
-                    .execute(params![
-                        collection as u8,
-                        name.0,
-                        version,
-                        ends_at_us,
-                        value.bytes
-                    ])?,
-                Some((id, _)) => transaction
-                    .prepare_cached(
-                        "UPDATE entries SET version = ?2, ends_at_us = ?3, value = ?4 WHERE id = ?1",
-                    )?
-                    .execute(params![id, version, ends_at_us, value.bytes])?,
-            };
+            rows.put(present, &Entry { collection, name, value, kept })?;
         }
     }
     counts.add_all(&counted);

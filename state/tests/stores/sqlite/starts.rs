@@ -14,7 +14,7 @@ use rusqlite::Connection;
 use crate::support::sqlite::open;
 use crate::support::{EVER, put, swap, value};
 
-const PAGE: u64 = 4096;
+const PAGE: u64 = 512;
 
 /// The entries that fill the file.
 const ENTRIES: u8 = 20;
@@ -175,7 +175,7 @@ async fn damage_that_a_command_has_found_stops_the_next_start() {
 #[tokio::test]
 async fn damage_that_the_background_check_finds_stops_the_server_and_the_next_start() {
     // The header of an index's page without entries. Looking up a key there finds nothing, and gives no error.
-    let no_entries = [0x0a, 0, 0, 0, 0, 0x10, 0, 0];
+    let no_entries = [0x0a, 0, 0, 0, 0, 0x02, 0, 0];
     let cases = [
         ("sqlite_autoindex_entries_1", no_entries),
         ("entries_listed", no_entries),
