@@ -20,3 +20,6 @@ pub const OBSERVATIONS: u8 = 2;
 
 /// The status of a message that is no reply. It asks the filter to end the stream after its current call.
 pub const GO_AWAY: u16 = 410;
+
+/// The status of a reply that HTTP sends as 503 with [`NOT_APPLIED_HEADER`](super::NOT_APPLIED_HEADER).
+pub const NOT_APPLIED: u16 = 421;

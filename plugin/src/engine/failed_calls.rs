@@ -137,14 +137,14 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
             "Envoy rejected the call. Check that `state.cluster` exists",
         );
     };
+    let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
+    let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
     match status {
         Some(200) => read_reply(&body).map_err(|cause| CallError {
             failure: CallFailure::Unknown,
             message: format!("invalid response: {cause}"),
         }),
-        Some(401) => {
-            error(failure_by_origin, "the server rejected the token. Check `state.token_env`")
-        }
+        Some(401) => error(failure, "the server rejected the token. Check `state.token_env`"),
         Some(404) => error(
             CallFailure::NeverSent,
             "status 404. Upgrade the server first, and check `state.cluster`",
@@ -154,8 +154,6 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
             "status 504, no answer within `state.timeout_ms`. Long or slow links need more",
         ),
         Some(status) => {
-            let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
-            let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
             let message = format!("status {status}{}", reason(&body).unwrap_or_default());
             Err(CallError { failure, message })
         }

@@ -46,7 +46,7 @@ impl Gathering {
 }
 
 impl Engine {
-    /// Says whether calls can use a stream now. With `state.stream`, they still use HTTP while none is open.
+    /// Says whether calls can use a stream now. They use HTTP while none is open.
     pub const fn set_state_stream(&mut self, is_open: bool) {
         self.has_state_stream = is_open;
     }

@@ -64,6 +64,8 @@ pub(super) fn response(map: Vec<(Vec<u8>, Vec<u8>)>) -> (Option<u16>, Vec<(Strin
 pub trait Host {
     /// Logs a warning.
     fn warn(&self, message: &str);
+    /// Logs something that needs no action.
+    fn info(&self, message: &str);
     /// Asks for ticks.
     fn set_tick_period_ms(&self, period: u32);
     /// Up to `max` bytes of a buffer. A buffer that is not there is empty.

@@ -192,6 +192,11 @@ impl Host for Envoy {
         unsafe { proxy_log(LogLevel::Warn as u32, message.as_ptr(), message.len()) };
     }
 
+    fn info(&self, message: &str) {
+        // SAFETY: as above.
+        unsafe { proxy_log(LogLevel::Info as u32, message.as_ptr(), message.len()) };
+    }
+
     fn set_tick_period_ms(&self, period: u32) {
         // SAFETY: no pointers.
         unsafe { proxy_set_tick_period_milliseconds(period) };

@@ -61,6 +61,7 @@ pub use caller::Caller;
 pub use gateways::{GATEWAY_LIVE, GATEWAYS_MAX, GatewaySeen, Gateways, LiveGateways};
 pub use meters::{BatchResult, Meters, OperationKind, ResultKind, STORE_BOUNDS_MS};
 pub use problem::problem;
+pub use stream::IsCrowded;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
 use batch::Batch;

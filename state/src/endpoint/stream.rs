@@ -4,20 +4,22 @@
 //! HTTP/1.1, so the cluster needs no setting.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream, Bytes};
 use axum::extract::{Request, State};
+use axum::http::StatusCode;
 use axum::http::header::{CONNECTION, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
 use futures_util::stream::{iter, unfold};
-use latchkey_core::wire::stream::{BATCH, GO_AWAY, OBSERVATIONS, PING};
+use latchkey_core::wire::stream::{BATCH, GO_AWAY, NOT_APPLIED, OBSERVATIONS, PING};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, check};
+use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, check, problem};
 
 const GRPC: &str = "application/grpc";
 
@@ -29,6 +31,12 @@ const IDLE: Duration = Duration::from_secs(60);
 
 /// How long calls are accepted after [`GO_AWAY`]. They were sent before it arrived.
 const GRACE: Duration = Duration::from_secs(1);
+
+/// Says whether the listener is short of connections, as an extension of its requests.
+///
+/// A worker with streams needs more connections than one without. So a crowded server accepts no streams.
+#[derive(Clone)]
+pub struct IsCrowded(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
 /// One worker's stream.
 struct Calls {
@@ -45,6 +53,11 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
     let (head, body) = request.into_parts();
     if let Err(error) = check(&head, &endpoint.tokens(), GRPC) {
         return error.into_response();
+    }
+    if head.extensions.get::<IsCrowded>().is_some_and(|IsCrowded(is_crowded)| is_crowded()) {
+        // Envoy's outlier detection would count a 5xx against this server.
+        let detail = "This server has too many connections for a stream. Send single calls.";
+        return problem(StatusCode::TOO_MANY_REQUESTS, detail);
     }
     if let Err(error) = endpoint.reject_while_store_is_lost().await {
         return error.into_response();
@@ -93,7 +106,9 @@ impl Calls {
             Err(error) => {
                 // The rest of the request may be unread. Filters end a stream after a failure anyway.
                 self.ends_at = Some(Instant::now());
-                message(error.status().as_u16(), error.detail().as_bytes())
+                let is_not_applied = matches!(error, CallError::StoreLost(_));
+                let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };
+                message(status, error.detail().as_bytes())
             }
         })
     }

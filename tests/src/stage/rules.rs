@@ -11,8 +11,8 @@ pub const EXECUTE_TIMEOUT_MS: u64 = 20_000;
 /// holds the key and `/orders` runs it again. `/direct` skips the internal listener.
 pub(super) fn configuration() -> Value {
     let mut state = json!({ "cluster": "latchkey" });
-    if std::env::var_os("LATCHKEY_STREAM").is_some() {
-        state["stream"] = true.into();
+    if std::env::var_os("LATCHKEY_HTTP").is_some() {
+        state["stream"] = false.into();
     }
     json!({
         "namespace": "demo",

@@ -116,13 +116,17 @@ pub(super) struct State {
     #[serde(default = "State::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = STATE_TIMEOUT_MIN_MS, max = STATE_TIMEOUT_MAX_MS)))]
     pub(super) timeout_ms: u32,
-    /// Experimental, and off by default. Sends the calls to the server over one long stream, which is
-    /// faster. Keep the cluster on HTTP/1.1. The stream picks its server again every 30 s.
+    /// Sends the calls to the server over long streams, which is faster than an HTTP request for each call.
+    /// A worker has up to two streams, and each picks its server again every 30 s.
     ///
-    /// If the stream works, the cluster's `upstream_rq_total` stops growing with requests. Otherwise the
-    /// filter falls back to single calls, and Envoy's log says why. Envoy may crash if the filter's VM
-    /// fails and a stream ends before the VM is reloaded.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// Where a stream cannot work, as with an older server or behind a proxy that buffers, the filter uses
+    /// HTTP. Envoy's log says why, once, at the level `info`. The filter tries a stream again within five
+    /// minutes.
+    ///
+    /// Envoy counts a stream as one request, also for the circuit breakers of the cluster. Leave room there
+    /// for three connections and requests per worker. Set this field to `false` if you need Envoy's metrics,
+    /// or a proxy's access log, for each call.
+    #[serde(default = "State::stream")]
     pub(super) stream: bool,
 }
 
@@ -173,7 +177,7 @@ impl Default for State {
             token_env: Some(Self::TOKEN_ENV.to_owned()),
             token_optional: true,
             timeout_ms: Self::timeout_ms(),
-            stream: false,
+            stream: Self::stream(),
         }
     }
 }
@@ -185,6 +189,10 @@ impl State {
     /// A healthy store answers in a few ms; a client waits for this at most three times.
     fn timeout_ms() -> u32 {
         crate::network::TIMEOUT_MS
+    }
+
+    fn stream() -> bool {
+        true
     }
 }
 

@@ -30,6 +30,11 @@ impl Connections {
         (self.max as usize).saturating_sub(self.free.available_permits())
     }
 
+    /// Whether more than half of the room is used.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.count() > self.free.available_permits()
+    }
+
     /// Waits for room for another connection. If there is none, closes a connection that may be replaced.
     pub(super) async fn enter(
         &self,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::{Extension, Router};
-use latchkey_state::endpoint::Caller;
+use latchkey_state::endpoint::{Caller, IsCrowded};
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
@@ -123,6 +123,8 @@ impl Listener {
     pub(crate) async fn serve(self, routes: Router, mut stop: watch::Receiver<bool>) {
         let Self { listener, connections, kind, certificate, .. } = self;
         let head_bytes = kind.head_bytes_max();
+        let counted = connections.clone();
+        let routes = routes.layer(Extension(IsCrowded(Arc::new(move || counted.is_crowded()))));
         let mut unauthenticated = Unauthenticated::default();
         loop {
             let accept = async {

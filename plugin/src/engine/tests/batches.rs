@@ -80,7 +80,7 @@ fn while_a_call_is_quick_the_rest_gathers_for_the_next() {
 fn on_a_stream_operations_wait_for_a_call_only_in_busy_times() {
     let cases = [(true, 1, false), (true, 6, false), (true, 7, true), (false, 1, true)];
     for (is_open, under_way, waits) in cases {
-        let mut it = Fixture::greeted_with(|config| config["state"]["stream"] = true.into());
+        let mut it = Fixture::greeted();
         it.engine.set_state_stream(is_open);
         let inputs = (0..under_way).map(|at| it.submission(&format!("k{at}"), b"")).collect();
         it.feed_all(inputs);

@@ -7,6 +7,7 @@
 mod backlog;
 mod long_calls;
 mod state_streams;
+mod stream_obstacles;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -208,6 +209,7 @@ impl Running {
             namespace: config.namespace.clone(),
             ..wire::Gateway::default()
         };
+        let state_streams = StateStreams::new(&config.state.cluster);
         let engine = Engine::new(config.clone(), secrets.clone(), gateway);
         let shared =
             Shared::new(config, secrets, node, worker, first_execution, queue, Rc::clone(&host));
@@ -219,7 +221,7 @@ impl Running {
             engine,
             token: token.map(|token| format!("Bearer {token}")),
             pending: BTreeMap::new(),
-            state_streams: StateStreams::default(),
+            state_streams,
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
             is_reporting: false,
             backlog: Backlog::default(),
@@ -466,6 +468,7 @@ impl Running {
         }
         let headers = headers.into_iter().map(|(name, value)| (name, value.as_bytes()));
         let token = self.host.call(cluster, headers.collect(), body, timeout_ms);
+        self.state_streams.http_call_began(self.host.as_ref(), token, timeout_ms);
         self.expect(token, pending)
     }
 
@@ -497,12 +500,13 @@ impl Running {
         if let Pending::Upstream { execution } = pending {
             age::note_arrival(&mut headers, self.host.unix_s());
             self.next_step(execution);
-        } else if status == Some(200)
-            && self.shared.config.state.stream
+        } else {
+            self.state_streams.http_call_ended(self.host.as_ref(), token, status);
             // Heartbeats are too rare to be worth a stream and its pings.
-            && self.engine.executions_in_flight() > 0
-        {
-            self.state_streams.want();
+            let has_requests = self.engine.executions_in_flight() > 0;
+            if status == Some(200) && self.shared.config.state.stream && has_requests {
+                self.state_streams.want();
+            }
         }
         self.finish((pending, CallResult::Ended { status, headers, body }));
     }

@@ -3,11 +3,18 @@
 //! Envoy picks a server only when a stream opens, and has no time limit for a message. So streams are checked
 //! every second, and end after any failure. They open and end in ticks, because Envoy goes on using a stream
 //! after its message's callback has returned (`Grpc::AsyncStreamImpl::onData`).
+//!
+//! A stream gets calls only after its first ping has returned, so no request finds out that streams cannot work.
+//!
+//! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also without the
+//! VM (`GrpcStreamClientHandler::onRemoteClose`, since <https://github.com/envoyproxy/envoy/pull/38865>).
 
 use latchkey_core::http::classify::SERVICE_TIME_HEADER;
-use latchkey_core::wire::stream::{GO_AWAY, PING};
+use latchkey_core::wire::NOT_APPLIED_HEADER;
+use latchkey_core::wire::stream::{GO_AWAY, NOT_APPLIED, PING};
 
 use super::Pending;
+use super::stream_obstacles::{Obstacle, Shortage};
 use crate::engine::CallResult;
 use crate::filter::host::Host;
 
@@ -24,9 +31,11 @@ const IDLE_US: u64 = 1_000_000;
 /// The time limit for opening, closing and pings. No request waits for them.
 const PATIENCE_US: u64 = 5_000_000;
 
-/// How long calls use HTTP after a stream has failed, and after one that cannot work.
+/// How long calls use HTTP after a failure.
 const PAUSE_US: u64 = 1_000_000;
-const LONG_PAUSE_US: u64 = 60_000_000;
+
+/// Each obstacle doubles that pause, up to about four minutes. A stream that lasts for [`LIFE_US`] resets it.
+const DOUBLINGS_MAX: u32 = 8;
 
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
 const UNIMPLEMENTED: u32 = 12;
@@ -34,12 +43,13 @@ const UNIMPLEMENTED: u32 = 12;
 /// A call that has ended.
 pub(super) type Ended = (Pending, CallResult);
 
-#[derive(Default)]
 pub(super) struct StateStreams {
     open: Vec<StateStream>,
     /// Whether a call has found no free stream, and has succeeded over HTTP.
     is_wanted: bool,
     paused_until_us: u64,
+    doublings: u32,
+    shortage: Shortage,
     is_draining: bool,
 }
 
@@ -50,6 +60,8 @@ struct StateStream {
     until_us: u64,
     /// From then on it gets no more calls.
     retires_at_us: u64,
+    /// Whether a ping has returned. Some proxies pass no more of a request once its response has begun.
+    is_proven: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -62,6 +74,17 @@ enum Phase {
 }
 
 impl StateStreams {
+    pub(super) fn new(cluster: &str) -> Self {
+        Self {
+            open: Vec::new(),
+            is_wanted: false,
+            paused_until_us: 0,
+            doublings: 0,
+            shortage: Shortage::new(cluster),
+            is_draining: false,
+        }
+    }
+
     /// Returns false if the call was not sent.
     pub(super) fn send(
         &mut self,
@@ -75,7 +98,7 @@ impl StateStreams {
         }
         let now_us = host.now_us();
         let is_free =
-            |it: &&mut StateStream| matches!(it.phase, Phase::Free) && now_us < it.retires_at_us;
+            |it: &&mut StateStream| matches!(it.phase, Phase::Free) && it.gets_calls(now_us);
         let Some(stream) = self.open.iter_mut().find(is_free) else { return false };
         let is_sent = host.send_message(stream.token, &[&[kind], body].concat());
         if is_sent {
@@ -86,6 +109,23 @@ impl StateStreams {
             );
         }
         is_sent
+    }
+
+    /// A call over HTTP has begun. It has no token if Envoy has rejected it.
+    pub(super) fn http_call_began(&mut self, host: &dyn Host, token: Option<u32>, timeout_ms: u32) {
+        match token {
+            Some(token) if !self.open.is_empty() => self.shortage.watch(host, token, timeout_ms),
+            Some(_) => {}
+            None => self.shortage.announce(host),
+        }
+    }
+
+    /// A call over HTTP has ended.
+    pub(super) fn http_call_ended(&mut self, host: &dyn Host, token: u32, status: Option<u16>) {
+        self.shortage.unwatch(token);
+        if status != Some(200) {
+            self.shortage.announce(host);
+        }
     }
 
     /// A call over HTTP has succeeded, so a stream can too.
@@ -103,28 +143,39 @@ impl StateStreams {
             stream.retires_at_us = 0;
             return None;
         }
-        stream.enter(Phase::Free, now_us, IDLE_US);
+        if matches!(phase, Phase::Opening) {
+            // The next tick sends the first ping.
+            stream.enter(Phase::Free, now_us, 0);
+        } else {
+            stream.enter(Phase::Free, now_us, IDLE_US);
+            if !std::mem::replace(&mut stream.is_proven, true) {
+                // The calls that wanted a stream have one now.
+                self.is_wanted = false;
+            }
+        }
         if status != Some(200) {
             self.pause(now_us, PAUSE_US);
         }
-        // Without this header, the server's text about its store would be read as Envoy's own.
-        let headers = vec![(SERVICE_TIME_HEADER.to_owned(), Vec::new())];
-        phase.ended(CallResult::Ended { status, headers, body: body.unwrap_or_default().to_vec() })
+        phase.ended(as_http_reply(status, body.unwrap_or_default().to_vec()))
     }
 
     /// The server or Envoy has ended a stream, with this gRPC status.
     pub(super) fn closed(&mut self, host: &dyn Host, token: u32, status: u32) -> Option<Ended> {
-        // Otherwise Envoy keeps a pointer to it, and uses that when the root ends (`Wasm::Context::~Context`).
+        // Envoy keeps its entry for the stream until both sides have ended it.
         host.cancel_stream(token);
         let at = self.open.iter().position(|it| it.token == token)?;
-        let phase = self.open.swap_remove(at).phase;
-        if status == UNIMPLEMENTED {
-            host.warn("latchkey: the server has no streams, so calls use HTTP. Upgrade it, or remove `state.stream`");
-            self.pause(host.now_us(), LONG_PAUSE_US);
-        } else if !matches!(phase, Phase::Closing) {
-            self.pause(host.now_us(), PAUSE_US);
+        let stream = self.open.swap_remove(at);
+        if !stream.is_retired(host.now_us()) {
+            let obstacle = if stream.is_proven {
+                Obstacle::Cut
+            } else if status == UNIMPLEMENTED {
+                Obstacle::NoRoute
+            } else {
+                Obstacle::Rejected
+            };
+            self.back_off(host, obstacle);
         }
-        phase.ended(without_reply(None))
+        stream.phase.ended(without_reply(None))
     }
 
     /// Opens, checks and ends streams. Returns the calls that have timed out.
@@ -135,22 +186,33 @@ impl StateStreams {
         token: Option<&str>,
     ) -> Vec<Ended> {
         let now_us = host.now_us();
+        let holds_connections = self.open.iter().any(|it| !it.is_retired(now_us));
+        if holds_connections && self.shortage.has_news(host) {
+            self.back_off(host, Obstacle::Shortage);
+        }
         let is_late =
             |it: &mut StateStream| !matches!(it.phase, Phase::Free) && now_us >= it.until_us;
         let late: Vec<_> = self.open.extract_if(.., is_late).collect();
         for stream in &late {
             host.cancel_stream(stream.token);
-            if matches!(stream.phase, Phase::Opening) {
-                host.warn("latchkey: a stream to the server did not open, so calls use HTTP for a minute. Check that the server responds, and that no proxy buffers it");
-                self.pause(now_us, LONG_PAUSE_US);
-            }
             self.pause(now_us, PAUSE_US);
+        }
+        if let Some(stream) = late.iter().find(|it| !it.is_retired(now_us)) {
+            self.back_off(host, if stream.is_proven { Obstacle::Mute } else { Obstacle::Buffered });
+        }
+        // These may never answer a request to close.
+        for stream in self.open.extract_if(.., |it| !it.is_proven && it.is_retired(now_us)) {
+            host.cancel_stream(stream.token);
         }
         if self.is_draining {
             self.drain(host);
         }
         for stream in self.open.iter_mut().filter(|it| matches!(it.phase, Phase::Free)) {
-            if now_us >= stream.retires_at_us {
+            if stream.is_retired(now_us) {
+                let has_lasted = stream.retires_at_us != 0;
+                if has_lasted {
+                    self.doublings = 0;
+                }
                 host.close_stream(stream.token);
                 stream.enter(Phase::Closing, now_us, PATIENCE_US);
             } else if now_us >= stream.until_us {
@@ -161,16 +223,28 @@ impl StateStreams {
         let may_open = !self.is_draining
             && now_us >= self.paused_until_us
             && self.open.len() < STREAMS_MAX
-            && self.open.iter().all(|it| !matches!(it.phase, Phase::Opening));
-        if std::mem::take(&mut self.is_wanted)
-            && may_open
-            && let Some(token) = host.open_stream(cluster, token)
-        {
-            let (until_us, retires_at_us) =
-                (now_us.saturating_add(PATIENCE_US), now_us.saturating_add(LIFE_US));
-            self.open.push(StateStream { token, phase: Phase::Opening, until_us, retires_at_us });
+            && self.open.iter().all(|it| it.is_proven);
+        if std::mem::take(&mut self.is_wanted) && may_open {
+            self.open_stream(host, cluster, token);
         }
         late.iter().filter_map(|it| it.phase.ended(without_reply(Some(504)))).collect()
+    }
+
+    fn open_stream(&mut self, host: &dyn Host, cluster: &str, authorization: Option<&str>) {
+        let now_us = host.now_us();
+        if self.open.iter().all(|it| it.is_retired(now_us)) {
+            self.shortage.skip_news(host);
+        }
+        let Some(token) = host.open_stream(cluster, authorization) else {
+            return self.back_off(host, Obstacle::Rejected);
+        };
+        self.open.push(StateStream {
+            token,
+            phase: Phase::Opening,
+            until_us: now_us.saturating_add(PATIENCE_US),
+            retires_at_us: now_us.saturating_add(LIFE_US),
+            is_proven: false,
+        });
     }
 
     /// Ends all streams that have no call, and opens no more.
@@ -183,12 +257,19 @@ impl StateStreams {
 
     /// Whether a stream has opened, and still gets calls.
     pub(super) fn is_in_use(&self, now_us: u64) -> bool {
-        self.open.iter().any(|it| !matches!(it.phase, Phase::Opening) && now_us < it.retires_at_us)
+        self.open.iter().any(|it| it.gets_calls(now_us))
     }
 
     /// Whether no stream is open.
     pub(super) const fn is_empty(&self) -> bool {
         self.open.is_empty()
+    }
+
+    /// Uses HTTP for longer each time, because the obstacle may stay.
+    fn back_off(&mut self, host: &dyn Host, obstacle: Obstacle) {
+        obstacle.log_once(host);
+        self.pause(host.now_us(), PAUSE_US.saturating_mul(2_u64.saturating_pow(self.doublings)));
+        self.doublings = self.doublings.saturating_add(1).min(DOUBLINGS_MAX);
     }
 
     /// Lets Envoy pick the server for each call again.
@@ -201,6 +282,14 @@ impl StateStreams {
 }
 
 impl StateStream {
+    const fn is_retired(&self, now_us: u64) -> bool {
+        now_us >= self.retires_at_us
+    }
+
+    const fn gets_calls(&self, now_us: u64) -> bool {
+        self.is_proven && !self.is_retired(now_us)
+    }
+
     const fn enter(&mut self, phase: Phase, now_us: u64, limit_us: u64) {
         (self.phase, self.until_us) = (phase, now_us.saturating_add(limit_us));
     }
@@ -211,6 +300,18 @@ impl Phase {
         let Self::Calling(pending) = self else { return None };
         Some((pending, result))
     }
+}
+
+/// What the same call would have got over HTTP.
+fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
+    // Without this header, the server's text about its store would be read as Envoy's own.
+    let mut headers = vec![(SERVICE_TIME_HEADER.to_owned(), Vec::new())];
+    // After a 401, the call can go out again at once: a new connection may have a new certificate.
+    if matches!(status, Some(NOT_APPLIED | 401)) {
+        headers.push((NOT_APPLIED_HEADER.to_owned(), Vec::new()));
+    }
+    let status = if status == Some(NOT_APPLIED) { Some(503) } else { status };
+    CallResult::Ended { status, headers, body }
 }
 
 const fn without_reply(status: Option<u16>) -> CallResult {

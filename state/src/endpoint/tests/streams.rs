@@ -57,6 +57,18 @@ async fn each_message_of_a_stream_needs_a_valid_token() {
     assert_eq!((filter.status().await, filter.status().await), (Some(401), None));
 }
 
+#[tokio::test]
+async fn a_crowded_server_accepts_no_stream() {
+    let Bench { endpoint, .. } = Bench::new().await;
+    for (is_crowded, status) in [(false, 200), (true, 429)] {
+        let request = axum::http::Request::post(format!("/{SERVICE}/{METHOD}"))
+            .header(CONTENT_TYPE, "application/grpc")
+            .extension(IsCrowded(Arc::new(move || is_crowded)));
+        let response = endpoint.router().oneshot(request.body(Body::empty()).unwrap()).await;
+        assert_eq!(response.unwrap().status(), status);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_message_that_is_too_large_or_unfinished_ends_its_stream() {
     let Bench { endpoint, .. } = Bench::new().await;

@@ -197,6 +197,10 @@ impl Host for Envoy {
         assert!(message.starts_with("latchkey: "), "operators see who says {message}");
     }
 
+    fn info(&self, message: &str) {
+        self.warn(message);
+    }
+
     fn set_tick_period_ms(&self, _: u32) {}
 
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {

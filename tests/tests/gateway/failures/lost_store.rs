@@ -69,3 +69,8 @@ async fn a_server_whose_store_is_silent_costs_no_payment() {
 async fn streams_leave_a_server_whose_store_is_silent() {
     payments_go_on(true, ChaosProxy::hold).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn streams_leave_a_server_whose_store_refuses_connections() {
+    payments_go_on(true, ChaosProxy::break_off).await;
+}

@@ -1,12 +1,20 @@
 //! Every step of the scenario, on every store, through an Envoy with two workers.
+//!
+//! On Redis, the gateway calls the server only over HTTP, so that both transports play every step.
 
 use latchkey_tests::scenario::{self, Act, Narrator};
 use latchkey_tests::scenario_steps;
-use latchkey_tests::stage::{Options, Stage, StoreKind};
+use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 
 async fn play(store: StoreKind, step: impl AsyncFnOnce(&mut Act<'_>) -> anyhow::Result<()>) {
-    Stage::prove(Options::on(store), async |stage| step(&mut Act::new(stage, &Narrator)).await)
-        .await;
+    let change = |setup: &mut Setup| {
+        if store == StoreKind::Redis {
+            setup.filter["state"]["stream"] = false.into();
+        }
+        Ok(())
+    };
+    let act = async |stage: &mut Stage| step(&mut Act::new(stage, &Narrator)).await;
+    Stage::prove_with(Options::on(store), change, act).await;
 }
 
 macro_rules! on_sqlite {

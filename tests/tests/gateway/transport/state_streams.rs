@@ -1,4 +1,4 @@
-//! Calls to the server over `state.stream`. `LATCHKEY_STREAM=1` runs all other tests over it too.
+//! Calls to the server over `state.stream`. All other tests use it too, unless `LATCHKEY_HTTP` is set.
 
 use std::cell::Cell;
 
@@ -10,6 +10,8 @@ use latchkey_tests::wait::until;
 
 /// Envoy counts a stream as one request.
 const REQUESTS: &str = "cluster.latchkey.upstream_rq_total";
+
+const NOT_FOUND: &str = "cluster.latchkey.upstream_rq_404";
 
 const PAYMENTS: u64 = 20;
 
@@ -24,6 +26,31 @@ async fn pay_and_retry(stage: &Stage, key: &str) -> anyhow::Result<()> {
     let first = request.send(stage.gateway()).await?;
     check_status(&first, 201)?;
     check_replay(&first, &request.send(stage.gateway()).await?)
+}
+
+/// How often Envoy's log gives this reason for HTTP.
+fn logged(stage: &Stage, reason: &str) -> anyhow::Result<usize> {
+    Ok(stage.first_gateway().process().log()?.matches(reason).count())
+}
+
+/// Pays and retries until `is_done`. Every payment must succeed.
+async fn pay_until(
+    stage: &Stage,
+    what: &str,
+    is_done: impl AsyncFn() -> anyhow::Result<bool>,
+) -> anyhow::Result<()> {
+    until(what, async || {
+        let paid = pay_and_retry(stage, &format!("order-{}", fastrand::u64(..))).await;
+        // `until` would try again after an error.
+        Ok(if paid.is_err() || is_done().await? { Some(paid) } else { None })
+    })
+    .await?
+}
+
+async fn check_no_call_failed(stage: &Stage) -> anyhow::Result<()> {
+    let failed = stage.first_gateway().statistic("wasmcustom.latchkey_state_calls_failed").await?;
+    ensure!(failed == 0, "{failed} calls have failed, and their payments had to wait");
+    Ok(())
 }
 
 /// Pays and retries until a round makes no HTTP call.
@@ -81,6 +108,8 @@ fn behind_a_proxy(setup: &mut Setup, path: &str) -> anyhow::Result<()> {
     );
     setup.inner.insert_before("- match: { prefix: \"/\" }", &routes)?;
     setup.filter["state"]["cluster"] = "latchkey_execute".into();
+    // For busy machines. The stage's leases allow no more.
+    setup.filter["state"]["timeout_ms"] = 800.into();
     streamed(setup)
 }
 
@@ -94,20 +123,70 @@ async fn a_stream_passes_a_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_payment_finds_out_that_a_server_has_no_streams_and_calls_go_on_over_http() {
-    let change = |setup: &mut Setup| behind_a_proxy(setup, "unknown");
+async fn a_stream_passes_a_proxy_that_speaks_http2() {
+    let change = |setup: &mut Setup| {
+        let protocol = "idle_timeout: 5s }\n        explicit_http_config: { http";
+        setup.inner.replace(protocol, &format!("{protocol}2"))?;
+        behind_a_proxy(setup, SERVICE)
+    };
     Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
-        let has_warned = || {
-            let log = stage.first_gateway().process().log()?;
-            anyhow::Ok(log.contains("the server has no streams, so calls use HTTP"))
-        };
-        // The worker and Envoy's main thread have both greeted the server by then.
-        until("a heartbeat", async || Ok((stage.counted("batches").await? > 2).then_some(())))
+        uses_a_stream(stage, "http2").await
+    })
+    .await;
+}
+
+/// Like a server before 0.3.0, this one answers 404.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_without_streams_gets_http_calls_and_the_log_says_so_once() {
+    const REASON: &str = "the server is too old for streams";
+    let change = |setup: &mut Setup| {
+        behind_a_proxy(setup, "unknown")?;
+        setup.workers = 2;
+        Ok(())
+    };
+    Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
+        let rejected = async || stage.first_gateway().statistic(NOT_FOUND).await;
+        // Both workers and Envoy's main thread have greeted the server by then.
+        until("a heartbeat", async || Ok((stage.counted("batches").await? > 3).then_some(())))
             .await?;
-        ensure!(!has_warned()?, "an idle gateway has opened a stream");
-        pay_and_retry(stage, "before").await?;
-        until("the filter warns", async || Ok(has_warned()?.then_some(()))).await?;
-        pay_and_retry(stage, "after").await
+        ensure!(rejected().await? == 0, "an idle gateway has opened a stream");
+        pay_until(stage, "a worker tries again", async || Ok(rejected().await? > 2)).await?;
+        let lines = logged(stage, REASON)?;
+        ensure!(lines == 1, "the log says it {lines} times");
+        check_no_call_failed(stage).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_payment_waits_for_a_stream_that_a_proxy_buffers() {
+    const BUFFER: &str = "- name: buffer\n  typed_config:\n    \
+        \"@type\": type.googleapis.com/envoy.extensions.filters.http.buffer.v3.Buffer\n    \
+        max_request_bytes: 1048576";
+    let change = |setup: &mut Setup| {
+        setup.inner.insert_before("- name: envoy.filters.http.router", BUFFER)?;
+        behind_a_proxy(setup, SERVICE)
+    };
+    Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
+        let has_logged = async || Ok(logged(stage, "a proxy that buffers")? > 0);
+        pay_until(stage, "the filter gives up the stream", has_logged).await?;
+        check_no_call_failed(stage).await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_workers_stream_makes_room_for_the_calls_of_another() {
+    let change = |setup: &mut Setup| {
+        let breaker = "circuit_breakers: { thresholds: [ { max_requests: 1 } ] }";
+        setup.inner.insert_before("health_checks:", breaker)?;
+        streamed(setup)?;
+        setup.workers = 2;
+        Ok(())
+    };
+    Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
+        let has_logged = async || Ok(logged(stage, "low circuit breakers")? > 0);
+        pay_until(stage, "the filter gives up its streams", has_logged).await
     })
     .await;
 }

@@ -1,0 +1,90 @@
+//! Why a worker gives up its streams to the server for a while, and what all workers of an Envoy share about that.
+
+use std::collections::BTreeMap;
+
+use crate::filter::host::Host;
+
+/// Why calls use HTTP.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Obstacle {
+    NoRoute,
+    Rejected,
+    Buffered,
+    Cut,
+    Mute,
+    Shortage,
+}
+
+impl Obstacle {
+    /// Logs it, unless a worker of this Envoy has done so. It is no warning, because HTTP works as well.
+    pub(super) fn log_once(self, host: &dyn Host) {
+        let name = format!("latchkey-logged-{self:?}");
+        let (logged, version) = host.shared_data(&name);
+        if !logged.is_empty() || !host.set_shared_data(&name, b"1", version) {
+            return;
+        }
+        let reason = match self {
+            Self::NoRoute => "the server is too old for streams, or a proxy has no route for them",
+            Self::Rejected => "Envoy, a proxy or a crowded server has rejected a stream",
+            Self::Buffered => "a new stream got no answer, as behind a proxy that buffers",
+            Self::Cut => "a stream was cut off, as by a proxy's time limit or a server's crash",
+            Self::Mute => "a stream got no answer in time",
+            Self::Shortage => "another call has failed or was slow, as with low circuit breakers",
+        };
+        host.info(&format!(
+            "latchkey: calls to the server use HTTP until a stream works, because {reason}"
+        ));
+    }
+}
+
+/// Notices when streams may be in the way of HTTP calls.
+///
+/// A stream counts towards `max_connections` and `max_requests` of its cluster, also while it is idle. With
+/// `max_requests: 2`, the streams of one worker would make every call of the other workers fail. So if an HTTP
+/// call fails or is slow, all workers end their streams. They learn of it by the version of a shared value.
+pub(super) struct Shortage {
+    name: String,
+    seen_version: u32,
+    /// The HTTP calls under way that began next to a stream, and when each has used half of its time.
+    slow_at_us: BTreeMap<u32, u64>,
+}
+
+impl Shortage {
+    pub(super) fn new(cluster: &str) -> Self {
+        let name = format!("latchkey-shortage-{cluster}");
+        Self { name, seen_version: 0, slow_at_us: BTreeMap::new() }
+    }
+
+    /// This call may be waiting for the connection of a stream.
+    pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
+        let half_us = u64::from(timeout_ms).saturating_mul(500);
+        self.slow_at_us.insert(token, host.now_us().saturating_add(half_us));
+    }
+
+    pub(super) fn unwatch(&mut self, token: u32) {
+        self.slow_at_us.remove(&token);
+    }
+
+    /// Tells all workers. If another worker writes in between, that has the same effect.
+    pub(super) fn announce(&self, host: &dyn Host) {
+        let (_, version) = host.shared_data(&self.name);
+        host.set_shared_data(&self.name, b"1", version);
+    }
+
+    /// Whether a call has failed or become slow since the last look.
+    pub(super) fn has_news(&mut self, host: &dyn Host) -> bool {
+        let now_us = host.now_us();
+        if self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us) {
+            self.slow_at_us.clear();
+            self.announce(host);
+        }
+        let (_, version) = host.shared_data(&self.name);
+        std::mem::replace(&mut self.seen_version, version) != version
+    }
+
+    /// What has happened so far is not the fault of the next stream.
+    pub(super) fn skip_news(&mut self, host: &dyn Host) {
+        self.slow_at_us.clear();
+        self.seen_version = host.shared_data(&self.name).1;
+    }
+}
