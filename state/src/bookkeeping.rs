@@ -25,7 +25,7 @@ use crate::search::{KeyNames, SearchIndex};
 use crate::strangers::Strangers;
 use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
-use crate::{Name, StoreError, Version};
+use crate::{Addition, Name, StoreError, Version};
 
 /// The rooms that follow the records of one server's driver.
 #[derive(Debug)]
@@ -101,6 +101,11 @@ impl Bookkeeping {
         now: StoreTime,
     ) {
         self.strangers.note_mark(claim, name, version, moved_to, now);
+    }
+
+    /// The store has created a label's history together with a record.
+    pub(crate) fn after_history_is_added(&self, history: Addition) {
+        self.labels.remember_created(history.name, history.value);
     }
 
     /// Writes the notes that replies wait for, and answers in their order.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::stores::memory::MemoryStore;
 use crate::{
-    Change, Collection, Driver, Name, Space, Store, StoreClock, StoreError, SwapResult, Value,
-    Write,
+    Addition, Answers, Change, Collection, Driver, Name, Space, Store, StoreClock, StoreError,
+    SwapResult, Value, Write,
 };
 use async_trait::async_trait;
 use latchkey_core::record::counter::Counts;
@@ -50,6 +50,8 @@ pub struct Faulty {
     pub entries_read: AtomicUsize,
     /// Whether lists fail while everything else works.
     pub fails_lists: AtomicBool,
+    /// Whether it skips all additions, as Postgres does.
+    pub skips_additions: AtomicBool,
 }
 
 impl Faulty {
@@ -69,6 +71,7 @@ impl Faulty {
             puts,
             entries_read,
             fails_lists,
+            skips_additions: AtomicBool::new(false),
         });
         let driver = Arc::new(Driver::new(faulty.clone(), clock));
         driver.ping().await.unwrap();
@@ -107,6 +110,19 @@ impl Faulty {
         self.first.load(Ordering::SeqCst) <= nth && nth <= self.last.load(Ordering::SeqCst)
     }
 
+    async fn carry_out(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
+        if self.skips_additions.load(Ordering::SeqCst) {
+            let results = self.store.swap(collection, writes).await;
+            return Answers { results, added: vec![false; additions.len()] };
+        }
+        self.store.swap_and_add(collection, writes, additions).await
+    }
+
     fn is_down(&self) -> Result<(), StoreError> {
         let down = self.last.load(Ordering::SeqCst) == usize::MAX && self.fault() == Fault::IsDown;
         if down { Err(reset()) } else { Ok(()) }
@@ -130,14 +146,26 @@ impl Store for Faulty {
         collection: Collection,
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>> {
+        self.swap_and_add(collection, writes, &[]).await.results
+    }
+
+    async fn swap_and_add(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
         let puts = writes.iter().filter(|write| matches!(write.change, Change::Put(..)));
         self.puts.fetch_add(puts.count(), Ordering::SeqCst);
         if !self.fails() {
-            return self.store.swap(collection, writes).await;
+            return self.carry_out(collection, writes, additions).await;
         }
         let fault = self.fault();
         let names: Vec<_> = writes.iter().map(|write| write.name).collect();
-        let lost = || names.iter().map(|_| Err(reset())).collect();
+        let lost = || Answers {
+            results: vec![Err(reset()); names.len()],
+            added: vec![false; additions.len()],
+        };
         match fault {
             Fault::IsDown => return lost(),
             Fault::IsSlow => tokio::time::sleep(Duration::from_secs(1)).await,
@@ -145,7 +173,8 @@ impl Store for Faulty {
             Fault::LosesAnswer | Fault::Hangs | Fault::LosesAnswerFor(_) | Fault::FailsFirstTwo => {
             }
         }
-        let mut answers = self.store.swap(collection, writes).await;
+        let Answers { results: mut answers, mut added } =
+            self.carry_out(collection, writes, additions).await;
         match fault {
             Fault::LosesAnswer => return lost(),
             Fault::Hangs => std::future::pending().await,
@@ -160,7 +189,10 @@ impl Store for Faulty {
             Fault::Yields => pause().await,
             Fault::IsDown | Fault::IsSlow => {}
         }
-        answers
+        for (addition, is_made) in additions.iter().zip(&mut added) {
+            *is_made &= answers[addition.write].is_ok();
+        }
+        Answers { results: answers, added }
     }
 
     async fn list(

@@ -3,18 +3,23 @@
 //! A labelled request runs only after the store has its key in the label's history, so a history has no
 //! gaps. How the request ended is written in the background. If a crash loses that note, the key's record
 //! still says it, and after the record has expired the key counts as unknown.
+//!
+//! Usually both the key and the label are new. The history then goes to the store as an [`Addition`] to the
+//! key's record, and costs no round trip. If the label has a history already, or the store skips the addition,
+//! the claim waits for a write of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey};
 use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
 
 use crate::tables::dropped::{DropCounter, Dropped};
-use crate::tables::side_data::{ROUNDS_MAX, SideData, Text, busy};
-use crate::{Collection, Kept, Name, StoreError};
+use crate::tables::side_data::{ROUNDS_MAX, SideData, Text, busy, value};
+use crate::{Addition, Collection, Kept, Name, StoreError, Value};
 
 /// The most notes that wait for the store.
 const UNWRITTEN_MAX: usize = 100_000;
@@ -24,6 +29,12 @@ const WRITTEN_AT_ONCE: usize = 100;
 
 /// A history changes about twice for each key until it is full, and each lost round is such a change.
 const TRIES_MAX: usize = (2 * KEYS_MAX).div_ceil(ROUNDS_MAX) + 1;
+
+/// How many new histories a server remembers: 6 seconds of 5,000 payments per second.
+const CREATED_MAX: usize = 1 << 15;
+
+/// The largest history that a server remembers. A history with one key usually has 250 bytes.
+const CREATED_BYTES_MAX: usize = 1024;
 
 /// What a label's history should know about one key.
 #[derive(Clone, Debug)]
@@ -37,6 +48,12 @@ impl LabelNote {
     pub(crate) fn of(identity: Name, record: &Record) -> Option<Self> {
         let history = Name(label::history_name(&record.subject)?);
         Some(Self { history, key: LabelledKey::of(Identity(identity.0), record) })
+    }
+
+    /// The history of a new label with only this note, which follows the record's write at the place `write`.
+    pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
+        let (value, end) = new_history(&[&self.key])?;
+        Some(Addition { write, collection: Collection::Labels, name: self.history, value, end })
     }
 }
 
@@ -58,6 +75,8 @@ pub struct Labels {
     side_data: SideData,
     /// The notes that no request waits for.
     unwritten: Mutex<Vec<LabelNote>>,
+    /// The histories that this server has created, until their next note. That note then needs no read.
+    created: Mutex<HashMap<Name, Value>>,
     dropped: DropCounter,
 }
 
@@ -69,7 +88,12 @@ type Results = BTreeMap<Name, Result<(), StoreError>>;
 
 impl Labels {
     pub(crate) fn new(side_data: SideData) -> Self {
-        Self { side_data, unwritten: Mutex::default(), dropped: DropCounter::default() }
+        Self {
+            side_data,
+            unwritten: Mutex::default(),
+            created: Mutex::default(),
+            dropped: DropCounter::default(),
+        }
     }
 
     /// The histories of the labels of `subjects`, in their order. A history is empty if the store has none.
@@ -97,6 +121,19 @@ impl Labels {
     /// Writes the notes that requests wait for, and answers in their order.
     pub(crate) async fn write_now(&self, notes: &[LabelNote]) -> Vec<Result<(), StoreError>> {
         self.write(notes, Expect::NewLabel).await
+    }
+
+    /// The store has created the history `name` with this value.
+    pub(crate) fn remember_created(&self, name: Name, history: Value) {
+        if history.bytes.len() > CREATED_BYTES_MAX {
+            return;
+        }
+        let mut created = self.created();
+        if created.len() >= CREATED_MAX {
+            // Most of them never get a note here, because their results went to other servers.
+            created.clear();
+        }
+        created.insert(name, history);
     }
 
     /// Keeps `note` for the next flush, if the buffer has room.
@@ -177,16 +214,21 @@ impl Labels {
 
     /// Writes each history as a new one. The histories that exist already stay in `left`.
     async fn create_histories(&self, left: &mut KeysByHistory<'_>, results: &mut Results) {
-        let mut names = Vec::new();
         let mut entries = Vec::new();
         for (name, keys) in &*left {
-            if let Some(Text::Put(text, kept)) = extended(None, keys) {
-                names.push(*name);
-                entries.push((*name, text, kept));
+            let is_known = self.created().contains_key(name);
+            if !is_known && let Some((history, end)) = new_history(keys) {
+                entries.push((*name, history, Kept::Until(end)));
             }
         }
-        let answers = self.side_data.add_all(Collection::Labels, entries).await;
-        for (name, answer) in names.into_iter().zip(answers) {
+        if entries.is_empty() {
+            return;
+        }
+        let answers = self.side_data.add_values(Collection::Labels, entries.clone()).await;
+        for ((name, history, _), answer) in entries.into_iter().zip(answers) {
+            if matches!(answer, Ok(None)) {
+                self.remember_created(name, history);
+            }
             let exists_already = matches!(answer, Ok(Some(_)));
             if !exists_already {
                 left.remove(&name);
@@ -195,17 +237,29 @@ impl Labels {
         }
     }
 
-    /// Reads and extends each history. The histories that other servers keep changing stay in `left`.
+    /// Reads or guesses each history, and extends it. The histories that other servers keep changing stay in `left`.
     async fn extend_histories(&self, left: &mut KeysByHistory<'_>, results: &mut Results) {
         let names: Vec<_> = left.keys().copied().collect();
         let extend = |at: usize, text: Option<&str>, _| (extended(text, &left[&names[at]]), ());
-        let answers = self.side_data.update_all(Collection::Labels, &names, extend).await;
+        let mut guesses = self.take_created(&names);
+        let answers =
+            self.side_data.update_known(Collection::Labels, &names, &mut guesses, extend).await;
         for (name, answer) in names.into_iter().zip(answers) {
             if answer != Err(busy()) {
                 left.remove(&name);
                 results.insert(name, answer);
             }
         }
+    }
+
+    fn take_created(&self, names: &[Name]) -> HashMap<Name, Value> {
+        let mut created = self.created();
+        names.iter().filter_map(|name| created.remove_entry(name)).collect()
+    }
+
+    fn created(&self) -> MutexGuard<'_, HashMap<Name, Value>> {
+        // The store checks each guess, so a poisoned lock does no harm.
+        self.created.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
@@ -228,6 +282,12 @@ enum Expect {
 fn parse(text: Option<&str>) -> Result<LabelHistory, StoreError> {
     let Some(text) = text else { return Ok(LabelHistory::default()) };
     serde_json::from_str(text).map_err(|error| StoreError::Unreadable(error.to_string()))
+}
+
+/// A history with only `keys`, and its end. `None` if they need no history.
+fn new_history(keys: &[&LabelledKey]) -> Option<(Value, StoreTime)> {
+    let Text::Put(text, Kept::Until(end)) = extended(None, keys)? else { return None };
+    Some((value(&text), end))
 }
 
 /// The history in `text` with `keys` added. `None` if they change nothing, or if `text` is unreadable.

@@ -11,7 +11,7 @@ use super::stamps::Inspection;
 use super::turn::Turn;
 use crate::incidents::Incident;
 use crate::tables::side_data::{ROUNDS_MAX, busy};
-use crate::{Collection, StoreError, Write};
+use crate::{Answers, Collection, StoreError, Write};
 
 /// The results of a batch.
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl Driver {
         // 3. Some claims must not run after the store has lost data. Their turns learn whether it has.
         self.look_for_data_loss(&mut turns).await;
 
-        // 4. `core` decides, and the store swaps the records.
+        // 4. `core` decides, and the store swaps the records. It can add a new label's history with them.
         self.swap_until_finished(&mut turns).await;
 
         // 5. The history of a label must have the key before the gateway hears that its claim is granted.
@@ -124,8 +124,19 @@ impl Driver {
             if writes.is_empty() {
                 return;
             }
-            let answers = self.store.swap(Collection::Records, writes).await;
-            for (turn, answer) in asking.into_iter().zip(answers) {
+            let mut histories = Vec::new();
+            for (place, turn) in asking.iter().enumerate() {
+                histories.extend(turn.new_history(place));
+            }
+            let Answers { results, added } =
+                self.store.swap_and_add(Collection::Records, writes, &histories).await;
+            for (history, is_added) in histories.into_iter().zip(added) {
+                if is_added {
+                    asking[history.write].drop_label_note();
+                    self.bookkeeping.after_history_is_added(history);
+                }
+            }
+            for (turn, answer) in asking.into_iter().zip(results) {
                 if answer.as_ref().is_err_and(StoreError::is_temporary) {
                     // The store may be full.
                     self.proven.doubt();

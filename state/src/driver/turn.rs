@@ -28,7 +28,7 @@ use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
 use crate::tables::side_data::busy;
-use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
+use crate::{Addition, Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// The operations of a batch on one key. The key's record is written once for all of them.
 pub(super) struct Turn<'o> {
@@ -80,6 +80,8 @@ enum Content {
 struct SentChange {
     /// The record's new version.
     version: Version,
+    /// Whether the turn expects nothing under the key's name.
+    is_new_key: bool,
     /// The new record, if it is a running execution's.
     running_record: Option<Record>,
     /// The claim or the outcome in the new record.
@@ -136,7 +138,8 @@ impl<'o> Turn<'o> {
 
         match swap::next(has_changed, certainty, &moment.into()) {
             Next::Write => {
-                let change = self.prepare_change(record, expiry, &driver.bookkeeping);
+                let change =
+                    self.prepare_change(record, expected.is_none(), expiry, &driver.bookkeeping);
                 let void_after = self.void_after(moment);
                 Some(Write { name: self.name, expected, change, void_after, counts })
             }
@@ -178,11 +181,18 @@ impl<'o> Turn<'o> {
     fn prepare_change(
         &mut self,
         record: Option<Record>,
+        is_new_key: bool,
         replaced_expiry: Option<Expiry>,
         bookkeeping: &Bookkeeping,
     ) -> Change {
         let version = Version::random();
-        let sent = SentChange { version, running_record: None, written: None, replaced_expiry };
+        let sent = SentChange {
+            version,
+            is_new_key,
+            running_record: None,
+            written: None,
+            replaced_expiry,
+        };
         let sent = self.sent.insert(sent);
         let Some(record) = record else { return Change::Delete };
         sent.written = Written::of(self.name, version, &record, &self.replies);
@@ -293,6 +303,21 @@ impl<'o> Turn<'o> {
     /// The note that the store must have before it gets this turn's write.
     pub(super) fn replaced_expiry(&self) -> Option<&Expiry> {
         self.sent.as_ref()?.replaced_expiry.as_ref()
+    }
+
+    /// The history that the key's label gets if it is new, for the write at the place `write`. `None` unless
+    /// that write grants a claim of a new key: the label of an older key has a history already.
+    pub(super) fn new_history(&self, write: usize) -> Option<Addition> {
+        let note = self.news.label.as_ref()?;
+        if !self.sent.as_ref()?.is_new_key || !self.grants_claim() {
+            return None;
+        }
+        note.to_addition(write)
+    }
+
+    /// The store has added the [new history](Self::new_history), so the label needs no other write.
+    pub(super) fn drop_label_note(&mut self) {
+        self.news.label = None;
     }
 
     /// What the history of the key's label has to learn. `None` unless the turn has succeeded.

@@ -9,8 +9,8 @@ use latchkey_core::time::StoreTime;
 
 use super::KEPT_LONGER_US;
 use crate::{
-    Change, Collection, Kept, Name, Store, StoreClock, StoreError, SwapResult, Swapped, Value,
-    Write,
+    Addition, Answers, Change, Collection, Kept, Name, Store, StoreClock, StoreError, SwapResult,
+    Swapped, Value, Write,
 };
 
 /// A store in memory.
@@ -73,10 +73,27 @@ impl Store for MemoryStore {
         collection: Collection,
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>> {
+        self.swap_and_add(collection, writes, &[]).await.results
+    }
+
+    async fn swap_and_add(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
         let mut inner = self.inner();
         let now = self.clock.now();
-        let swap = |write| Ok(SwapResult { now, result: inner.swap(collection, write, now) });
-        writes.into_iter().map(swap).collect()
+        let swapped: Vec<_> =
+            writes.into_iter().map(|write| inner.swap(collection, write, now)).collect();
+        let mut added = Vec::with_capacity(additions.len());
+        for addition in additions {
+            let is_made = swapped[addition.write] == Swapped::Done
+                && inner.swap(addition.collection, addition.to_write(), now) == Swapped::Done;
+            added.push(is_made);
+        }
+        let results = swapped.into_iter().map(|result| Ok(SwapResult { now, result })).collect();
+        Answers { results, added }
     }
 
     async fn list(

@@ -50,6 +50,20 @@ pub trait Store: Debug + Send + Sync + 'static {
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>>;
 
+    /// Like [`Self::swap`], and makes `additions` in the same request, which saves a round trip and a commit.
+    ///
+    /// A store makes an addition only if its write is done and its name is free. Of two additions with one
+    /// name, it makes at most one. A store may skip any addition, so the caller needs another way to write it.
+    async fn swap_and_add(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
+        let results = self.swap(collection, writes).await;
+        Answers { results, added: vec![false; additions.len()] }
+    }
+
     /// Up to `limit` of the listed entries after `after`, by name. A page is short only if it is the
     /// last one. Entries that change meanwhile may be missing, or have either value.
     ///
@@ -244,6 +258,31 @@ pub enum Kept {
     Until(StoreTime),
 }
 
+/// A new entry that follows a write: see [`Store::swap_and_add`]. It is not listed.
+#[derive(Clone, Debug)]
+pub struct Addition {
+    /// The place of its write among the writes of the request.
+    pub write: usize,
+    /// Not the collection of the writes.
+    pub collection: Collection,
+    /// Its name.
+    pub name: Name,
+    /// What it holds.
+    pub value: Value,
+    /// Until when it is kept.
+    pub end: StoreTime,
+}
+
+/// The results of writes and their additions.
+#[derive(Debug)]
+pub struct Answers {
+    /// One for each write, in their order.
+    pub results: Vec<Result<SwapResult, StoreError>>,
+    /// For each addition, whether the store says that it is made. If the result of its write is an error,
+    /// the addition may be made although this is `false`.
+    pub added: Vec<bool>,
+}
+
 /// The result of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SwapResult {
@@ -326,6 +365,17 @@ impl Value {
 impl Debug for Value {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Value({:x}, {} bytes)", self.version.0, self.bytes.len())
+    }
+}
+
+// === impl Addition ===
+
+impl Addition {
+    /// The write that makes the addition if its name is free. It has no deadline, so it belongs in the same
+    /// step as the write that it follows.
+    pub(crate) fn to_write(&self) -> Write {
+        let change = Change::Put(self.value.clone(), Kept::Until(self.end));
+        Write { change, ..Write::check(self.name, None) }
     }
 }
 

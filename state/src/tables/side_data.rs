@@ -158,9 +158,21 @@ impl SideData {
         collection: Collection,
         entries: Vec<(Name, String, Kept)>,
     ) -> Vec<Result<Option<String>, StoreError>> {
-        let write =
-            |(name, text, kept)| Text::Put(text, kept).write(name, self.clocks.estimate(&name).now);
-        let writes = entries.into_iter().map(write).collect();
+        let values = entries.into_iter().map(|(name, text, kept)| (name, value(&text), kept));
+        self.add_values(collection, values.collect()).await
+    }
+
+    /// The same for a caller that wants to know the versions. Each value comes from [`value()`].
+    pub(crate) async fn add_values(
+        &self,
+        collection: Collection,
+        entries: Vec<(Name, Value, Kept)>,
+    ) -> Vec<Result<Option<String>, StoreError>> {
+        let mut writes = Vec::with_capacity(entries.len());
+        for (name, value, kept) in entries {
+            let now = self.clocks.estimate(&name).now;
+            writes.push(Write::decided_at(now, name, None, Change::Put(value, kept)));
+        }
         let taken = |answer: Result<SwapResult, StoreError>| match answer?.result {
             Swapped::Done | Swapped::Changed(None) => Ok(None),
             Swapped::Changed(Some(value)) => Ok(Some(read(&value)?.to_owned())),

@@ -8,7 +8,9 @@ use latchkey_core::record::{OnAmbiguous, Subject};
 use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Store as _};
 
-use crate::support::{TTL_US, World, claim_under, claiming, in_time, response, scattered, subject};
+use crate::support::{
+    TTL_US, World, claim_under, claiming, identity, in_time, response, scattered, subject,
+};
 
 fn order() -> Subject {
     Subject { label: "Order 1001".to_owned(), ..subject() }
@@ -27,6 +29,57 @@ async fn standings(world: &World) -> Vec<Standing> {
     history(world).await.keys.iter().map(|key| key.standing).collect()
 }
 
+/// How many requests to the store `work` takes.
+async fn round_trips<T>(world: &World, work: impl Future<Output = T>) -> (usize, T) {
+    let before = world.store.swaps.load(Ordering::SeqCst);
+    let result = work.await;
+    (world.store.swaps.load(Ordering::SeqCst) - before, result)
+}
+
+#[tokio::test]
+async fn a_new_label_costs_no_round_trip_and_its_result_no_read() {
+    for (skips_additions, expected) in [(false, 1), (true, 2)] {
+        let world = World::start().await;
+        world.store.skips_additions.store(skips_additions, Ordering::SeqCst);
+        let (claim_trips, ticket) = round_trips(&world, world.win_as(1, labelled(1))).await;
+        assert_eq!(claim_trips, expected);
+        world.complete(1, &ticket, response(1)).await;
+        let driver = world.driver();
+        assert_eq!(round_trips(&world, driver.bookkeeping().labels.flush()).await, (1, Ok(())));
+        assert_eq!(round_trips(&world, world.claim_as(1, labelled(2))).await.0, 1, "a replay");
+        assert_eq!(standings(&world).await, [Standing::Succeeded]);
+    }
+}
+
+#[tokio::test]
+async fn a_claim_that_is_not_granted_leaves_no_history() {
+    let world = World::start().await;
+    world.win(1, 1).await;
+    let reply = world.claim_as(1, labelled(2)).await;
+    assert!(matches!(reply, Reply::NotClaimed(_)), "{reply:?}");
+    world.driver().bookkeeping().labels.flush().await.unwrap();
+    assert_eq!(history(&world).await, LabelHistory::default());
+}
+
+#[tokio::test]
+async fn two_claims_of_one_batch_are_both_in_the_history_of_their_label() {
+    let world = World::start().await;
+    let claims = vec![claiming(identity(1), labelled(1)), claiming(identity(2), labelled(2))];
+    let results = world.driver().apply(claims).await.unwrap().results;
+    assert!(matches!(results[..], [Ok(Reply::Claimed(_)), Ok(Reply::Claimed(_))]), "{results:?}");
+    assert_eq!(standings(&world).await, [Standing::Running, Standing::Running]);
+}
+
+#[tokio::test]
+async fn a_result_keeps_the_key_that_another_server_has_added_meanwhile() {
+    let world = World::start().await;
+    let ticket = world.win_as(1, labelled(1)).await;
+    world.another().await.apply(vec![claiming(identity(2), labelled(2))]).await.unwrap();
+    world.complete(1, &ticket, response(1)).await;
+    world.driver().bookkeeping().labels.flush().await.unwrap();
+    assert_eq!(standings(&world).await, [Standing::Succeeded, Standing::Running]);
+}
+
 #[tokio::test]
 async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
     let world = World::start().await;
@@ -43,10 +96,16 @@ async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
 
 #[tokio::test]
 async fn whichever_write_fails_no_claim_is_granted_without_its_note() {
-    for fault in [Fault::IsDown, Fault::LosesAnswer] {
+    for (fault, skips_additions) in [
+        (Fault::IsDown, false),
+        (Fault::IsDown, true),
+        (Fault::LosesAnswer, false),
+        (Fault::LosesAnswer, true),
+    ] {
         let mut refusals = 0;
         for failing in 1..=4 {
             let world = World::start().await;
+            world.store.skips_additions.store(skips_additions, Ordering::SeqCst);
             world.store.fail_all(fault);
             let swap = world.store.swaps.load(Ordering::SeqCst) + failing;
             world.store.fail(swap, swap);
@@ -59,7 +118,11 @@ async fn whichever_write_fails_no_claim_is_granted_without_its_note() {
             }
             assert_eq!(standings(&world).await, [Standing::Running], "{fault:?} at {failing}");
         }
-        assert!(refusals >= 2, "the record and the note can both fail");
+        let writes = if skips_additions { 2 } else { 1 };
+        assert_eq!(
+            refusals, writes,
+            "the record can fail, and so can a note that is written alone"
+        );
     }
 }
 

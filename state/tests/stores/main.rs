@@ -1,5 +1,6 @@
 //! What every store must do, on each of them.
 
+mod additions;
 mod audit;
 mod duplicates;
 mod histories;
@@ -38,6 +39,10 @@ macro_rules! suite_of_all {
                 entries_are_dropped_after_their_end_and_not_before,
                 a_look_up_finds_listed_and_unlisted_entries_of_its_collection,
                 the_clock_goes_on,
+            }
+            additions {
+                an_addition_needs_a_done_write_and_a_free_name,
+                the_answer_names_the_additions_that_are_made_in_any_shard,
             }
             races {
                 one_of_many_writers_wins,

@@ -1,4 +1,7 @@
 //! Postgres. One procedure carries out a whole batch: see `postgres/schema.sql`.
+//!
+//! This store skips all [additions](Store::swap_and_add). The procedure writes to one collection and begins
+//! its own transaction, so no other statement can share its commit.
 
 mod batch;
 mod connection;

@@ -30,7 +30,8 @@ use self::script::Call;
 use self::settings::Settings;
 use super::network::TimeLimit;
 use crate::{
-    Collection, Name, Space, SpaceLimit, Store, StoreError, StoreUrl, SwapResult, Value, Write,
+    Addition, Answers, Collection, Name, Space, SpaceLimit, Store, StoreError, StoreUrl,
+    SwapResult, Value, Write,
 };
 
 /// A store in Redis or Valkey.
@@ -38,6 +39,12 @@ pub struct RedisStore {
     masters: Masters,
     /// For large writes, so that others do not wait behind them.
     bulk: Masters,
+}
+
+/// The answers of one group, by the places of the writes and additions in the batch.
+struct GroupAnswers {
+    results: Vec<(usize, Result<SwapResult, StoreError>)>,
+    made_additions: Vec<usize>,
 }
 
 impl RedisStore {
@@ -57,22 +64,42 @@ impl RedisStore {
         Ok(Self { masters, bulk })
     }
 
-    /// Carries out the writes of one group. Each comes with its place in the batch.
+    /// Carries out the writes of one group. Each comes with its place in the batch, and they are in that
+    /// order. Of the batch's `additions`, it sends those that are in the same group as their write.
     async fn swap_in(
         &self,
         group: usize,
         collection: Collection,
         writes: Vec<(usize, Write)>,
-    ) -> Vec<(usize, Result<SwapResult, StoreError>)> {
-        let call = Call::new(collection, writes.iter().map(|(_, write)| write));
+        additions: &[Addition],
+    ) -> GroupAnswers {
+        let (mut sent, mut sent_places) = (Vec::new(), Vec::new());
+        for (place, addition) in additions.iter().enumerate() {
+            if self.masters.group(addition.name.shard()) == group
+                && let Ok(at) = writes.binary_search_by_key(&addition.write, |(place, _)| *place)
+            {
+                sent.push((at, addition));
+                sent_places.push(place);
+            }
+        }
+        let call =
+            Call::new(collection, writes.iter().map(|(_, write)| write)).with_additions(&sent);
         let masters =
             if writes.iter().any(|(_, it)| it.is_large()) { &self.bulk } else { &self.masters };
+        let count = writes.len();
         let places = writes.into_iter().map(|(place, _)| place);
         let reply = masters.ask(group, |redis| async move { call.run(&redis).await }).await;
-        match reply.and_then(script::answers) {
-            Ok(answers) => places.zip(answers).collect(),
+        let mut made_additions = Vec::new();
+        let results = match reply.and_then(|reply| script::answers(reply, count)) {
+            Ok(Answers { results, added }) => {
+                for (place, is_made) in sent_places.into_iter().zip(added) {
+                    made_additions.extend(is_made.then_some(place));
+                }
+                places.zip(results).collect()
+            }
             Err(error) => places.map(|place| (place, Err(error.clone()))).collect(),
-        }
+        };
+        GroupAnswers { results, made_additions }
     }
 
     /// Sends a command that reads an array from one shard.
@@ -136,15 +163,32 @@ impl Store for RedisStore {
         collection: Collection,
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>> {
+        self.swap_and_add(collection, writes, &[]).await.results
+    }
+
+    async fn swap_and_add(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (place, write) in writes.into_iter().enumerate() {
             groups.entry(self.masters.group(write.name.shard())).or_default().push((place, write));
         }
-        let swaps =
-            groups.into_iter().map(|(group, writes)| self.swap_in(group, collection, writes));
-        let mut answers: Vec<_> = join_all(swaps).await.into_iter().flatten().collect();
-        answers.sort_unstable_by_key(|(place, _)| *place);
-        answers.into_iter().map(|(_, answer)| answer).collect()
+        let swaps = groups
+            .into_iter()
+            .map(|(group, writes)| self.swap_in(group, collection, writes, additions));
+        let mut results = Vec::new();
+        let mut added = vec![false; additions.len()];
+        for group in join_all(swaps).await {
+            results.extend(group.results);
+            for place in group.made_additions {
+                added[place] = true;
+            }
+        }
+        results.sort_unstable_by_key(|(place, _)| *place);
+        Answers { results: results.into_iter().map(|(_, result)| result).collect(), added }
     }
 
     async fn list(

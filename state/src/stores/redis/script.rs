@@ -10,7 +10,8 @@ use super::connection::Connection;
 use super::keys;
 use crate::stores::KEPT_LONGER_US;
 use crate::{
-    Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
+    Addition, Answers, Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value,
+    Version, Write,
 };
 
 const CODE: &str = include_str!("swap.lua");
@@ -51,6 +52,21 @@ impl Call {
         call
     }
 
+    /// Appends all additions. Each comes with the place of its write in this call.
+    pub(super) fn with_additions(mut self, additions: &[(usize, &Addition)]) -> Self {
+        if additions.is_empty() {
+            return self;
+        }
+        for (at, addition) in additions {
+            self.keys.push(keys::entry(addition.collection, &addition.name));
+            self.args.push((at + 1).to_string().into_bytes());
+            self.args.push(entry(&addition.value));
+            self.args.push(dropped_at_ms(addition.end).into_bytes());
+        }
+        self.args.push(additions.len().to_string().into_bytes());
+        self
+    }
+
     /// Looks at an entry of each of `shards`, and changes nothing.
     pub(super) fn checks(shards: impl Iterator<Item = usize>) -> Self {
         let first = |shard| Name([(shard as u8) << 4; 32]);
@@ -84,20 +100,27 @@ fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
         Change::Nothing | Change::Read => (Vec::new(), "unchanged".to_owned()),
         Change::Delete => (Vec::new(), "deleted".to_owned()),
         Change::Put(value, kept) => {
-            let mut new = value.version.0.to_be_bytes().to_vec();
-            new.extend(&value.bytes);
             let kept = match kept {
                 Kept::Listed => "listed".to_owned(),
-                Kept::Until(end) => end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string(),
+                Kept::Until(end) => dropped_at_ms(*end),
             };
-            (new, kept)
+            (entry(value), kept)
         }
     };
     (new, kept.into_bytes())
 }
 
-/// What the script returned for each write.
-pub(super) fn answers(reply: Reply) -> Result<Vec<Result<SwapResult, StoreError>>, StoreError> {
+/// What Redis keeps of `value`. [`value()`] reads it.
+fn entry(value: &Value) -> Vec<u8> {
+    [&value.version.0.to_be_bytes()[..], &value.bytes[..]].concat()
+}
+
+fn dropped_at_ms(end: StoreTime) -> String {
+    end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string()
+}
+
+/// What the script returned for a call with this number of `writes`.
+pub(super) fn answers(reply: Reply, writes: usize) -> Result<Answers, StoreError> {
     let Reply::Array(parts) = reply else { return Err(unexpected()) };
     let mut parts = parts.into_iter();
     let mut number = || {
@@ -105,7 +128,10 @@ pub(super) fn answers(reply: Reply) -> Result<Vec<Result<SwapResult, StoreError>
         number.ok_or_else(unexpected)
     };
     let now = StoreTime(number()? * 1_000_000 + number()?);
-    Ok(parts.map(|result| Ok(SwapResult { now, result: swapped(result)? })).collect())
+    let answer = |result: Reply| swapped(result).map(|result| SwapResult { now, result });
+    let results = parts.by_ref().take(writes).map(answer).collect();
+    let added = parts.map(|made| made == Reply::Int(1)).collect();
+    Ok(Answers { results, added })
 }
 
 pub(super) fn unexpected() -> StoreError {

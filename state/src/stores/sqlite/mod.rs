@@ -26,8 +26,8 @@ use self::damage::Damage;
 use self::trust::Trust;
 use self::writer::{Job, Writer};
 use crate::{
-    Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit, Store, StoreError,
-    StoreUrl, SwapResult, Value, Version, Write,
+    Addition, Answers, Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, SpaceLimit,
+    Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
 };
 
 /// A server checks a file of up to this size before every start, because that takes less than a second.
@@ -150,10 +150,25 @@ impl Store for SqliteStore {
         collection: Collection,
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>> {
+        self.swap_and_add(collection, writes, &[]).await.results
+    }
+
+    async fn swap_and_add(
+        &self,
+        collection: Collection,
+        writes: Vec<Write>,
+        additions: &[Addition],
+    ) -> Answers {
         let count = writes.len();
-        match self.writer.ask(|answer| Job::Swap(collection, writes, answer)).await {
-            Ok(answers) => answers.into_iter().map(Ok).collect(),
-            Err(error) => vec![Err(error); count],
+        match self
+            .writer
+            .ask(|answer| Job::Swap(collection, writes, additions.to_vec(), answer))
+            .await
+        {
+            Ok(answers) => answers,
+            Err(error) => {
+                Answers { results: vec![Err(error); count], added: vec![false; additions.len()] }
+            }
         }
     }
 

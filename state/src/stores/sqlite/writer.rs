@@ -14,7 +14,7 @@ use super::rows::Rows;
 use super::schema::{empty_log, has_small_pages, keep_log};
 use crate::stores::KEPT_LONGER_US;
 use crate::stores::clock::wall_time;
-use crate::{Change, Collection, Entry, StoreError, SwapResult, Swapped, Write};
+use crate::{Addition, Answers, Change, Collection, Entry, StoreError, SwapResult, Swapped, Write};
 
 /// How many jobs may wait. More senders than this wait to get in.
 const QUEUE_JOBS_MAX: usize = 1024;
@@ -34,13 +34,13 @@ type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
 
 /// A job for the thread.
 pub(super) enum Job {
-    Swap(Collection, Vec<Write>, Waiting<Vec<SwapResult>>),
+    Swap(Collection, Vec<Write>, Vec<Addition>, Waiting<Answers>),
     DropExpired(usize, Waiting<usize>),
 }
 
 /// The result of a job, which counts once the transaction is committed.
 enum Done {
-    Swap(Vec<Swapped>),
+    Swap { swapped: Vec<Swapped>, added: Vec<bool> },
     DropExpired(usize),
 }
 
@@ -180,9 +180,9 @@ fn answer(jobs: Vec<Job>, results: Vec<Done>) {
     for (job, result) in jobs.into_iter().zip(results) {
         // Callers that do not wait any more need no answer.
         match (job, result) {
-            (Job::Swap(_, _, waiting), Done::Swap(results)) => {
-                let answer = |result| SwapResult { now, result };
-                drop(waiting.send(Ok(results.into_iter().map(answer).collect())));
+            (Job::Swap(.., waiting), Done::Swap { swapped, added }) => {
+                let results = swapped.into_iter().map(|result| Ok(SwapResult { now, result }));
+                drop(waiting.send(Ok(Answers { results: results.collect(), added })));
             }
             (Job::DropExpired(_, waiting), Done::DropExpired(n)) => drop(waiting.send(Ok(n))),
             (Job::Swap(..) | Job::DropExpired(..), _) => {}
@@ -217,10 +217,18 @@ impl Job {
         counts: &mut Counts,
     ) -> rusqlite::Result<Done> {
         match self {
-            Self::Swap(collection, writes, _) => {
+            Self::Swap(collection, writes, additions, _) => {
                 let writes = std::mem::take(writes).into_iter();
                 let results = writes.map(|write| swap(rows, *collection, write, now, counts));
-                Ok(Done::Swap(results.collect::<Result<_, _>>()?))
+                let swapped = results.collect::<Result<Vec<_>, _>>()?;
+                let mut added = Vec::with_capacity(additions.len());
+                for addition in &*additions {
+                    let is_made = swapped[addition.write] == Swapped::Done
+                        && swap(rows, addition.collection, addition.to_write(), now, counts)?
+                            == Swapped::Done;
+                    added.push(is_made);
+                }
+                Ok(Done::Swap { swapped, added })
             }
             Self::DropExpired(limit, _) => {
                 let ended_us = now.0.saturating_sub(KEPT_LONGER_US);
@@ -231,7 +239,7 @@ impl Job {
 
     fn fail(self, error: &StoreError) {
         match self {
-            Self::Swap(_, _, waiting) => drop(waiting.send(Err(error.clone()))),
+            Self::Swap(.., waiting) => drop(waiting.send(Err(error.clone()))),
             Self::DropExpired(_, waiting) => drop(waiting.send(Err(error.clone()))),
         }
     }
