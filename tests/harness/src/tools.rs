@@ -49,9 +49,13 @@ impl Tools {
         })
     }
 
-    /// Uses the server and the filter in `folder`, if they exist.
+    /// Uses the server, the filter and the Envoy in `folder`, if they exist.
     pub fn prefer(&mut self, folder: &Path) {
-        let known = [("latchkey", &mut self.latchkey), ("latchkey_plugin.wasm", &mut self.filter)];
+        let known = [
+            ("latchkey", &mut self.latchkey),
+            ("latchkey_plugin.wasm", &mut self.filter),
+            ("envoy", &mut self.envoy),
+        ];
         for (name, path) in known {
             let other = folder.join(name);
             if other.is_file() {

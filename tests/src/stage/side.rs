@@ -19,8 +19,8 @@ pub struct Side {
 }
 
 impl Side {
-    /// Starts one in front of the payments of `stage`, with the store at `url`. It prefers a server and a
-    /// filter in the stage's folder `name`.
+    /// Starts one in front of the payments of `stage`, with the store at `url`. It prefers a server, a
+    /// filter and an Envoy in the stage's folder `name`.
     ///
     /// # Errors
     /// As [`Stage::start_with`].
@@ -59,6 +59,14 @@ impl Side {
             gateway::Parts { tools, latchkey, folder, watchdog, upstream, state, state_tls: None };
         let gateway = Gateway::start(&format!("envoy-{name}"), &parts, true, &change).await?;
         Ok(Self { gateway, link, server, metrics })
+    }
+
+    /// A statistic of the gateway.
+    ///
+    /// # Errors
+    /// When Envoy does not respond.
+    pub async fn statistic(&self, name: &str) -> anyhow::Result<u64> {
+        self.gateway.statistic(name).await
     }
 
     /// The gateway's process.

@@ -12,6 +12,7 @@ use serde_json::Value;
 mod envoy_config;
 mod envoy_gateway;
 mod existing_envoy;
+mod failed_vm;
 mod istio;
 mod istio_gateway;
 mod istio_sidecar;
