@@ -43,6 +43,7 @@ tested_pages! {
     clients: "docs/clients.md",
     data: "docs/data.md",
     deploying: "docs/deploying.md",
+    duplicates: "docs/duplicates.md",
     envoy: "docs/envoy.md",
     events: "docs/events.md",
     filter: "docs/filter.md",
