@@ -189,6 +189,13 @@ pub struct Framed {
     body_at: usize,
 }
 
+/// What counts of a body: its bytes, its JSON value, or the digest of a large one.
+struct CountedBody<'a> {
+    version: u32,
+    content_type: Cow<'a, [u8]>,
+    bytes: Cow<'a, [u8]>,
+}
+
 // === impl Framed ===
 
 impl Framed {
@@ -276,56 +283,75 @@ impl Recipe {
     /// it only equals the same bytes, and never a body that was read as JSON.
     #[must_use]
     pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
-        self.frame(request).digest(request.authority)
+        self.frame(request, self.counted_body(request).as_ref()).digest(request.authority)
     }
 
-    /// What [`Self::digest`] hashes.
+    /// What [`Self::digest`] hashes, for each of `recipes`. Recipes that count the body in the same way
+    /// share one pass over it.
     #[must_use]
-    pub fn frame(&self, request: &Parts<'_>) -> Framed {
-        let excluded = &self.body_exclude;
-        match self.body {
-            BodyMode::Raw => self.raw(request),
-            BodyMode::Json => match json::canonical(request, json::Numbers::AsWritten, excluded) {
-                Some(value) => self.join(request, VERSION_JSON, &value),
-                None => self.raw(request),
-            },
-            BodyMode::JsonValues => {
-                match json::canonical(request, json::Numbers::ByValue, excluded) {
-                    Some(value) => {
-                        let content_type = json::media_type(request.content_type);
-                        let request = Parts { content_type: &content_type, ..*request };
-                        self.join(&request, VERSION_VALUES, &value)
-                    }
-                    None => self.raw(request),
-                }
+    pub fn frame_all(recipes: &[Cow<'_, Self>], request: &Parts<'_>) -> Vec<Framed> {
+        let mut bodies = Vec::<(Self, Option<CountedBody<'_>>)>::new();
+        let mut frames = Vec::with_capacity(recipes.len());
+        for recipe in recipes {
+            let for_body = recipe.for_body();
+            if let Some((_, body)) = bodies.iter().find(|(known, _)| *known == for_body) {
+                frames.push(recipe.frame(request, body.as_ref()));
+            } else {
+                let body = for_body.counted_body(request);
+                frames.push(recipe.frame(request, body.as_ref()));
+                bodies.push((for_body, body));
             }
-            BodyMode::Ignore => Framed {
-                version: VERSION_IGNORE,
-                bytes: Vec::new(),
-                host: self.host,
-                host_at: None,
-                body_at: 0,
-            },
         }
+        frames
     }
 
-    fn raw(&self, request: &Parts<'_>) -> Framed {
+    /// The recipe without what it says about headers, query and host.
+    fn for_body(&self) -> Self {
+        let (headers, query_exclude) = (Vec::new(), Vec::new());
+        Self { headers, query_exclude, host: HostMode::default(), ..self.clone() }
+    }
+
+    /// `None` if nothing of the request counts.
+    fn counted_body<'a>(&self, request: &Parts<'a>) -> Option<CountedBody<'a>> {
+        let json = |version, numbers, content_type| {
+            let bytes = json::canonical(request, numbers, &self.body_exclude)?.into();
+            Some(CountedBody { version, content_type, bytes })
+        };
+        let as_json = match self.body {
+            BodyMode::Ignore => return None,
+            BodyMode::Raw => None,
+            BodyMode::Json => {
+                json(VERSION_JSON, json::Numbers::AsWritten, request.content_type.into())
+            }
+            BodyMode::JsonValues => {
+                let media_type = json::media_type(request.content_type);
+                json(VERSION_VALUES, json::Numbers::ByValue, media_type.into())
+            }
+        };
+        Some(as_json.unwrap_or_else(|| self.raw_body(request)))
+    }
+
+    fn raw_body<'a>(&self, request: &Parts<'a>) -> CountedBody<'a> {
         let Parts { content_type, content_encoding, body, .. } = *request;
         let normal = self.normalize.iter().find_map(|format| {
             format.normalize(content_type, content_encoding, body, &self.body_exclude)
         });
-        let request = &match &normal {
-            Some((content_type, body)) => Parts { content_type, body, ..*request },
-            None => *request,
+        let (content_type, bytes): (Cow<'a, [u8]>, Cow<'a, [u8]>) = match normal {
+            Some((content_type, body)) => (content_type.into(), body.into()),
+            None => (content_type.into(), body.into()),
         };
-        if request.body.len() < LARGE_BYTES {
-            self.join(request, VERSION_RAW, request.body)
-        } else {
-            self.join(request, VERSION_LARGE, blake3::hash(request.body).as_bytes())
+        if bytes.len() < LARGE_BYTES {
+            return CountedBody { version: VERSION_RAW, content_type, bytes };
         }
+        let digest = blake3::hash(&bytes).as_bytes().to_vec();
+        CountedBody { version: VERSION_LARGE, content_type, bytes: digest.into() }
     }
 
-    fn join(&self, request: &Parts<'_>, version: u32, body: &[u8]) -> Framed {
+    fn frame(&self, request: &Parts<'_>, body: Option<&CountedBody<'_>>) -> Framed {
+        let Some(&CountedBody { version, ref content_type, bytes: ref body }) = body else {
+            let (version, host) = (VERSION_IGNORE, self.host);
+            return Framed { version, bytes: Vec::new(), host, host_at: None, body_at: 0 };
+        };
         let chosen: Vec<_> = self
             .headers
             .iter()
@@ -341,7 +367,7 @@ impl Recipe {
         let host_at = Some(framed(request.method));
         framed(request.path);
         framed(&query::without(request.query, &self.query_exclude));
-        framed(request.content_type);
+        framed(content_type);
         framed(request.content_encoding);
         framed(&(chosen.len() as u64).to_be_bytes());
         for (name, value) in chosen {

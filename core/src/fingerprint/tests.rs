@@ -40,6 +40,28 @@ fn every_part_counts() {
 }
 
 #[test]
+fn a_recipe_has_the_same_digest_next_to_others_as_alone() {
+    let recipes = [
+        Recipe::default(),
+        Recipe { headers: vec!["x-account".to_owned()], ..Recipe::default() },
+        Recipe { query_exclude: vec!["a".to_owned()], host: HostMode::Ignore, ..json() },
+        json(),
+        Recipe { body_exclude: vec!["amount".to_owned()], ..json() },
+        Recipe { body: BodyMode::JsonValues, ..json() },
+        Recipe { body: BodyMode::Ignore, ..json() },
+    ]
+    .map(Cow::<Recipe>::Owned);
+    let headers = [("x-account".to_owned(), "acme".to_owned())];
+    let large = format!("{{\"amount\": 1.0, \"note\": \"{}\"}}", "x".repeat(LARGE_BYTES));
+    for body in [BASE.body, large.as_bytes()] {
+        let request = Parts { headers: &headers, body, ..BASE };
+        let together = Recipe::frame_all(&recipes, &request);
+        let together: Vec<_> = together.iter().map(|it| it.digest(request.authority)).collect();
+        assert_eq!(together, recipes.each_ref().map(|recipe| recipe.digest(&request)));
+    }
+}
+
+#[test]
 fn chosen_headers_count_and_others_do_not() {
     let recipe = Recipe { headers: vec!["x-version".to_owned()], ..Recipe::default() };
     let of = |lines: &[(&str, &str)]| {

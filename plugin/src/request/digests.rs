@@ -57,8 +57,7 @@ impl Digests {
             }
             by_name.push(indexes);
         }
-        let digest = |recipe: &Recipe| {
-            let mut framed = recipe.frame(request);
+        let digest = |(recipe, mut framed): (&Cow<'_, Recipe>, Framed)| {
             let (value, has_body) =
                 (framed.digest(request.authority), framed.size() <= FRAMED_BYTES_MAX);
             if !has_body {
@@ -66,7 +65,8 @@ impl Digests {
             }
             Digest { recipe: recipe.checksum(), value, framed, has_body }
         };
-        let digests: Vec<_> = recipes.iter().map(|it| digest(it)).collect();
+        let frames = Recipe::frame_all(&recipes, request);
+        let digests: Vec<_> = recipes.iter().zip(frames).map(digest).collect();
         let is_attached = rule.execute == Execute::Attached;
         let needs_body = is_attached && digests.iter().any(|it| it.framed.has_changed());
         let body =
