@@ -26,6 +26,19 @@ pub(crate) fn after_answer(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
     as_facts(&doubt::doubts_after_answer(case, admin.driver.moment().now), case.record)
 }
 
+/// What the other keys of its order say now against a new run of this stored error.
+pub(crate) async fn against_rerun(
+    admin: &Admin,
+    scope: &Scope,
+    identity: Identity,
+    record: &Record,
+) -> Vec<Doubt> {
+    let keys = [(identity, record)];
+    let others = other_keys(admin, scope, &keys, Search::BeforeRerun).await;
+    let others = others.into_iter().next().unwrap_or_default();
+    as_facts(doubt::against_rerun(record, &others).as_slice(), record)
+}
+
 fn as_facts(doubts: &[doubt::Doubt], record: &Record) -> Vec<Doubt> {
     let mut facts = Vec::new();
     for doubt in doubts {

@@ -16,7 +16,7 @@ use latchkey_core::transition::{self, Env};
 use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
 
-use super::super::doubts::{Search, after_answer, of_case, other_keys};
+use super::super::doubts::{Search, after_answer, against_rerun, of_case, other_keys};
 use super::command::{Requester, Target, What, late};
 use super::grounds::{Grounds, Weighed};
 use super::{outcome, proposal, proposed_keys, supplied};
@@ -199,13 +199,29 @@ pub(crate) async fn prepare_with(
     if !record.terms.second_person {
         return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
     }
+    let first = proposal::read(admin, identity, &record).await?;
+    let mut is_rerun = matches!(grounds, Grounds::StoredError { .. });
+    let is_rerun_proposed = first.as_ref().is_some_and(|first| first.is_rerun);
+    if is_rerun_proposed && !is_rerun && action == Action::Forget && unchanged.is_none() {
+        // Anna proposes a rerun on Friday, and the client pays with a new key on Saturday. Ben's
+        // approval on Monday is a plain delete, which would not look at that key.
+        let found = against_rerun(admin, &actor.sees(), identity, &record).await;
+        let weighed = grounds.weigh(found, force);
+        if !weighed.standing.is_empty() {
+            let detail = grounds.objection(&weighed.standing);
+            let step = Step::Doubted { doubts: weighed.standing, detail };
+            return Ok(Change { step, ..change });
+        }
+        change.despite.extend(weighed.overridden);
+        is_rerun = true;
+    }
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
     let response = what.outcome().and_then(supplied::as_supplied);
     let (status, despite) = (change.status, doubts::kinds(&change.despite));
     let id = String::new();
-    let own = Proposal { id, actor, reason, action, seen, force, status, response, despite };
+    let own =
+        Proposal { id, actor, reason, action, seen, force, status, response, despite, is_rerun };
     change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), &record);
-    let first = proposal::read(admin, identity, &record).await?;
     change.step = match (first, unchanged) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {
             Step::Propose(Box::new(own), outcome::REPLACED)

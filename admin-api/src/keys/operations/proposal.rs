@@ -264,8 +264,8 @@ pub(super) fn is_same_change(first: &Proposal, second: &Proposal) -> bool {
     let (id, actor, reason) = (second.id.clone(), second.actor.clone(), second.reason.clone());
     // A doubt that has ended needs no override, but the first operator must have seen each that remains.
     let has_seen_doubts = second.despite.iter().all(|kind| first.despite.contains(kind));
-    let despite = second.despite.clone();
-    has_seen_doubts && Proposal { id, actor, reason, despite, ..first.clone() } == *second
+    let (despite, is_rerun) = (second.despite.clone(), second.is_rerun);
+    has_seen_doubts && Proposal { id, actor, reason, despite, is_rerun, ..first.clone() } == *second
 }
 
 /// Whether both have the same author. `Anna` is no second person for `anna`.

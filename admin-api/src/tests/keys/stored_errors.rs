@@ -230,6 +230,35 @@ async fn a_rule_with_a_second_person_needs_both() {
     assert_eq!(rerun(&ben, &not_found()).await["deleted"], 1);
 }
 
+/// Deletes the key `name` on its own, as an approval does.
+async fn delete(world: &World, name: &str, despite: &[&str]) -> Value {
+    let path = format!("/keys/{}/forget", identity(name).to_hex());
+    let body = json!({ "seen": world.seen(name).await, "reason": "agreed", "despite": despite });
+    world.post(&path, &body).await.json()
+}
+
+#[tokio::test]
+async fn the_approval_of_one_key_notices_that_another_key_has_paid_since_the_proposal() {
+    let anna = World::start().await;
+    let ben = anna.for_user("ben", Rights::everywhere(Role::Operator, false)).await;
+    for (order, name) in [("1001", "paid-since"), ("1002", "unpaid")] {
+        let mut claim = request_for(order, name);
+        claim.terms.second_person = true;
+        answer(&anna, claim, 404, None).await;
+    }
+    assert_eq!(rerun(&anna, &not_found()).await["needs_approval"], 2);
+    answer_next(&anna, "1001", "new", 201).await;
+
+    assert_eq!(delete(&ben, "unpaid", &[]).await["outcome"], "forgotten");
+    let paid = "other_key_succeeded";
+    assert_eq!(delete(&ben, "paid-since", &[]).await["doubts"][0]["kind"], paid);
+
+    // Both have to override a doubt that the first operator has not seen.
+    assert_eq!(delete(&ben, "paid-since", &[paid]).await["outcome"], "needs_approval");
+    assert_eq!(delete(&anna, "paid-since", &[]).await["doubts"][0]["kind"], paid);
+    assert_eq!(delete(&anna, "paid-since", &[paid]).await["outcome"], "forgotten");
+}
+
 #[tokio::test]
 async fn a_preview_that_is_cut_says_where_the_next_one_begins() {
     let world = World::start().await;

@@ -111,6 +111,9 @@ pub struct Proposal {
     /// The kinds of doubts that they have overridden. The second operator has to override them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub despite: Vec<DoubtKind>,
+    /// Whether it lets a stored error run again. An approval then checks the other keys of the order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rerun: bool,
 }
 
 /// Ends a proposal without changing its key. The response is the [`Proposal`] that has ended.
