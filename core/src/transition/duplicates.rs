@@ -64,8 +64,10 @@ impl Finding {
     pub fn in_step(event: &Event, was_released: bool, step: &Step, now: StoreTime) -> Option<Self> {
         let record = step.record.as_ref()?;
         if let Reply::Claimed(claimed) = &step.reply {
-            let cause = cause_of_retry(record, claimed, was_released, step)?;
-            return Some(Self::of_latest_attempt(record, cause, now));
+            return match cause_of_retry(claimed, was_released, step) {
+                Some(cause) => Some(Self::of_latest_attempt(record, cause, now)),
+                None => Self::of_earlier_retry(record, now),
+            };
         }
         if step.counts.suspected_duplicates == 0 {
             return None;
@@ -82,6 +84,21 @@ impl Finding {
             Event::Filter { .. } | Event::Operator { .. } => (Cause::UnknownOutcome, record.fence),
         };
         Some(Self { cause, fence, at: now })
+    }
+
+    /// The finding for the attempt that followed the last suspected one.
+    ///
+    /// The store can take a claim while its server crashes or stops waiting, and then no entry is written. So each
+    /// later claim of the key makes the same finding again.
+    fn of_earlier_retry(record: &Record, now: StoreTime) -> Option<Self> {
+        let suspect = record.history.iter().filter(|past| past.suspected).last()?;
+        let cause = Cause::UnknownOutcome;
+        Some(match record.history.iter().find(|past| past.fence.0 > suspect.fence.0) {
+            Some(retry) => {
+                Self { cause, fence: retry.fence, at: StoreTime(retry.fence.0).min(now) }
+            }
+            None => Self::of_latest_attempt(record, cause, now),
+        })
     }
 
     /// What it means if the service has said "done" about the attempt with `fence`, and the key could not note
@@ -126,19 +143,10 @@ pub const fn is_released(record: &Record) -> bool {
     matches!(record.state, State::Retryable { released: true, .. })
 }
 
-fn cause_of_retry(
-    record: &Record,
-    claimed: &Claimed,
-    was_released: bool,
-    step: &Step,
-) -> Option<Cause> {
-    if claimed.attempt == 1 {
+/// Why this claim is a second run, if it is a new attempt.
+fn cause_of_retry(claimed: &Claimed, was_released: bool, step: &Step) -> Option<Cause> {
+    if claimed.attempt == 1 || claimed.repeated {
         return None;
-    }
-    if claimed.repeated {
-        // The server that granted the claim may have crashed before it wrote the entry.
-        let follows_suspected = record.history.iter().last().is_some_and(|past| past.suspected);
-        return follows_suspected.then_some(Cause::UnknownOutcome);
     }
     if step.counts.suspected_duplicates == 0 {
         return was_released.then_some(Cause::Release);

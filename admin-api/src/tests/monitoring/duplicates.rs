@@ -111,6 +111,28 @@ async fn a_repeated_claim_writes_the_entry_that_a_crashed_server_did_not_write()
     assert_eq!(causes(&world).await, ["unknown_outcome"]);
 }
 
+#[tokio::test]
+async fn a_later_claim_writes_the_entry_of_a_claim_whose_reply_was_lost_and_no_second_one() {
+    let world = World::start().await;
+    for (name, is_entry_lost) in [("lost", true), ("written", false)] {
+        let first = world.claim(name, OnAmbiguous::Reexecute).await;
+        world.filter(name, FilterEvent::Fail(fail(&first, FailKind::Ambiguous))).await;
+        for execution in [2, 3] {
+            world.clock.advance(SECOND_US);
+            world.driver.ping().await.unwrap();
+            let retry = claim(name, OnAmbiguous::Reexecute, execution);
+            let reply = world.filter(name, FilterEvent::Claim(retry.clone())).await;
+            let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };
+            if is_entry_lost && execution == 2 {
+                world.driver.bookkeeping().duplicates.trim(u64::MAX).await.unwrap();
+            }
+            let failure = fail(&retry.ticket(claimed), FailKind::NeverSent);
+            world.filter(name, FilterEvent::Fail(failure)).await;
+        }
+        assert_eq!(entries(&world, &format!("?search=label-of-{name}")).await.len(), 1, "{name}");
+    }
+}
+
 async fn forge_twice(world: &World, name: &str) {
     let strangers = Some(Strangers { keys_max: 20, is_certain: true, are_events: true });
     for execution in [1, 2] {
