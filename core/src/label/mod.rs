@@ -12,6 +12,7 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::operation::Seen;
 use crate::record::{CompletedBy, Record, State, Subject};
 use crate::time::StoreTime;
+use crate::transition::stored_error::{Obstacle, obstacle};
 
 /// How many keys a history names. A label with more keys does not name one operation.
 pub const KEYS_MAX: usize = 16;
@@ -37,6 +38,17 @@ pub enum Standing {
 }
 
 impl Standing {
+    /// The standing of the key with this `record`, if another key of its order is to run again.
+    ///
+    /// Nobody looks at these keys. So an error that could not run again itself counts as an unknown outcome.
+    #[must_use]
+    pub fn before_rerun(record: &Record) -> Self {
+        let standing = Self::of(record);
+        let may_have_acted =
+            matches!(obstacle(record, None), Some(Obstacle::NoRejection | Obstacle::MayHaveActed));
+        if standing == Self::Declined && may_have_acted { Self::Unknown } else { standing }
+    }
+
     /// The standing of the key with this `record`.
     #[must_use]
     pub fn of(record: &Record) -> Self {

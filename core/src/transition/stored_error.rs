@@ -5,7 +5,6 @@
 //! them, so only a key that shows no sign of an effect qualifies.
 
 use crate::http::classify::status::{may_follow_work, may_hide_success};
-use crate::label::Standing;
 use crate::record::{CompletedBy, LocationDigest, Record, State};
 use crate::time::StoreTime;
 
@@ -101,15 +100,4 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::LocationUnknown);
     };
     if named == Some(*stored) { None } else { Some(Obstacle::OtherLocation) }
-}
-
-/// What the key with this `record` has done for its order, if another key of that order is to run again.
-///
-/// Nobody looks at these keys. So an error that could not run again itself counts as an unknown outcome.
-#[must_use]
-pub fn standing_of(record: &Record) -> Standing {
-    let standing = Standing::of(record);
-    let may_have_acted =
-        matches!(obstacle(record, None), Some(Obstacle::NoRejection | Obstacle::MayHaveActed));
-    if standing == Standing::Declined && may_have_acted { Standing::Unknown } else { standing }
 }

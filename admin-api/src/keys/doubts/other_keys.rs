@@ -12,7 +12,6 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::stored_error;
 use latchkey_state::StoreError;
 use latchkey_state::search::{Indexed, PastSuccess};
 use tokio::time::timeout;
@@ -32,7 +31,7 @@ pub(crate) enum Search {
     Whole(NamedBy),
     /// Only in the labels' histories. That finds each key that has run since a whole search.
     LabelHistories,
-    /// The same for stored errors that are to run again.
+    /// For stored errors that are to run again: in the labels' histories, and among past successes.
     BeforeRerun,
 }
 
@@ -99,6 +98,13 @@ async fn find(
         }
         Search::LabelHistories | Search::BeforeRerun => Vec::new(),
     };
+    let past_successes = match search {
+        Search::BeforeRerun => {
+            let reading = admin.driver.bookkeeping().search.past_successes(&subjects, KEYS_MAX);
+            timeout(index_limit, reading).await.ok().and_then(Result::ok).unwrap_or_default()
+        }
+        Search::Whole(_) | Search::LabelHistories => Vec::new(),
+    };
 
     let mut identities = BTreeSet::new();
     for ((own, _), history) in keys.iter().zip(&histories) {
@@ -124,6 +130,9 @@ async fn find(
             // The index is the only source for keys of older servers, and for names other than labels.
             let needs_index = !is_in_history || by == NamedBy::Key;
             gatherer.add_index(from_index.get(at), needs_index);
+        }
+        if search == Search::BeforeRerun {
+            gatherer.add_earlier_successes(past_successes.get(at).map(Vec::as_slice));
         }
         all.push(gatherer.others);
     }
@@ -163,7 +172,7 @@ async fn read_records(admin: &Admin, identities: BTreeSet<Identity>, search: Sea
         let other = record.map(|record| OtherRecord {
             standing: match search {
                 Search::Whole(_) | Search::LabelHistories => Standing::of(&record),
-                Search::BeforeRerun => stored_error::standing_of(&record),
+                Search::BeforeRerun => Standing::before_rerun(&record),
             },
             changed_at: record.changed_at,
             subject: record.subject,
@@ -280,6 +289,20 @@ impl Gatherer<'_> {
             at: StoreTime(key.at_us),
             identity: None,
         });
+    }
+
+    /// A label's history forgets a paid key that has expired, but the index does not. The index also counts a
+    /// stored redirect as a success, so the key's own result is left out.
+    fn add_earlier_successes(&mut self, successes: Option<&[PastSuccess]>) {
+        let Some(successes) = successes else {
+            self.others.gap = Some(Gap::Unreadable);
+            return;
+        };
+        for success in successes {
+            if !success.has_identity(&self.identity) || success.at < self.record.created_at {
+                self.add_success(success);
+            }
+        }
     }
 
     fn add_success(&mut self, success: &PastSuccess) {

@@ -230,6 +230,23 @@ async fn a_rule_with_a_second_person_needs_both() {
     assert_eq!(rerun(&ben, &not_found()).await["deleted"], 1);
 }
 
+#[tokio::test]
+async fn an_order_that_an_expired_key_has_paid_does_not_run_again() {
+    let world = World::start().await;
+    answer_next(&world, "1001", "paid", 201).await;
+    world.driver.bookkeeping().labels.flush().await.unwrap();
+    world.driver.bookkeeping().search.flush().await.unwrap();
+    for _ in 0..3_601 {
+        world.clock.advance(SECOND_US);
+        world.driver.ping().await.unwrap();
+    }
+    answer_next(&world, "1001", "again", 404).await;
+    answer_next(&world, "1002", "unpaid", 404).await;
+    assert_eq!(rerun(&world, &not_found()).await["deleted"], 1);
+    assert!(!retry_runs(&world, "again", 2).await);
+    assert!(retry_runs(&world, "unpaid", 2).await);
+}
+
 /// Deletes the key `name` on its own, as an approval does.
 async fn delete(world: &World, name: &str, despite: &[&str]) -> Value {
     let path = format!("/keys/{}/forget", identity(name).to_hex());
