@@ -46,9 +46,9 @@ pub(crate) fn line(cells: &[&str]) -> String {
 /// CSV cannot say that a cell is text, and a spreadsheet ignores quotes. So a text that a spreadsheet would
 /// change gets a leading `'`. A text that begins with `'` gets one too, so a program can always remove one.
 fn as_text(cell: &str) -> String {
-    let text = shown(cell);
+    let text = without_inner_formulas(&shown(cell));
     let content = text.trim();
-    let is_formula = content.starts_with(['=', '+', '-', '@']);
+    let is_formula = content.starts_with(FORMULA_STARTS);
     if is_formula
         || text.starts_with('\'')
         || is_changed_as_number(content)
@@ -58,6 +58,20 @@ fn as_text(cell: &str) -> String {
     } else {
         text
     }
+}
+
+const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
+
+/// In many countries, a spreadsheet splits cells at `;`, also between quotes. `x;=1+1` would then have a formula.
+fn without_inner_formulas(text: &str) -> String {
+    let mut parts = text.split(';');
+    let mut safe = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let content = part.trim_start_matches(|it: char| it.is_whitespace() || it == '"');
+        safe.push_str(if content.starts_with(FORMULA_STARTS) { r"\u{3b}" } else { ";" });
+        safe.push_str(part);
+    }
+    safe
 }
 
 /// `0042`, `1.50` and `12e3` would change. `7012` stays as it is.
@@ -121,7 +135,12 @@ impl<P: Parts> Download<P> {
 
 #[cfg(test)]
 mod tests {
-    use super::line;
+    use super::{as_text, line};
+
+    #[test]
+    fn no_formula_follows_a_semicolon() {
+        assert_eq!(as_text("x;=1+1;y; @z"), r"x\u{3b}=1+1;y\u{3b} @z");
+    }
 
     #[test]
     fn only_a_text_that_a_spreadsheet_would_change_gets_an_apostrophe() {
