@@ -134,7 +134,7 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
     let CallResult::Ended { status, headers, body } = answer else {
         return error(
             CallFailure::NeverSent,
-            "Envoy rejected the call. Check that `state.cluster` exists",
+            "Envoy rejected the call. Check that `state.cluster` exists, and its circuit breakers",
         );
     };
     let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);

@@ -299,7 +299,10 @@ fn a_claim_that_servers_without_a_store_refuse_has_time_for_ten_of_them() {
 fn a_failed_call_logs_its_reason() {
     let token = "the server rejected the token. Check `state.token_env`";
     let cases = [
-        (CallResult::NotDispatched, "Envoy rejected the call. Check that `state.cluster` exists"),
+        (
+            CallResult::NotDispatched,
+            "Envoy rejected the call. Check that `state.cluster` exists, and its circuit breakers",
+        ),
         (answered(401, b""), token),
         (answered(500, b""), "status 500"),
         (CallResult::Ended { status: None, headers: vec![], body: vec![] }, "no answer"),

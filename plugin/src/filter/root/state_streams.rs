@@ -7,7 +7,7 @@
 //! A stream gets calls only after its first ping has returned, so no request finds out that streams cannot work.
 //!
 //! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also without the
-//! VM (`GrpcStreamClientHandler::onRemoteClose`, since <https://github.com/envoyproxy/envoy/pull/38865>).
+//! VM (`GrpcStreamClientHandler::onRemoteClose`, since Envoy's pull request 38865).
 
 use latchkey_core::http::classify::SERVICE_TIME_HEADER;
 use latchkey_core::wire::NOT_APPLIED_HEADER;

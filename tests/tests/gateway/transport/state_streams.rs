@@ -47,8 +47,18 @@ async fn pay_until(
     .await?
 }
 
-async fn check_no_call_failed(stage: &Stage) -> anyhow::Result<()> {
-    let failed = stage.first_gateway().statistic("wasmcustom.latchkey_state_calls_failed").await?;
+async fn failed_calls(stage: &Stage) -> anyhow::Result<u64> {
+    stage.first_gateway().statistic("wasmcustom.latchkey_state_calls_failed").await
+}
+
+/// Waits for a few heartbeats. Returns how many calls have failed while the proxy was starting.
+async fn proxy_has_started(stage: &Stage) -> anyhow::Result<u64> {
+    until("heartbeats", async || Ok((stage.counted("batches").await? > 3).then_some(()))).await?;
+    failed_calls(stage).await
+}
+
+async fn check_no_call_failed(stage: &Stage, failed_before: u64) -> anyhow::Result<()> {
+    let failed = failed_calls(stage).await? - failed_before;
     ensure!(failed == 0, "{failed} calls have failed, and their payments had to wait");
     Ok(())
 }
@@ -100,14 +110,46 @@ async fn a_mute_stream_is_replaced() {
     .await;
 }
 
-/// Calls go through a second proxy, as with a sidecar next to the server. It sends streams to `path`.
+/// The listener of a proxy, as of a sidecar next to the server.
+const PROXY: &str = r#"- name: proxy
+  address: { pipe: { path: SOCKET } }
+  filter_chains:
+  - filters:
+    - name: http
+      typed_config:
+        "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+        stat_prefix: proxy
+        http_filters:
+        - name: proxy_router
+          typed_config: { "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router }
+        route_config:
+          virtual_hosts:
+          - name: server
+            domains: [ "*" ]
+            routes:
+            - match: { prefix: /state/ }
+              route: { cluster: latchkey }
+            - match: { prefix: /SERVICE }
+              route: { cluster: latchkey, prefix_rewrite: /REWRITTEN }"#;
+
+const PROXY_CLUSTER: &str = r#"- name: proxy
+  typed_extension_protocol_options:
+    envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+      "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+      explicit_http_config: { http_protocol_options: { } } # to the proxy
+  load_assignment:
+    cluster_name: proxy
+    endpoints: [ { lb_endpoints: [ { endpoint: { address: { pipe: { path: SOCKET } } } } ] } ]"#;
+
+/// Calls go through a proxy, which sends streams to `path`.
 fn behind_a_proxy(setup: &mut Setup, path: &str) -> anyhow::Result<()> {
-    let routes = format!(
-        "- match: {{ prefix: /state/ }}\n  route: {{ cluster: latchkey }}\n\
-         - match: {{ prefix: /{SERVICE} }}\n  route: {{ cluster: latchkey, prefix_rewrite: /{path} }}"
-    );
-    setup.inner.insert_before("- match: { prefix: \"/\" }", &routes)?;
-    setup.filter["state"]["cluster"] = "latchkey_execute".into();
+    let socket = setup.folder.join("proxy.sock").display().to_string();
+    let listener =
+        PROXY.replace("SERVICE", SERVICE).replace("REWRITTEN", path).replace("SOCKET", &socket);
+    let cluster = PROXY_CLUSTER.replace("SOCKET", &socket);
+    setup.inner.insert_before("- name: latchkey_execute # cluster", &cluster)?;
+    setup.inner.insert_before("- name: latchkey_execute", &listener)?;
+    setup.filter["state"]["cluster"] = "proxy".into();
     // For busy machines. The stage's leases allow no more.
     setup.filter["state"]["timeout_ms"] = 800.into();
     streamed(setup)
@@ -125,9 +167,9 @@ async fn a_stream_passes_a_proxy() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_passes_a_proxy_that_speaks_http2() {
     let change = |setup: &mut Setup| {
-        let protocol = "idle_timeout: 5s }\n        explicit_http_config: { http";
-        setup.inner.replace(protocol, &format!("{protocol}2"))?;
-        behind_a_proxy(setup, SERVICE)
+        behind_a_proxy(setup, SERVICE)?;
+        let protocol = "_protocol_options: { } } # to the proxy";
+        setup.inner.replace(protocol, &format!("2{protocol}"))
     };
     Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
         uses_a_stream(stage, "http2").await
@@ -146,14 +188,12 @@ async fn a_server_without_streams_gets_http_calls_and_the_log_says_so_once() {
     };
     Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
         let rejected = async || stage.first_gateway().statistic(NOT_FOUND).await;
-        // Both workers and Envoy's main thread have greeted the server by then.
-        until("a heartbeat", async || Ok((stage.counted("batches").await? > 3).then_some(())))
-            .await?;
+        let failed_before = proxy_has_started(stage).await?;
         ensure!(rejected().await? == 0, "an idle gateway has opened a stream");
         pay_until(stage, "a worker tries again", async || Ok(rejected().await? > 2)).await?;
         let lines = logged(stage, REASON)?;
         ensure!(lines == 1, "the log says it {lines} times");
-        check_no_call_failed(stage).await
+        check_no_call_failed(stage, failed_before).await
     })
     .await;
 }
@@ -164,13 +204,14 @@ async fn no_payment_waits_for_a_stream_that_a_proxy_buffers() {
         \"@type\": type.googleapis.com/envoy.extensions.filters.http.buffer.v3.Buffer\n    \
         max_request_bytes: 1048576";
     let change = |setup: &mut Setup| {
-        setup.inner.insert_before("- name: envoy.filters.http.router", BUFFER)?;
-        behind_a_proxy(setup, SERVICE)
+        behind_a_proxy(setup, SERVICE)?;
+        setup.inner.insert_before("- name: proxy_router", BUFFER)
     };
     Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
+        let failed_before = proxy_has_started(stage).await?;
         let has_logged = async || Ok(logged(stage, "a proxy that buffers")? > 0);
         pay_until(stage, "the filter gives up the stream", has_logged).await?;
-        check_no_call_failed(stage).await
+        check_no_call_failed(stage, failed_before).await
     })
     .await;
 }
