@@ -110,6 +110,7 @@ impl Contract {
         match kind {
             "boolean" => json!(choices.below(2) == 0),
             "integer" if name == "status" && choices.below(4) > 0 => json!(201),
+            "integer" if name == "days" && choices.below(4) > 0 => json!(7),
             "integer" | "number" => {
                 let numbers = [0, 1, 2, 200, 201, 500, 1440, u64::from(u32::MAX), u64::MAX];
                 json!(numbers[choices.below(numbers.len())])

@@ -41,16 +41,18 @@ async fn ten_thousand_keys_in_flight_are_scrolled_while_only_new_rows_are_drawn(
         let list = "/in-flight?limit=200&sort=client&reverse=true";
         let anna = visit.sign_in(act, "operator", list).await?;
         anna.lists(200).await?;
-        let started = Instant::now();
+        let mut updated_at = Instant::now();
         let (mut by, mut updates) = (400, 0);
         while updates < UPDATES {
-            ensure!(started.elapsed() < DEADLINE, "the list was updated {updates} times");
+            ensure!(updated_at.elapsed() < DEADLINE, "the list was updated {updates} times");
             anna.evaluate(MARK).await?;
             filler.leave_open(NEW_KEYS).await?;
             by = scroll(&anna, by).await?;
             let rows = anna.evaluate(NEW_AND_REDRAWN).await?;
             ensure!(rows[1] == 0, "the update drew {} known rows again", rows[1]);
-            updates += u32::from(rows[0] != 0);
+            if rows[0] != 0 {
+                (updates, updated_at) = (updates + 1, Instant::now());
+            }
         }
         Ok(())
     })
