@@ -110,7 +110,6 @@ impl Contract {
         match kind {
             "boolean" => json!(choices.below(2) == 0),
             "integer" if name == "status" && choices.below(4) > 0 => json!(201),
-            "integer" if name == "days" && choices.below(4) > 0 => json!(7),
             "integer" | "number" => {
                 let numbers = [0, 1, 2, 200, 201, 500, 1440, u64::from(u32::MAX), u64::MAX];
                 json!(numbers[choices.below(numbers.len())])
@@ -132,6 +131,24 @@ impl Contract {
                     members.insert("unheard_of".to_owned(), json!(1));
                 }
                 Value::Object(members)
+            }
+        }
+    }
+
+    /// An ordinary value of the schema, with only its required members.
+    fn plain(&self, name: &str, schema: &Value) -> Value {
+        let schema = self.resolve(schema);
+        match (name, kinds(schema).first().copied()) {
+            (_, Some("array")) => json!([self.plain(name, &schema["items"])]),
+            ("status", _) => json!(404),
+            (_, Some("integer")) => json!(7),
+            ("identity", _) => json!(identity("a").to_hex()),
+            (_, Some("string")) => json!("payments"),
+            _ => {
+                let required = schema["required"].as_array().into_iter().flatten();
+                let member =
+                    |name: &str| (name.to_owned(), self.plain(name, &schema["properties"][name]));
+                Value::Object(required.filter_map(Value::as_str).map(member).collect())
             }
         }
     }
@@ -184,6 +201,7 @@ impl Contract {
 
     fn request(&self, world: &World, choices: &mut Choices<'_>) -> (usize, Request<Body>) {
         let which = choices.below(self.operations.len());
+        let is_plain = choices.bytes.as_slice().is_empty();
         let (path, method, operation) = &self.operations[which];
         let mut path = path.strip_prefix("/api/v1").unwrap().to_owned();
         let mut query = String::new();
@@ -199,7 +217,9 @@ impl Contract {
             }
         }
         let body = operation.pointer("/requestBody/content/application~1json/schema");
-        let body = body.map(|schema| self.make("", schema, choices, DEEP));
+        let body = body.map(|schema| {
+            if is_plain { self.plain("", schema) } else { self.make("", schema, choices, DEEP) }
+        });
         let path = if query.is_empty() { path } else { format!("{path}?{}", &query[1..]) };
         (which, world.request(method, &path, body.as_ref()))
     }
@@ -222,7 +242,7 @@ fn responses_to_any_request_match_the_document() {
     let config =
         ProptestConfig { cases: 3_000, failure_persistence: None, ..ProptestConfig::default() };
     let mut answered = std::collections::BTreeMap::<(String, u16), u32>::new();
-    let (world, mut used) = (runtime.block_on(ready()), 0);
+    let (world, mut used) = (runtime.block_on(ready()), 0_u32);
     let world = std::cell::RefCell::new(world);
     let answered_ref = std::cell::RefCell::new(&mut answered);
     let used = std::cell::RefCell::new(&mut used);
@@ -235,6 +255,10 @@ fn responses_to_any_request_match_the_document() {
             if **used.borrow() % 50 == 0 {
                 *world.borrow_mut() = runtime.block_on(ready());
             }
+            // Chance seldom makes a large request valid. So each operation also gets a plain one.
+            let plain = u8::try_from(**used.borrow() - 1).ok();
+            let plain = plain.filter(|which| usize::from(*which) < contract.operations.len());
+            let bytes = plain.map_or(bytes, |which| vec![which]);
             let current = world.borrow();
             let (world, duplicate_id) = &*current;
             let mut choices = Choices { bytes: bytes.iter(), duplicate_id };

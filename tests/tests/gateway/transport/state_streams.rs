@@ -146,8 +146,8 @@ fn behind_a_proxy(setup: &mut Setup, path: &str) -> anyhow::Result<()> {
     let socket = setup.folder.join("proxy.sock").display().to_string();
     let listener =
         PROXY.replace("SERVICE", SERVICE).replace("REWRITTEN", path).replace("SOCKET", &socket);
-    let cluster = PROXY_CLUSTER.replace("SOCKET", &socket);
-    setup.inner.insert_before("- name: latchkey_execute # cluster", &cluster)?;
+    let cluster = PROXY_CLUSTER.replace("SOCKET", &socket).replace('\n', "\n  ");
+    setup.inner.replace("\n  clusters:\n", &format!("\n  clusters:\n  {cluster}\n"))?;
     setup.inner.insert_before("- name: latchkey_execute", &listener)?;
     setup.filter["state"]["cluster"] = "proxy".into();
     // For busy machines. The stage's leases allow no more.
