@@ -10,16 +10,20 @@ use redis::{
     ServerErrorKind, Value,
 };
 use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::TlsConnector;
 
-use super::direct::{Direct, Stream};
 use super::settings::{Address, Settings};
 use crate::StoreError;
 use crate::stores::network::IF_FAR;
 use crate::stores::url::Login;
+
+/// TCP, TLS or a Unix socket.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// A connection that many callers share. It sends nothing twice and is not made again.
 pub(super) struct Connection {
@@ -29,9 +33,7 @@ pub(super) struct Connection {
     /// The other end is in the task that reads and writes, and ends it when this is dropped.
     task: oneshot::Sender<()>,
     failed: AtomicBool,
-    /// Answers on the direct connection do not count, or they would hide that this one is mute.
     silent_since: Mutex<Instant>,
-    direct: Direct,
 }
 
 impl Connection {
@@ -65,31 +67,12 @@ impl Connection {
             task,
             failed: AtomicBool::new(false),
             silent_since: Mutex::new(Instant::now()),
-            direct: Direct::default(),
         };
         // The library takes any error for a wrong login, also that of a server with too many clients.
         for answer in join_all(greeting(login, database).iter().map(|it| this.send(it))).await {
             answer.map_err(|error| this.explain(&error))?;
         }
         Ok(this)
-    }
-
-    /// Like [`Self::open`], with a second connection for [`Self::send_directly`] if Redis accepts one.
-    pub(super) async fn open_two(
-        settings: &Arc<Settings>,
-        address: &Address,
-        login: &Login,
-    ) -> Result<Self, StoreError> {
-        let direct = async {
-            let direct = Direct::new(stream(settings.tls().ok()?, address).await.ok()?);
-            for command in greeting(login, settings.database) {
-                checked(direct.send(&command).await?).ok()?;
-            }
-            Some(direct)
-        };
-        let (this, direct) =
-            tokio::join!(Self::open(settings, address, login, settings.database), direct);
-        Ok(Self { direct: direct.unwrap_or_default(), ..this? })
     }
 
     /// The result of `talk`, if it comes by `deadline`.
@@ -135,15 +118,9 @@ impl Connection {
 
     /// Sends `command` once.
     pub(super) async fn send(&self, command: &Cmd) -> RedisResult<Value> {
-        checked(self.redis.clone().send_packed_command(command).await.inspect(|_| self.heard()))
-    }
-
-    /// The same, but over the direct connection if that is free.
-    pub(super) async fn send_directly(&self, command: &Cmd) -> RedisResult<Value> {
-        match self.direct.send(command).await {
-            Some(answer) => checked(answer),
-            None => self.send(command).await,
-        }
+        let answer = self.redis.clone().send_packed_command(command).await?;
+        self.heard();
+        if let Value::ServerError(error) = answer { Err(error.into()) } else { Ok(answer) }
     }
 
     pub(super) const fn address(&self) -> &Address {
@@ -159,10 +136,6 @@ fn greeting(login: &Login, database: i64) -> Vec<Cmd> {
     let auth = login.password.as_ref().map(|it| redis::cmd("AUTH").arg(&login.user).arg(it).take());
     let select = (database != 0).then(|| redis::cmd("SELECT").arg(database).take());
     auth.into_iter().chain(select).collect()
-}
-
-fn checked(answer: RedisResult<Value>) -> RedisResult<Value> {
-    if let Ok(Value::ServerError(error)) = answer { Err(error.into()) } else { answer }
 }
 
 async fn stream(tls: Option<TlsConnector>, address: &Address) -> RedisResult<Box<dyn Stream>> {
@@ -232,7 +205,7 @@ mod tests {
         let url = server.url("?timeout_ms=3600000").parse().unwrap();
         let settings = Arc::new(Settings::read(&url).unwrap());
         let redis =
-            Connection::open_two(&settings, &settings.hosts[0], &Login::default()).await.unwrap();
+            Connection::open(&settings, &settings.hosts[0], &Login::default(), 0).await.unwrap();
         let works_after = async |minutes| {
             pause();
             advance(Duration::from_mins(minutes)).await;
@@ -243,7 +216,6 @@ mod tests {
         assert!(works_after(40).await);
         redis.send(&redis::cmd("TIME")).await.unwrap();
         assert!(works_after(40).await);
-        redis.send_directly(&redis::cmd("TIME")).await.unwrap();
         assert!(!works_after(40).await);
     }
 }

@@ -32,24 +32,23 @@ struct Inner {
     sentinels: Arc<Sentinels>,
     servers: Connections<Address>,
     masters: Connections<usize>,
-    is_bulk: bool,
 }
 
 impl Masters {
     pub(super) fn new(settings: Settings) -> Self {
         let settings = Arc::new(settings);
         let sentinels = Arc::new(Sentinels::new(Arc::clone(&settings)));
-        Self::with(settings, sentinels, false)
+        Self::with(settings, sentinels)
     }
 
-    fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>, is_bulk: bool) -> Self {
+    fn with(settings: Arc<Settings>, sentinels: Arc<Sentinels>) -> Self {
         let (servers, masters) = (Connections::new(), Connections::new());
-        Self(Arc::new(Inner { settings, sentinels, servers, masters, is_bulk }))
+        Self(Arc::new(Inner { settings, sentinels, servers, masters }))
     }
 
-    /// The same masters, over other connections. Those for large writes need no direct one.
-    pub(super) fn another(&self, is_bulk: bool) -> Self {
-        Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels), is_bulk)
+    /// The same masters, over other connections.
+    pub(super) fn another(&self) -> Self {
+        Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels))
     }
 
     pub(super) fn time_limit(&self) -> &TimeLimit {
@@ -67,7 +66,7 @@ impl Masters {
         keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
             let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
             Some(async move {
-                let fresh = all.each_ref().map(|it| it.another(it.0.is_bulk));
+                let fresh = all.each_ref().map(Self::another);
                 let connected = try_join_all(fresh.iter().map(Self::connect)).await;
                 for (old, fresh) in
                     all.iter().zip(&fresh).filter(|_| connected.is_ok() || has_moved)
@@ -198,13 +197,7 @@ impl Masters {
         let connect = async move {
             let settings = &this.0.settings;
             let login = settings.login()?;
-            let open = async {
-                if this.0.is_bulk {
-                    Connection::open(settings, &address, &login, settings.database).await
-                } else {
-                    Connection::open_two(settings, &address, &login).await
-                }
-            };
+            let open = Connection::open(settings, &address, &login, settings.database);
             let server = timeout_at(this.deadline(), open).await.map_err(|_| late())??;
             server.until(this.deadline(), policy::check(&server, settings)).await?;
             Ok(Arc::new(server))

@@ -7,7 +7,6 @@
 
 mod connection;
 mod connections;
-mod direct;
 mod inventory;
 mod keys;
 mod locate;
@@ -56,7 +55,7 @@ impl RedisStore {
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let masters = Masters::new(Settings::read(url)?);
         masters.connect().await?;
-        let bulk = masters.another(true);
+        let bulk = masters.another();
         masters.supervise();
         masters.watch_policy();
         bulk.supervise();

@@ -76,7 +76,7 @@ impl Call {
 
     /// Runs the script once.
     pub(super) async fn run(&self, redis: &Connection) -> RedisResult<Reply> {
-        let answer = redis.send_directly(&self.command("EVALSHA", SCRIPT.get_hash())).await;
+        let answer = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
         let unknown = ErrorKind::Server(ServerErrorKind::NoScript);
         match answer {
             // Redis loses scripts when it restarts. Nothing ran, so it is safe to send again.
