@@ -1,10 +1,9 @@
 //! A server without sockets, and keys in each state.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::Extension;
 use axum::http::{HeaderMap, Request, StatusCode};
 use futures_util::StreamExt as _;
 use latchkey_api::access::Role;
@@ -46,6 +45,8 @@ pub(super) struct World {
     pub(super) plane: AdminPlane,
     pub(super) operator: String,
     pub(super) viewer: String,
+    /// The routes, and the plane that they belong to. Building them takes much longer than a request.
+    pub(super) routes: Arc<Mutex<Option<(AdminPlane, Router)>>>,
 }
 
 /// The default settings.
@@ -110,7 +111,7 @@ impl World {
             );
         }
         let (viewer, operator) = (tokens.pop().unwrap(), tokens.pop().unwrap());
-        Self { store, driver, clock, endpoint, plane, operator, viewer }
+        Self { store, driver, clock, endpoint, plane, operator, viewer, routes: Arc::default() }
     }
 
     /// Another server with the same store.
@@ -122,7 +123,7 @@ impl World {
         driver.ping().await.unwrap();
         let endpoint = Endpoint::new(driver.clone(), Tokens::none());
         let plane = AdminPlane::new(driver.clone(), endpoint.clone(), defaults());
-        Self { store, driver, clock, endpoint, plane, operator, viewer }
+        Self { store, driver, clock, endpoint, plane, operator, viewer, routes: Arc::default() }
     }
 
     /// A gateway's batch, which the server counts.
@@ -150,10 +151,16 @@ impl World {
         self.send_from("127.0.0.1", request).await
     }
 
-    pub(super) async fn send_from(&self, address: &str, request: Request<Body>) -> Response {
-        let peer = Peer(Some(address.parse().unwrap()));
-        let routes: Router = self.plane.router().layer(Extension(peer));
-        let response = routes.oneshot(request).await.unwrap();
+    /// The routes of the current plane. Tests can replace it.
+    fn routes(&self) -> Router {
+        let mut known = self.routes.lock().unwrap();
+        known.take_if(|(plane, _)| !Arc::ptr_eq(&plane.0, &self.plane.0));
+        known.get_or_insert_with(|| (self.plane.clone(), self.plane.router())).1.clone()
+    }
+
+    pub(super) async fn send_from(&self, address: &str, mut request: Request<Body>) -> Response {
+        request.extensions_mut().insert(Peer(Some(address.parse().unwrap())));
+        let response = self.routes().oneshot(request).await.unwrap();
         let (head, body) = response.into_parts();
         let is_stream =
             head.headers.get("content-type").is_some_and(|it| it == "text/event-stream");
