@@ -24,9 +24,6 @@ use crate::wait::until;
 /// Their watchdogs end them with this process.
 static IDLE: Mutex<Vec<(Place, Service)>> = Mutex::new(Vec::new());
 
-/// How long the last test's VMs may take to end. After that, a new Envoy is faster.
-const CLEANUP: Duration = Duration::from_secs(1);
-
 /// What a running Envoy cannot change.
 #[derive(PartialEq)]
 struct Kind {
@@ -39,6 +36,8 @@ pub(super) struct Place {
     pub(super) admin: SocketAddr,
     kind: Kind,
     folder: PathBuf,
+    /// How long its start took. The last test's VMs may take as long to end. After that, a new Envoy is faster.
+    start_time: Duration,
 }
 
 fn idle() -> MutexGuard<'static, Vec<(Place, Service)>> {
@@ -78,8 +77,9 @@ async fn start(kind: Kind, head: &str) -> Result<(Place, Service)> {
     let tools = Tools::find()?;
     let folder = tempfile::Builder::new().prefix("latchkey-envoy-").tempdir()?.keep();
     let watchdog = Watchdog::start(&folder, false)?;
-    let place = Place { admin: ports::free()?, kind, folder };
-    let Place { admin, kind, folder } = &place;
+    let started = Instant::now();
+    let place = Place { admin: ports::free()?, kind, folder, start_time: Duration::ZERO };
+    let Place { admin, kind, folder, .. } = &place;
     ["listeners", "clusters"].iter().try_for_each(|it| place.write(it, "resources: []"))?;
     place.write("bootstrap", &envoy::with_admin(head, *admin))?;
     let mut command = envoy::command(&tools.envoy, &kind.name, &folder.join("bootstrap.yaml"));
@@ -89,7 +89,7 @@ async fn start(kind: Kind, head: &str) -> Result<(Place, Service)> {
     command.args(["--config-yaml", &additions(folder, &tools.filter.canonicalize()?)]);
     let ready = Ready::Http { at: *admin, path: "/ready" };
     let service = Service::start(&kind.name, *admin, ready, command, folder, &watchdog).await?;
-    Ok((place, service))
+    Ok((Place { start_time: started.elapsed(), ..place }, service))
 }
 
 /// The files to watch, and the VM that stays.
@@ -125,7 +125,7 @@ impl Place {
         let left = "total_listeners_(active|draining|warming)|latchkey_executions_in_flight";
         // The VM that stays counts twice, with the one that it was copied from.
         while self.sum(left).await? > 0 || self.sum("wasm_vm_count").await? > 2 {
-            ensure!(started.elapsed() < CLEANUP, "it is still busy");
+            ensure!(started.elapsed() < self.start_time, "it is still busy");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         self.write("clusters", "resources: []")?;
