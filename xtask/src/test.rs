@@ -1,5 +1,6 @@
 //! `cargo xtask test`: every test there is, and one line of sums at the end.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
@@ -19,10 +20,11 @@ const PARALLEL_TESTS_MAX: usize = 8;
 
 const THREADS: &str = "RUST_TEST_THREADS";
 
-/// A whole run has two parts at once. These tests mostly wait.
-const WAITING: &str = "--test * -- --skip git::";
+/// This program's tests each start a fleet, whose time limits fail on a machine that has other work.
+/// So it runs first and alone, with one test on each processor.
+const ALONE: &str = "chaos";
 
-/// These mostly compute or compile, one at a time.
+/// The tests of all other programs in `tests` folders mostly wait. These compute or compile meanwhile, one at a time.
 const COMPUTING: [&str; 3] = ["--lib --bins", "--doc", "--test release git::"];
 
 /// Runs them.
@@ -69,10 +71,23 @@ fn other_tools() -> Outcome<[(&'static str, PathBuf); 6]> {
 }
 
 fn run_all(command: impl Fn(&str) -> Outcome<Command> + Sync) -> Outcome<Sums> {
-    let compiled = count(&mut command("--no-run")?, print)?;
+    let mut programs = BTreeSet::new();
+    let compiled = count(&mut command("--no-run")?, |line| {
+        programs.extend(test_program(line).map(str::to_owned));
+        print(line);
+    })?;
     if compiled.failed > 0 {
         return Ok(compiled);
     }
+    if !programs.remove(ALONE) {
+        return Err(fail!(
+            "Cargo has not listed the test programs. Unset `term.quiet` in its settings"
+        ));
+    }
+    let mut alone = command(&format!("--test {ALONE}"))?;
+    let mut sums = count(alone.env(THREADS, threads(1)), print)?;
+    let waiting: String = programs.iter().map(|it| format!("--test {it} ")).collect();
+    let waiting = format!("{waiting}-- --skip git::");
     let compute = |arguments| {
         // Printed as a whole, so that the two parts do not mix.
         let mut lines = Vec::new();
@@ -83,12 +98,19 @@ fn run_all(command: impl Fn(&str) -> Outcome<Command> + Sync) -> Outcome<Sums> {
     std::thread::scope(|scope| {
         let computing =
             scope.spawn(|| COMPUTING.into_iter().map(compute).collect::<Outcome<Vec<_>>>());
-        let mut sums = count(&mut command(WAITING)?, print)?;
+        sums.merge(&count(&mut command(&waiting)?, print)?);
         for more in computing.join().map_err(|_| fail!("a thread has panicked"))?? {
             sums.merge(&more);
         }
         Ok(sums)
     })
+}
+
+/// The name of a program in a `tests` folder, from the line that `cargo test --no-run` prints for it.
+fn test_program(line: &str) -> Option<&str> {
+    let (source, file) = line.split_once("Executable")?.1.split_once(" (")?;
+    let (name, _hash) = file.rsplit('/').next()?.rsplit_once('-')?;
+    (!source.contains("unittests ")).then_some(name)
 }
 
 fn print(line: &str) {
@@ -119,7 +141,28 @@ pub(crate) fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcom
 
 pub(crate) fn limit_parallelism(command: &mut Command) {
     if std::env::var_os(THREADS).is_none() {
-        let processors = available_parallelism().map_or(1, usize::from);
-        command.env(THREADS, (2 * processors).min(PARALLEL_TESTS_MAX).to_string());
+        command.env(THREADS, threads(2));
+    }
+}
+
+fn threads(for_each_processor: usize) -> String {
+    let processors = available_parallelism().map_or(1, usize::from);
+    (for_each_processor * processors).min(PARALLEL_TESTS_MAX).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::test_program;
+
+    #[test]
+    fn only_programs_in_tests_folders_are_taken_from_cargos_list() {
+        for (line, name) in [
+            ("  Executable tests/chaos/main.rs (target/debug/deps/chaos-824d)", Some("chaos")),
+            ("  Executable tests/help.rs (/a (b)/my-target/debug/deps/help-5973)", Some("help")),
+            ("  Executable unittests src/lib.rs (target/debug/deps/latchkey-c920)", None),
+            ("   Compiling latchkey-core v0.3.0 (/latchkey/my-core)", None),
+        ] {
+            assert_eq!(test_program(line), name, "{line}");
+        }
     }
 }
