@@ -44,6 +44,7 @@ HEAD_START_S = {"wait": 0.5, "overlap": 20}
 # How long a late answer gets to decide a held key. Nothing shows that a gateway has ignored it.
 LATE_ANSWER_S = 15
 HELD = 409
+IN_PROGRESS = b"idempotency-request-in-progress"
 
 
 class Call(NamedTuple):
@@ -98,6 +99,15 @@ class Sender:
             time.sleep(0.2)
         return timed_out, retried
 
+    def one_after_the_other(self, first: Call, second: Call) -> tuple[Response, Response]:
+        answered = self.send(*first)
+        # The gateway stores such an outcome after the client has it, so a quick retry can come before that.
+        is_unstored = "unstored" in answered.headers.get_all("idempotency-status", [])
+        deadline = time.monotonic() + (LATE_ANSWER_S if is_unstored else 0)
+        while IN_PROGRESS in (retried := self.send(*second)).body and time.monotonic() < deadline:
+            time.sleep(0.2)
+        return answered, retried
+
     def play(self, sample: Json, case: Json) -> list[str]:
         timing = case.get("timing")
         request = sample | case.get("request", {})
@@ -109,7 +119,7 @@ class Sender:
             elif timing == "late":
                 responses = self.answer_late(first, second)
             else:
-                responses = self.send(*first), self.send(*second)
+                responses = self.one_after_the_other(first, second)
         finally:
             first.visit.may_answer.set()
             second.visit.may_answer.set()
