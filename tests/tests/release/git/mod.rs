@@ -109,6 +109,7 @@ async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "compiles its libraries for minutes: run `cargo xtask test --test release git:: -- --ignored`"]
 async fn a_new_program_pays_once_with_the_code_in_the_manual() -> Result<()> {
     let (home, service) = (Home::new()?, ports::free()?.to_string());
     new_program(&home.folder)?;
