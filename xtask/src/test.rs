@@ -20,11 +20,11 @@ const PARALLEL_TESTS_MAX: usize = 8;
 
 const THREADS: &str = "RUST_TEST_THREADS";
 
-/// This program's tests each start a fleet, whose time limits fail on a machine that has other work.
-/// So it runs first and alone, with one test on each processor.
+/// Each chaos test starts a fleet, which misses its time limits on a machine that has other work.
+/// So the chaos tests run first and alone, one on each processor.
 const ALONE: &str = "chaos";
 
-/// The tests of all other programs in `tests` folders mostly wait. These compute or compile meanwhile, one at a time.
+/// The tests that mostly compute or compile. They run one at a time, next to the tests that mostly wait.
 const COMPUTING: [&str; 3] = ["--lib --bins", "--doc", "--test release git::"];
 
 /// Runs them.

@@ -45,7 +45,7 @@ pub(super) struct World {
     pub(super) plane: AdminPlane,
     pub(super) operator: String,
     pub(super) viewer: String,
-    /// The routes, and the plane that they belong to. Building them takes much longer than a request.
+    /// The routes, and the plane that they belong to. Building the routes takes much longer than a request.
     pub(super) routes: Arc<Mutex<Option<(AdminPlane, Router)>>>,
 }
 
@@ -151,7 +151,7 @@ impl World {
         self.send_from("127.0.0.1", request).await
     }
 
-    /// The routes of the current plane. Tests can replace it.
+    /// The routes of the current plane. They are built again if a test has replaced the plane.
     fn routes(&self) -> Router {
         let mut known = self.routes.lock().unwrap();
         known.take_if(|(plane, _)| !Arc::ptr_eq(&plane.0, &self.plane.0));

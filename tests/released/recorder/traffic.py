@@ -14,6 +14,7 @@ import http.client
 import json
 import secrets
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -41,7 +42,7 @@ TRIES = 4
 # How long a duplicate gets to arrive, or to be refused. A later one gets the same replay as one that waits.
 HEAD_START_S = {"wait": 0.5, "overlap": 20}
 
-# How long a late answer gets to decide a held key. Nothing shows that a gateway has ignored it.
+# How long a late or unstored answer gets to decide its key. Nothing shows that a gateway has ignored the answer.
 LATE_ANSWER_S = 15
 HELD = 409
 IN_PROGRESS = b"idempotency-request-in-progress"
@@ -91,22 +92,22 @@ class Sender:
             first.visit.may_answer.set()
         return running.result(), duplicate.result()
 
+    def retry_while(self, call: Call, is_undecided: Callable[[Response], bool]) -> Response:
+        deadline = time.monotonic() + LATE_ANSWER_S
+        while is_undecided(retried := self.send(*call)) and time.monotonic() < deadline:
+            time.sleep(0.2)
+        return retried
+
     def answer_late(self, first: Call, second: Call) -> tuple[Response, Response]:
         timed_out = self.send(*first)
         first.visit.may_answer.set()
-        deadline = time.monotonic() + LATE_ANSWER_S
-        while (retried := self.send(*second)).status == HELD and time.monotonic() < deadline:
-            time.sleep(0.2)
-        return timed_out, retried
+        return timed_out, self.retry_while(second, lambda it: it.status == HELD)
 
     def one_after_the_other(self, first: Call, second: Call) -> tuple[Response, Response]:
         answered = self.send(*first)
-        # The gateway stores such an outcome after the client has it, so a quick retry can come before that.
+        # The gateway stores an `unstored` outcome after the response, so a quick retry can find the key in progress.
         is_unstored = "unstored" in answered.headers.get_all("idempotency-status", [])
-        deadline = time.monotonic() + (LATE_ANSWER_S if is_unstored else 0)
-        while IN_PROGRESS in (retried := self.send(*second)).body and time.monotonic() < deadline:
-            time.sleep(0.2)
-        return answered, retried
+        return answered, self.retry_while(second, lambda it: is_unstored and IN_PROGRESS in it.body)
 
     def play(self, sample: Json, case: Json) -> list[str]:
         timing = case.get("timing")

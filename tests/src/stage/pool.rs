@@ -36,7 +36,7 @@ pub(super) struct Place {
     pub(super) admin: SocketAddr,
     kind: Kind,
     folder: PathBuf,
-    /// How long its start took. The last test's VMs may take as long to end. After that, a new Envoy is faster.
+    /// How long this Envoy took to start. If the last test's VMs need longer to end, a new Envoy is faster.
     start_time: Duration,
 }
 
