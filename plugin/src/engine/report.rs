@@ -223,18 +223,17 @@ impl Ending {
     fn completed(
         status: u16,
         headers: &[(String, Vec<u8>)],
-        body: Vec<u8>,
+        mut body: Vec<u8>,
         rule: &Rule,
         arrival: Arrival,
     ) -> Self {
-        let body_to_store = (arrival.is_whole && arrival.has_room).then_some(body.as_slice());
+        let body_to_store = (arrival.is_whole && arrival.has_room).then_some(&mut body);
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
         let response = match rule.execute {
             Execute::Attached => FreshResponse::PausedInEnvoy { should_retry: None },
             Execute::Detached { .. } => {
                 let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
-                let own_body = if is_body_in_outcome { Vec::new() } else { body };
-                let answer = HttpResponse::fresh(status, headers, own_body, &rule.responses);
+                let answer = HttpResponse::fresh(status, headers, body, &rule.responses);
                 FreshResponse::FromFilter { answer, is_body_in_outcome }
             }
         };

@@ -304,12 +304,12 @@ pub const fn libraries_retry(status: u16) -> bool {
 }
 
 /// The outcome of an upstream's final answer. Without a body, or where that must not or cannot be
-/// kept, it is a tombstone.
+/// kept, it is a tombstone. A stored response takes the bytes out of `body`, and a tombstone leaves them there.
 #[must_use]
 pub fn outcome(
     status: u16,
     headers: &[(String, Vec<u8>)],
-    body: Option<&[u8]>,
+    body: Option<&mut Vec<u8>>,
     rule: &StoreRule,
 ) -> Outcome {
     let body = body.filter(|body| body.len() <= rule.response_body_max_bytes as usize);
@@ -327,7 +327,7 @@ pub fn outcome(
         .filter(|(name, value)| is_valid(name, value))
         .cloned()
         .collect();
-    Outcome::Response(Response { status, headers, body: body.to_vec() })
+    Outcome::Response(Response { status, headers, body: std::mem::take(body) })
 }
 
 /// Whether a client reads this response while the service still writes it. A sequence with a length is

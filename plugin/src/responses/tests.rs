@@ -319,6 +319,27 @@ fn headers_that_connection_names_reach_only_the_first_client() {
     assert_eq!(outcome(200, &headers, Some(b""), &store(4)), Outcome::Response(stored));
 }
 
+fn outcome(
+    status: u16,
+    headers: &[(String, Vec<u8>)],
+    body: Option<&[u8]>,
+    rule: &StoreRule,
+) -> Outcome {
+    super::outcome(status, headers, body.map(<[u8]>::to_vec).as_mut(), rule)
+}
+
+#[test]
+fn a_stored_body_is_moved_and_one_that_is_not_stored_stays_for_the_client() {
+    let mut body = b"paid".to_vec();
+    let too_large = super::outcome(201, &[], Some(&mut body), &store(3));
+    assert!(matches!(too_large, Outcome::Tombstone { .. }));
+    assert_eq!(body, b"paid");
+
+    let stored = super::outcome(201, &[], Some(&mut body), &store(4));
+    assert!(matches!(stored, Outcome::Response(response) if response.body == b"paid"));
+    assert_eq!(body, b"");
+}
+
 #[test]
 fn what_is_stored_leaves_out_cookies_and_traces_too() {
     let outcome = outcome(201, &lines(&UPSTREAM), Some(b"paid"), &store(4));
