@@ -4,14 +4,16 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use latchkey_tests::tools::{Tools, program};
+use latchkey_tests::tools::{Tools, postgres, program, redis_server};
 
 const RECORDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/released/recorder");
 
-fn python() -> Command {
+fn python() -> anyhow::Result<Command> {
+    let modules = std::env::var_os("LATCHKEY_KUBERNETES")
+        .context("PyYAML is missing. Use `cargo xtask test`")?;
     let mut python = program(Path::new("python3"));
-    python.arg("-B");
-    python
+    python.env("PYTHONPATH", modules).arg("-B");
+    Ok(python)
 }
 
 fn succeeds(command: &mut Command) -> anyhow::Result<()> {
@@ -21,29 +23,32 @@ fn succeeds(command: &mut Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn recorder(arguments: &[&str]) -> anyhow::Result<()> {
+fn recorder(action: &str) -> anyhow::Result<Command> {
     let tools = Tools::find()?;
-    let modules = std::env::var_os("LATCHKEY_KUBERNETES")
-        .context("PyYAML is missing. Use `cargo xtask test`")?;
-    let mut python = python();
-    python.env("PYTHONPATH", modules).arg(RECORDER).args(arguments);
+    let mut python = python()?;
+    python.args([RECORDER, action]);
     python.arg("--program").arg(&tools.latchkey).arg("--filter").arg(&tools.filter);
     python.arg("--envoy").arg(&tools.envoy);
-    succeeds(python.args(["--effective-rules", env!("CARGO_BIN_EXE_effective-rules")]))
+    python.args(["--effective-rules", env!("CARGO_BIN_EXE_effective-rules")]);
+    Ok(python)
 }
 
 #[test]
 fn what_a_release_did_is_still_done() -> anyhow::Result<()> {
-    recorder(&["replay"])
+    succeeds(&mut recorder("replay")?)
 }
 
 #[test]
 fn only_a_named_and_safe_difference_is_excused() -> anyhow::Result<()> {
-    succeeds(python().args(["-m", "unittest", "discover", "--start-directory", RECORDER]))
+    succeeds(python()?.args(["-m", "unittest", "discover", "--start-directory", RECORDER]))
 }
 
 #[test]
-#[ignore = "writes the folder of a release"]
-fn record_this_release() -> anyhow::Result<()> {
-    recorder(&["record", env!("CARGO_PKG_VERSION")])
+#[ignore = "`cargo xtask record` runs it"]
+fn record_the_behaviour_and_the_stores() -> anyhow::Result<()> {
+    let folder =
+        std::env::var_os("LATCHKEY_RECORDING").context("use `cargo xtask record VERSION`")?;
+    let mut recorder = recorder("record")?;
+    recorder.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
+    succeeds(recorder.arg("--into").arg(folder))
 }

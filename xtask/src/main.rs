@@ -13,6 +13,7 @@ mod dist;
 mod docs;
 mod fuzz;
 mod progress;
+mod record;
 mod scripts;
 mod sums;
 mod test;
@@ -77,6 +78,9 @@ Latchkey's commands
         man pages, completions, bill of materials and checksums.
         The same commit gives the same bytes.
 
+  cargo xtask record VERSION
+        Records this commit as a release in tests/released: its names, its behaviour and its stores.
+
   cargo xtask tool NAME
   cargo xtask tool envoy VERSION
         Prints the path of a tool that the commands use, after fetching it if it is missing.
@@ -135,6 +139,7 @@ fn main() -> ExitCode {
         "build" => build::run(&rest),
         "dist" => dist::run(&rest),
         "docs" => docs::run(&rest),
+        "record" => record::run(&rest),
         "tool" => tools::run(&rest),
         "help" | "--help" | "-h" => {
             print!("{HELP}");

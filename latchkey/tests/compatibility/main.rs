@@ -5,12 +5,14 @@
 mod commands;
 mod facts;
 mod names;
+mod releases;
 mod schemas;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use facts::{Facts, missing};
+use releases::Release;
 
 const FILES: [&str; 4] = ["openapi.json", "filter.schema.json", "commands.txt", "names.txt"];
 
@@ -30,29 +32,27 @@ fn today() -> [String; 4] {
     [api + "\n", read("docs/filter.schema.json"), lines(commands::all()), lines(names::all())]
 }
 
-fn facts([api, filter, commands, names]: &[String; 4]) -> Facts {
-    let lines = commands.lines().chain(names.lines()).map(str::to_owned);
-    lines.chain(schemas::of_api(api)).chain(schemas::of_filter(filter)).collect()
+/// The facts in each of the [`FILES`].
+fn facts_by_file([api, filter, commands, names]: &[String; 4]) -> [Facts; 4] {
+    let lines = |text: &str| text.lines().map(str::to_owned).collect();
+    [schemas::of_api(api), schemas::of_filter(filter), lines(commands), lines(names)]
 }
 
-fn releases() -> Vec<PathBuf> {
-    let folders = fs::read_dir(root().join("tests/released")).unwrap().map(|it| it.unwrap().path());
-    folders.filter(|folder| FILES.iter().any(|name| folder.join(name).exists())).collect()
+fn facts(files: &[String; 4]) -> Facts {
+    facts_by_file(files).into_iter().flatten().collect()
+}
+
+fn assert_nothing_is_lost(releases: &[Release]) {
+    let lost = releases::lost(releases, &facts(&today()), &read("docs/upgrading.md"));
+    let report: String = lost.into_iter().map(|fact| fact + "\n").collect();
+    assert!(report.is_empty(), "no longer true. See tests/released/README.md:\n{report}");
 }
 
 #[test]
 fn what_a_release_offered_is_still_there() {
-    let (today, manual) = (facts(&today()), read("docs/upgrading.md"));
-    assert!(releases().len() >= 2, "a folder in tests/released is missing");
-    let mut report = String::new();
-    for folder in releases() {
-        let lost = missing(&facts(&FILES.map(|name| read(folder.join(name)))), &today);
-        let exceptions = fs::read_to_string(folder.join("exceptions.txt")).unwrap_or_default();
-        for fact in facts::unexplained(lost, &exceptions, &manual) {
-            report += &format!("{}: {fact}\n", folder.file_name().unwrap().display());
-        }
-    }
-    assert!(report.is_empty(), "no longer true. See tests/released/README.md:\n{report}");
+    let releases = releases::all();
+    assert!(releases.len() >= 5, "a folder in tests/released is missing");
+    assert_nothing_is_lost(&releases);
 }
 
 #[test]
@@ -79,12 +79,15 @@ fn planted_breaks_are_found() {
 }
 
 #[test]
-#[ignore = "writes the folder of a release"]
-fn record_this_release() {
-    let folder = root().join("tests/released").join(env!("CARGO_PKG_VERSION"));
-    assert!(!releases().contains(&folder), "this version is recorded. Set a new one in Cargo.toml");
-    fs::create_dir_all(&folder).unwrap();
-    for (name, text) in FILES.into_iter().zip(today()) {
-        fs::write(folder.join(name), text).unwrap();
+#[ignore = "`cargo xtask record` runs it"]
+fn record_the_names() {
+    let folder = std::env::var_os("LATCHKEY_RECORDING").expect("use `cargo xtask record VERSION`");
+    // A recording has only what is new, so it could not show that something is gone.
+    let releases = releases::all();
+    assert_nothing_is_lost(&releases);
+    let known: Facts = releases.into_iter().flat_map(|release| release.facts).collect();
+    for (name, facts) in releases::NEW_FACTS.into_iter().zip(facts_by_file(&today())) {
+        let new: String = facts.difference(&known).map(|fact| fact.clone() + "\n").collect();
+        fs::write(Path::new(&folder).join(name), new).unwrap();
     }
 }

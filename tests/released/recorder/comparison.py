@@ -1,30 +1,49 @@
-"""Compares today's results with a recording, and decides which differences are excused."""
+"""Compares newer results with a recording, and decides which differences are excused."""
 
-from typing import Any
+import json
+from collections.abc import Iterator
+from typing import Any, NamedTuple
 
+import dangers
 import results
-from results import ABSENT, Results
+from results import ABSENT, Results, is_same, without_files
 
 KINDS = ("correction", "security")
+SAFETY = "cannot pay twice"
 
-# The words for the service's part in the result of a request.
-RAN, UNGUARDED, REPLAYED = "ran", "unguarded", "replayed"
-
-# These refusals tell the client that the same request will run later.
-POSTPONED = ("retry-later", "over-budget")
+# What comes before the name of a header that the service gets.
+HEADER = ".header."
 
 
-def read_exceptions(text: str) -> tuple[Results, list[str]]:
-    """Returns the new value of each excepted result, and the mistakes in the file."""
-    exceptions: Results = {}
+class Excuse(NamedTuple):
+    """One line of `exceptions.txt`."""
+
+    value: Any
+    # Whether its reason says why a second run cannot pay twice.
+    explains_second_run: bool = False
+
+
+class Difference(NamedTuple):
+    name: str
+    old: Any
+    new: Any
+
+    def lines(self) -> list[str]:
+        return [f"# was {json.dumps(self.old)}", f"  {results.line(self.name, self.new)}"]
+
+
+def read_exceptions(text: str) -> tuple[dict[str, Excuse], list[str]]:
+    """Returns the exceptions by the names of their results, and the mistakes in the file."""
+    exceptions: dict[str, Excuse] = {}
     mistakes = []
-    has_reason = False
+    has_reason = explains_second_run = False
     for number, line in enumerate(text.splitlines(), 1):
         if line.startswith("#"):
             continue
         if not line.startswith(" "):
             kind, _, reason = line.partition(":")
-            has_reason = kind in KINDS and bool(reason.strip())
+            explains_second_run = has_reason and kind == SAFETY and bool(reason.strip())
+            has_reason = explains_second_run or (kind in KINDS and bool(reason.strip()))
             if line and not has_reason:
                 mistakes.append(f"line {number}: write `correction: REASON` or `security: REASON`")
             continue
@@ -38,63 +57,68 @@ def read_exceptions(text: str) -> tuple[Results, list[str]]:
         elif name in exceptions:
             mistakes.append(f"line {number}: {name} has an exception already")
         else:
-            exceptions[name] = value
+            exceptions[name] = Excuse(value, explains_second_run)
     return exceptions, mistakes
 
 
-def has_run(step: str) -> bool:
-    return RAN in step.split()
-
-
-def is_refused(step: str) -> bool:
-    status, *words = step.split()
-    return int(status) >= 400 and RAN not in words and REPLAYED not in words
-
-
-def danger(name: str, old: Any, new: Any) -> str | None:
-    """Why no exception can excuse this difference."""
-    if name.startswith("rules.") and name.endswith(".key.required") and old is True and new is not True:
-        return "requests without a key were refused, and now run unguarded"
-    if not name.startswith("requests.") or new == ABSENT:
-        return None
-    for at, (before, now) in enumerate(zip(old, new, strict=True)):
-        if not (is_refused(before) and has_run(now)):
-            continue
-        if UNGUARDED in now.split():
-            return "a refused request now runs unguarded"
-        if before.startswith("401"):
-            return "a request without valid credentials now runs"
-        is_postponed = any(it in before.replace("_", "-") for it in POSTPONED)
-        if any(map(has_run, new[:at])) and any(map(has_run, old[:at])) and not is_postponed:
-            return "a refused retry now runs a second time"
-    return None
-
-
-def is_same(one: Any, other: Any) -> bool:
-    # In Python, `True` equals `1`.
-    return results.line("", one) == results.line("", other)
-
-
-def compare(recorded: Results, today: Results, exceptions: Results) -> list[str]:
-    """Returns the lines of a report, or none if all is well. A new result is no difference."""
-    forbidden, unexplained = [], []
-    unused = [name for name in exceptions if name not in recorded]
+def differences(recorded: Results, newer: Results) -> Iterator[Difference]:
+    """A new result is no difference, unless it is one more header of a recorded request to the service."""
     for name, old in recorded.items():
-        new = today.get(name, ABSENT)
-        lines = [f"# was {results.line(name, old).partition(' = ')[2]}", f"  {results.line(name, new)}"]
-        if is_same(old, new):
-            unused += [name] if name in exceptions else []
-        elif why := danger(name, old, new):
-            forbidden += [f"# {why}", *lines]
-        elif name not in exceptions or not is_same(exceptions[name], new):
-            unexplained += lines
+        if not is_same(old, new := newer.get(name, ABSENT)):
+            yield Difference(name, old, new)
+    requests = {name.partition(HEADER)[0] for name in recorded if name.startswith("forwarded.") and HEADER in name}
+    for name, new in newer.items():
+        if name not in recorded and name.partition(HEADER)[0] in requests:
+            yield Difference(name, ABSENT, new)
+
+
+def to_paste(found: list[Difference]) -> list[str]:
+    """A result that differs in the same way with several Envoy files gets one line."""
+    groups: dict[str, list[Difference]] = {}
+    for difference in found:
+        groups.setdefault(without_files(difference.name), []).append(difference)
+    lines = []
+    for name, (first, *others) in groups.items():
+        if others and all(is_same([it.old, it.new], [first.old, first.new]) for it in others):
+            lines += first._replace(name=name).lines()
+        else:
+            lines += [line for it in (first, *others) for line in it.lines()]
+    return lines
+
+
+def forbidden(recorded: Results, newer: Results) -> list[str]:
+    """Reports the differences that no exception can excuse."""
     report = []
-    if forbidden:
-        report += ["No exception can excuse these results. Make the new behaviour a setting:", *forbidden]
+    for difference in differences(recorded, newer):
+        if why := dangers.why_forbidden(*difference):
+            report += [f"# {why}", *difference.lines()]
+    return ["No exception can excuse these results. Make the new behaviour a setting:", *report] if report else []
+
+
+def compare(recorded: Results, newer: Results, exceptions: dict[str, Excuse]) -> list[str]:
+    """Returns the lines of a report, or none if all is well."""
+    unexplained, second_runs = [], []
+    unused = dict(exceptions)
+    for difference in differences(recorded, newer):
+        name = difference.name if difference.name in exceptions else without_files(difference.name)
+        excuse = exceptions.get(name)
+        unused.pop(name, None)
+        if dangers.why_forbidden(*difference):
+            continue
+        if excuse is None or not is_same(excuse.value, difference.new):
+            unexplained.append(difference)
+        elif dangers.runs_what_was_replayed(*difference) and not excuse.explains_second_run:
+            second_runs.append(difference)
+    report = forbidden(recorded, newer)
     if unexplained:
         report += [
             "These results differ. Restore them, or paste them under `correction: REASON` or `security: REASON`:",
-            *unexplained,
+            *to_paste(unexplained),
+        ]
+    if second_runs:
+        report += [
+            f"These exceptions turn a replay into a second run. Add the line `{SAFETY}: WHY` under their reason:",
+            *to_paste(second_runs),
         ]
     if unused:
         report += ["These exceptions name no result that differs. Delete them:", *(f"  {it}" for it in unused)]

@@ -8,6 +8,8 @@ from traffic import ID_DIGITS
 
 # For what Envoy's file has no part in.
 RELEASE_ONLY = ["release"]
+UPGRADE_ONLY = ["upgrade"]
+EVERY_WAY = ["release", "today", "upgrade"]
 
 KEY_LENGTH_MAX = 255
 RESPONSE_MAX_BYTES = 1024 * 1024
@@ -41,8 +43,20 @@ ADVICE = {
     "outcome-final": {"idempotency-outcome": "final"},
 }
 
+# Headers that a gateway has to pass on, replace or remove.
+CLIENT_HEADERS = {
+    "accept-encoding": "gzip",
+    "authorization": "Bearer of-the-client",
+    "grpc-timeout": "20S",
+    "idempotency-attempt": "9",
+    "traceparent": "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+    "x-client-id": "forged",
+    "x-envoy-max-retries": "3",
+    "x-tag": ["one", "two"],
+}
 
-def case(name: str, rules: Iterable[str], gateway: str = "main", **fields: Any) -> Json:
+
+def case(name: str, rules: Iterable[str], gateway: str = "main", /, **fields: Any) -> Json:
     return {"name": name, "gateway": gateway, "origins": ["release", "today"], "rules": list(rules), **fields}
 
 
@@ -109,5 +123,36 @@ def answers() -> Iterator[Json]:
             yield case(f"status-{status}-{name}", ["hold", "reexecute"], answer=answer, origins=RELEASE_ONLY)
 
 
+def rollbacks() -> Iterator[Json]:
+    rules = ["hasty-hold", "hasty-reexecute", "hasty-internal", "hasty-no-listening"]
+    yield case("rollback", rules, timing="after-retry", answer={"rolls_back": True})
+
+
+def what_the_service_gets() -> Iterator[Json]:
+    rules = ["hold", "attached", "internal", "observe", "ucp", "operation", "own-key-stripe"]
+    request = {"more_headers": CLIENT_HEADERS, "suffix": "?note=a%2Fb+c"}
+    # After 429, the retry runs too.
+    yield case("headers", rules, request=request, answer={"status": 429}, notes="request")
+    yield case("headers", ["stripe-events", "github-events"], answer={"status": 429}, notes="request")
+    spellings = {"two-slashes": "/", "dot": "/.", "two-dots": "/other/.."}
+    for name, prefix in spellings.items():
+        rules = ["hold", "attached", "internal", "stripe-events"]
+        yield case(f"path-{name}", rules, request={"prefix": prefix}, notes="path", origins=EVERY_WAY)
+    yield case("path-two-slashes", ["nested"], request={"path": "/v1//payments"}, notes="path", origins=EVERY_WAY)
+    yield case("path-escaped", ["hold"], request={"path": "/h%6Fld"}, notes="path", origins=EVERY_WAY)
+
+
+def upgrades() -> Iterator[Json]:
+    # `strict` refuses the sample's key.
+    rules = [it for it in (*KEYED, *OWN_KEYED, *EVENTS) if it != "strict"]
+    yield case("paid-before", rules, origins=UPGRADE_ONLY)
+    yield case("paid-before", ["fixed"], "one-client", origins=UPGRADE_ONLY)
+    yield case("held-before", ["hold", "attached", "internal"], answer={"status": 500}, origins=UPGRADE_ONLY)
+    yield case("failed-before", ["reexecute"], answer={"status": 500}, notes="retry", origins=UPGRADE_ONLY)
+
+
 def cases(effective_rules: Json) -> list[Json]:
-    return [*keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers()]
+    return [
+        *keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers(),
+        *rollbacks(), *what_the_service_gets(), *upgrades(),
+    ]

@@ -8,6 +8,7 @@ Json = dict[str, Any]
 API_KEY = {"x-api-key": "acme-demo-key"}
 KEY = {"idempotency-key": "key-$ID"}
 PAYMENT = '{"order": "order-$ID", "amount": 1250}'
+NESTED_PATH = "/v1/payments"
 
 # The ways in which each sender names an event: headers, and a body. The first one is the sample.
 ADYEN_ITEM = {
@@ -73,6 +74,10 @@ SPECIAL: dict[str, Json] = {
     "wait": {"on_conflict": {"wait": {"timeout_ms": 30000}}},
     "hasty-hold": SHORT_TIMEOUT,
     "hasty-reexecute": {"on_ambiguous": "reexecute", **SHORT_TIMEOUT},
+    "hasty-internal": {"on_ambiguous": "reexecute", "execute": {"cluster": "latchkey_execute", "timeout_ms": 2000}},
+    "hasty-no-listening": {"on_ambiguous": "reexecute", "execute": SHORT_TIMEOUT["execute"] | {"listen_ms": 0}},
+    "operation": {"key": {"upstream": "operation"}},
+    "nested": {"match": {"path_exact": NESTED_PATH}},
     "no-budget": {"on_ambiguous": "reexecute", "retry": {"budget": {"ratio": 0.001, "min_per_s": 0}}},
     "one-attempt": {"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}},
     "nameless-reject": {"client": {"jwt_claim": "sub"}},
@@ -123,7 +128,8 @@ def gateway_config(gateway: str) -> Json:
 def defaults_config() -> Json:
     """Each profile and source, with as few fields as possible."""
     profiles = {name: KEYED[name] for name in ("hold", "attached", "stripe", "acp", "ucp")}
-    return config([rule(*it) for it in (profiles | OWN_KEYED | SOURCES).items()])
+    shortest = {"name": "shortest", "paths": ["/shortest"], "client": {"header": "x-client-id"}}
+    return config([*(rule(*it) for it in (profiles | OWN_KEYED | SOURCES).items()), shortest])
 
 
 def event(headers: Json, body: Any) -> Json:
@@ -134,4 +140,5 @@ def sample(name: str) -> Json:
     if name in EVENTS:
         return {"path": f"/{name}", "credentials": {}, **event(*EVENTS[name][0])}
     headers = {"x-own-id": "$ID"} if name in OWN_KEYED else KEY
-    return {"path": f"/{name}", "credentials": API_KEY, "headers": headers, "body": PAYMENT}
+    path = NESTED_PATH if name == "nested" else f"/{name}"
+    return {"path": path, "credentials": API_KEY, "headers": headers, "body": PAYMENT}

@@ -11,18 +11,38 @@ use serde_json::{Map, Value, json};
 const US_PER_MS: u64 = 1000;
 const US_PER_S: u64 = 1_000_000;
 
+/// Stands in the place of a rule's name for the fields at the top of the configuration.
+const ALL_RULES: &str = "(all)";
+
 fn main() -> anyhow::Result<()> {
     let file = std::env::args_os().nth(1).context("usage: effective-rules FILTER.json")?;
     let config = Config::from_json(&std::fs::read(file)?)?;
-    let rules: Map<_, _> = config.rules.iter().map(|it| (it.name.clone(), rule(it))).collect();
+    let mut rules: Map<_, _> = config.rules.iter().map(|it| (it.name.clone(), rule(it))).collect();
+    rules.insert(ALL_RULES.to_owned(), top_level(&config));
     serde_json::to_writer(std::io::stdout(), &rules)?;
     Ok(())
 }
 
+fn top_level(config: &Config) -> Value {
+    let limits = config.limits;
+    json!({
+        "limits": {
+            "bytes_max": limits.bytes_max,
+            "client_percent": limits.client_percent,
+            "executions_max": limits.executions_max,
+            "listening_max": limits.listening_max,
+            "waiters_max": limits.waiters_max,
+        },
+        "mark_first_responses": config.mark_first_responses,
+        "on_unmatched": config.on_unmatched,
+        "state": { "stream": config.state.stream },
+    })
+}
+
 fn rule(rule: &Rule) -> Value {
-    let timeout_ms = match rule.execute {
-        Execute::Detached { timeout_ms, .. } => Some(timeout_ms),
-        Execute::Attached => None,
+    let (timeout_ms, listen_ms) = match rule.execute {
+        Execute::Detached { timeout_ms, listen_ms, .. } => (Some(timeout_ms), Some(listen_ms)),
+        Execute::Attached => (None, None),
     };
     let fingerprint = rule.fingerprints.first().map(|it| {
         json!({
@@ -32,18 +52,21 @@ fn rule(rule: &Rule) -> Value {
     });
     json!({
         "client": { "missing": rule.client.missing },
-        "execute": { "timeout_ms": timeout_ms },
+        "execute": { "timeout_ms": timeout_ms, "listen_ms": listen_ms },
         "fingerprint": fingerprint,
         "held_ttl_s": rule.terms.held_ttl_us / US_PER_S,
         "key": key(&rule.key),
         "label": parts(&rule.label),
+        "label_repeats": rule.terms.label_repeats,
         "lease_ms": rule.terms.lease_us / US_PER_MS,
         "match": { "methods": sorted(&rule.matches.methods), "ignore_case": rule.matches.ignore_case },
         "mode": rule.mode,
+        "on_ambiguous": rule.terms.on_ambiguous,
         "on_conflict": on_conflict(rule),
         "on_mismatch": { "status": rule.mismatch_status },
         "on_state_failure": rule.on_state_failure,
         "on_store_loss": if rule.heeds_loss { "reject" } else { "continue" },
+        "open_to_strangers": rule.open_to_strangers,
         "outcomes": {
             "final": sorted(&rule.statuses.finals),
             "retryable": sorted(&rule.statuses.retryable),
@@ -54,6 +77,7 @@ fn rule(rule: &Rule) -> Value {
         "retry": retry(rule),
         "second_person": rule.terms.second_person,
         "store": store(rule),
+        "stranger_keys_max": rule.stranger_keys_max,
         "ttl_s": rule.terms.ttl_us / US_PER_S,
         "unkeyed_retries": rule.unkeyed_retries,
     })

@@ -1,7 +1,5 @@
-//! The stores of 0.3.0 have entries in each collection that it writes, and all of them are still read.
-//!
-//! Some of their times are sealed, signed or chained. So the dumps stay as they are, and the server and
-//! the store get an earlier clock.
+//! Since 0.3.0, the stores of a release have entries in each collection that it writes. All of them are
+//! still read.
 
 use anyhow::{Context as _, ensure};
 use hyper::Method;
@@ -9,49 +7,15 @@ use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem};
-use latchkey_tests::stage::SECRET;
-use latchkey_tests::tools::output;
+use latchkey_tests::stage::Setup;
 use serde_json::{Value, json};
 
-use super::clock::Clock;
-use super::dumps::Dump;
+use super::newer_collections::{Notifications, rule_for_events};
+use super::past::{self, Past, has};
 use super::{get, has_its_keys, retry};
-use crate::site::{SQLITE, Site, on, postgres_url};
-
-const RELEASE: &str = "0.3.0";
-
-/// The numbers of the collections with entries. 0.3.0 reads the aliases (9), but does not write them.
-const COLLECTIONS: &str = "0 1 2 3 4 5 6 7 8 10 11 12 13 14 15 16 17 18";
-
-/// A dump, and a clock that starts a minute after it was written.
-struct Past {
-    dump: Dump,
-    clock: Clock,
-}
+use crate::site::{SQLITE, Site, postgres_url, with_rules};
 
 impl Past {
-    fn of(file: &str) -> Self {
-        let dump = Dump::unchanged(RELEASE, file);
-        let clock = Clock::at(dump.about["written_s"].as_u64().unwrap() + 60).unwrap();
-        Self { dump, clock }
-    }
-
-    fn text(&self, name: &str) -> &str {
-        self.dump.about[name].as_str().unwrap()
-    }
-
-    fn key(&self, name: &str) -> String {
-        format!("{}-{name}", self.text("key_prefix"))
-    }
-
-    /// Runs a command as the second operator, and returns its JSON.
-    fn latchkey(&self, site: &Site<'_>, arguments: &str) -> anyhow::Result<Value> {
-        let mut shell = site.shell(&format!("latchkey {arguments} --json"))?;
-        shell.envs(self.clock.variables.clone()).env("LATCHKEY_SECRET", SECRET);
-        shell.env("LATCHKEY_ADMIN_TOKEN", self.text("second_operator"));
-        Ok(serde_json::from_str(&output(&mut shell).with_context(|| arguments.to_owned())?)?)
-    }
-
     async fn opens_whole(&self, site: &mut Site<'_>, url: &str) -> anyhow::Result<()> {
         site.stage.server.kill();
         // A gateway that remembers the stage's own store would report a loss.
@@ -59,12 +23,16 @@ impl Past {
         // Before a server can add anything.
         self.is_intact(site, url)?;
         site.stage.server.set_variables(&self.clock.variables);
-        site.start_on(url, "store_must_exist = true").await?;
+        let notifications = Notifications::receive().await?;
+        site.start_on(url, &format!("store_must_exist = true\n{}", notifications.setting)).await?;
         self.shows_what_happened(site).await?;
         self.gives_the_same_access(site).await?;
         site.stage.gateway_process().start_again().await?;
         self.has_its_labels_and_settlement(site).await?;
         self.has_its_proposal(site).await?;
+        if self.has_newer_collections() {
+            self.reads_newer_collections(site, &notifications).await?;
+        }
         has_its_keys(site, &self.dump.about).await?;
         let observed = retry(site, "/direct", &self.key("observed"), "ok").await?;
         ensure!(observed.status == 409, "an observed request ran again: {observed}");
@@ -81,15 +49,17 @@ impl Past {
     }
 
     fn is_intact(&self, site: &Site<'_>, url: &str) -> anyhow::Result<()> {
-        ensure!(self.verifies(site, url)? == 24);
+        let about = &self.dump.about;
+        ensure!(self.verifies(site, url)? == about["audit_entries"]);
         let checked = self.latchkey(site, &format!("store check --store '{url}'"))?;
-        let id = self.text("store_id");
-        has(&checked, &json!({ "id": id, "keys": 18, "open_keys": 11, "loss": null }))?;
+        has(&checked, &json!({ "id": about["store_id"], "loss": null }))?;
+        has(&checked, &json!({ "keys": about["keys"], "open_keys": about["open_keys"] }))?;
         ensure!(checked["unreadable"] == json!([]), "{checked}");
         self.latchkey(site, &format!("store backup backup.sqlite --store '{url}'"))?;
         let list = "sqlite3 backup.sqlite 'SELECT DISTINCT collection FROM entries ORDER BY 1'";
-        let copied = site.run(list)?;
-        ensure!(copied.split_whitespace().eq(COLLECTIONS.split(' ')), "a backup has {copied:?}");
+        let copied = site.run(&format!("{list}; rm backup.sqlite*"))?;
+        let copied: Vec<u64> = copied.lines().map(str::parse).collect::<Result<_, _>>()?;
+        ensure!(json!(copied) == about["collections"], "a backup has {copied:?}");
         Ok(())
     }
 
@@ -100,13 +70,14 @@ impl Past {
         let observed = json!({ "observed_as": "prevented", "request": "POST /direct" });
         let reused = json!({ "reason": "idempotency-key-reused", "requests": 1 });
         let counted = json!({ "rule": "budgeted", "first_executions": 1, "re_executions": 1 });
+        let requests = &self.dump.about["client_requests"];
         for (path, expected) in [
             ("audit", json!({ "entries": [{ "action": "share_report", "actor": "anna" }] })),
             ("budgets", json!({ "budgets": [budget] })),
             ("conflicts", json!({ "keys": [{ "rule": "payments", "mismatches": 1 }] })),
             ("observations", json!({ "day": { "requests": 2 }, "requests": [observed] })),
             ("refused-events", json!({ "events": [event] })),
-            ("report?client=acme", json!({ "requests": 22, "rejected": [reused] })),
+            ("report?client=acme", json!({ "requests": requests, "rejected": [reused] })),
             ("sessions", json!({ "sessions": [{ "actor": "viv", "role": "viewer" }] })),
             ("statistics?minutes=60&spans=false", json!({ "wholes": [counted] })),
         ] {
@@ -178,53 +149,60 @@ impl Past {
     }
 }
 
-/// Checks that `whole` has all that is in `part`. It can have more members and more items.
-fn has(whole: &Value, part: &Value) -> anyhow::Result<()> {
-    fn contains(whole: &Value, part: &Value) -> bool {
-        match (whole, part) {
-            (Value::Object(all), Value::Object(some)) => {
-                some.iter().all(|(name, part)| all.get(name).is_some_and(|it| contains(it, part)))
-            }
-            (Value::Array(all), Value::Array(some)) => {
-                some.iter().all(|part| all.iter().any(|it| contains(it, part)))
-            }
-            _ => whole == part,
-        }
-    }
-    ensure!(contains(whole, part), "{part} is not in {whole}");
-    Ok(())
+/// One stage opens the dumps of all releases in turn.
+async fn on_one_stage(proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>) {
+    let rules = |setup: &mut Setup| {
+        setup.rule("payments")["on_store_loss"] = "reject".into();
+        setup.filter["rules"].as_array_mut().context("no rules")?.push(rule_for_events());
+        Ok(())
+    };
+    with_rules(SQLITE, rules, proof).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_collection_is_read_from_sqlite() {
-    let past = Past::of("sqlite.sql");
-    on(SQLITE, async |site| {
-        let path = site.stage.folder().join("released");
-        let url = past.dump.in_sqlite(&path);
-        // With its entry put back, only the list of revoked tokens keeps this token out.
-        rusqlite::Connection::open(path)?.execute_batch(past.text("revoked_row"))?;
-        past.opens_whole(site, &url).await
+    on_one_stage(async |site| {
+        for release in past::releases() {
+            let past = Past::of(&release, "sqlite.sql");
+            let path = site.stage.folder().join(&release);
+            let url = past.dump.in_sqlite(&path);
+            // With its entry put back, only the list of revoked tokens keeps this token out.
+            rusqlite::Connection::open(path)?.execute_batch(past.text("revoked_row"))?;
+            past.opens_whole(site, &url).await.context(release)?;
+        }
+        Ok(())
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_collection_is_read_from_redis() {
-    let past = Past::of("redis.txt");
-    // That thread waits until a time of day, which to the kernel would always be over.
-    let mut redis = RedisServer::start(&["--jemalloc-bg-thread", "no"]).await;
-    redis.kill();
-    redis.set_variables(&past.clock.variables);
-    redis.restart().await;
-    past.dump.fill(&redis).await;
-    on(SQLITE, async |site| past.opens_whole(site, &redis.url("")).await).await;
+    on_one_stage(async |site| {
+        for release in past::releases() {
+            let past = Past::of(&release, "redis.txt");
+            // That thread waits until a time of day, which to the kernel would always be over.
+            let mut redis = RedisServer::start(&["--jemalloc-bg-thread", "no"]).await;
+            redis.kill();
+            redis.set_variables(&past.clock.variables);
+            redis.restart().await;
+            past.dump.fill(&redis).await;
+            past.opens_whole(site, &redis.url("")).await.context(release)?;
+        }
+        Ok(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_collection_is_read_from_postgres() {
-    let past = Past::of("postgres.sql");
-    let postgres = PostgresServer::start_with_variables(&past.clock.variables);
-    postgres.run(&past.dump.text).await;
-    let url = postgres_url(&postgres);
-    on(SQLITE, async |site| past.opens_whole(site, &url).await).await;
+    on_one_stage(async |site| {
+        for release in past::releases() {
+            let past = Past::of(&release, "postgres.sql");
+            let postgres = PostgresServer::start_with_variables(&past.clock.variables);
+            postgres.run(&past.dump.text).await;
+            past.opens_whole(site, &postgres_url(&postgres)).await.context(release)?;
+        }
+        Ok(())
+    })
+    .await;
 }

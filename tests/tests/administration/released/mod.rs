@@ -3,6 +3,8 @@
 mod clock;
 mod collections;
 mod dumps;
+mod newer_collections;
+mod past;
 
 use std::process::Stdio;
 use std::time::Duration;
