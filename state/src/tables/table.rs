@@ -171,7 +171,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         earlier_rows
     }
 
-    /// Writes a row, whatever row the name has now.
+    /// Writes a row, whatever row the name has now. If the row or the decision to write it depends on what the name
+    /// had, use [`Self::update`]: another server may have changed that since.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.

@@ -4,14 +4,16 @@
 //! found over all gateways and servers. It also lists the latest findings.
 
 mod list;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::{
-    Comparison, PastRun, by_content, compare, is_counted, kept_us, mark, observed_runs_max,
-    of_resending,
+    Comparison, Finding, PastRun, by_content, compare, is_counted, kept_us, mark,
+    observed_runs_max, of_resending,
 };
 use latchkey_core::record::Record;
 use latchkey_core::record::mark::Stored;
@@ -26,9 +28,9 @@ use list::Cause;
 use crate::allowances::{Allowances, Share};
 
 use crate::statistics::{Statistic, Statistics, seconds};
-use crate::tables::Table;
 use crate::tables::buffered::Buffered;
 use crate::tables::dropped::Dropped;
+use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
 /// What rules would have done.
@@ -106,22 +108,43 @@ impl Observations {
         let Marking { mut records, mut result } =
             mark_keys(driver, &namespace, &runs_by_name).await;
 
-        for ((name, runs), stored_run) in runs_by_name.into_iter().zip(stored_runs) {
-            let earlier_run = match stored_run {
-                Ok(Some(stored_run)) => Some(stored_run),
-                // The key may have run before, while its rule still enforced.
-                Ok(None) => records
-                    .remove(&name)
-                    .and_then(|record| PastRun::guarded(record, &PastRun::new(&runs.first, now))),
+        let mut names = Vec::new();
+        let mut uncompared: Vec<Vec<&Observation>> = Vec::new();
+        for ((name, runs), stored_run) in runs_by_name.iter().zip(stored_runs) {
+            let runs_to_compare: Vec<_> = match stored_run {
+                Ok(Some(_)) => runs.iter().collect(),
+                Ok(None) => {
+                    // The key may have run before, while its rule still enforced.
+                    let first_run = PastRun::new(&runs.first, now);
+                    let guarded_run = records
+                        .remove(name)
+                        .and_then(|record| PastRun::guarded(record, &first_run));
+                    tally.add(&compare_runs(guarded_run, &[&runs.first], now).found);
+                    runs.later.iter().collect()
+                }
                 // The other names are compared all the same.
                 Err(error) => {
                     result = Err(error);
                     continue;
                 }
             };
-            if let Some(replacement) = compare_runs(earlier_run, &runs, &tally) {
-                let run = PastRun::new(replacement, now);
-                past_runs.put(name, &run, kept(replacement, now)).await?;
+            if !runs_to_compare.is_empty() {
+                names.push(*name);
+                uncompared.push(runs_to_compare);
+            }
+        }
+
+        // Another report can replace the stored run at any moment. So a comparison counts only once its swap is done.
+        let comparing = past_runs.update_all(&names, |place, stored_run, _| {
+            let Compared { found, replacement } = compare_runs(stored_run, &uncompared[place], now);
+            let change =
+                replacement.map(|run| RowChange::Put(PastRun::new(run, now), kept(run, now)));
+            (change, found)
+        });
+        for found in comparing.await {
+            match found {
+                Ok(found) => tally.add(&found),
+                Err(error) => result = Err(error),
             }
         }
         result
@@ -184,6 +207,17 @@ impl Tally<'_> {
         let Self { namespace, now, .. } = *self;
         self.findings.add(&[], now, |list| list.add(now, what, namespace, observation, cause));
     }
+
+    fn add(&self, found: &[Found<'_>]) {
+        for Found { observation, finding, earlier_request_id, later_request_id } in found {
+            let cause = Cause::TwoRequests { earlier: earlier_request_id, later: later_request_id };
+            let what = What::from(*finding);
+            self.list(observation, what, cause);
+            if is_counted(*finding, observation) {
+                self.count(observation, what.statistic());
+            }
+        }
+    }
 }
 
 /// What [`mark_keys`] has found.
@@ -226,40 +260,51 @@ async fn mark_keys(
     marking
 }
 
-/// Compares each of `runs` with the run that stands for their name, which at first is `earlier_run`. Returns the
-/// run that the store should have instead, if there is one.
+/// What [`compare_runs`] has found.
+struct Compared<'a> {
+    found: Vec<Found<'a>>,
+    /// The run that the store should have from now on, if that is another one.
+    replacement: Option<&'a Observation>,
+}
+
+/// A finding about two runs, one of which is `observation`.
+struct Found<'a> {
+    observation: &'a Observation,
+    finding: Finding,
+    earlier_request_id: String,
+    later_request_id: String,
+}
+
+/// Compares each of `runs` with the run that stands for their name, which at first is `earlier_run`.
 fn compare_runs<'a>(
     earlier_run: Option<PastRun>,
-    runs: &'a Runs,
-    tally: &Tally<'_>,
-) -> Option<&'a Observation> {
-    let (mut standing_run, to_skip) = match earlier_run {
-        Some(earlier_run) => (earlier_run, 0),
-        None => (PastRun::new(&runs.first, tally.now), 1),
-    };
-    let mut replacement = None;
-    for observation in runs.iter().skip(to_skip) {
-        let run = PastRun::new(observation, tally.now);
-        let Comparison { finding, is_later, replaces } =
-            compare(&standing_run, &run, kept_us(observation));
-        if let Some(finding) = finding {
+    runs: &[&'a Observation],
+    now: StoreTime,
+) -> Compared<'a> {
+    let mut compared = Compared { found: Vec::new(), replacement: None };
+    let mut standing_run = earlier_run;
+    for &observation in runs {
+        let run = PastRun::new(observation, now);
+        if let Some(standing_run) = &standing_run {
+            let Comparison { finding, is_later, replaces } =
+                compare(standing_run, &run, kept_us(observation));
             // Gateways report after the response, so a slow first run can arrive after its retry.
             let (earlier, later) =
-                if is_later { (&standing_run, &run) } else { (&run, &standing_run) };
-            let cause =
-                Cause::TwoRequests { earlier: &earlier.request_id, later: &later.request_id };
-            let what = What::from(finding);
-            tally.list(observation, what, cause);
-            if is_counted(finding, observation) {
-                tally.count(observation, what.statistic());
+                if is_later { (standing_run, &run) } else { (&run, standing_run) };
+            compared.found.extend(finding.map(|finding| Found {
+                observation,
+                finding,
+                earlier_request_id: earlier.request_id.clone(),
+                later_request_id: later.request_id.clone(),
+            }));
+            if !replaces {
+                continue;
             }
         }
-        if replaces {
-            replacement = Some(observation);
-            standing_run = run;
-        }
+        compared.replacement = Some(observation);
+        standing_run = Some(run);
     }
-    replacement
+    compared
 }
 
 fn kept(observation: &Observation, now: StoreTime) -> Kept {

@@ -1,0 +1,61 @@
+//! Reports of several gateways that reach the store at the same time.
+
+use futures_util::future::join_all;
+
+use super::*;
+use crate::StoreClock;
+use crate::faulty::{Fault, Faulty};
+
+/// A run of one key's request at `address`.
+fn run(address: u8, redirects: bool) -> Observation {
+    Observation {
+        name: vec![1; 32],
+        fingerprint: vec![address; 32],
+        content: vec![2; 32],
+        rule: "payments".to_owned(),
+        ran: true,
+        status: if redirects { 307 } else { 201 },
+        ttl_us: 60_000_000,
+        redirects,
+        ..Observation::default()
+    }
+}
+
+/// Reports `first`, and then each of `at_once` in a report of its own. Returns how often each finding is listed.
+async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Statistic, u64> {
+    let (store, driver) =
+        Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
+    let (observations, statistics) = (Observations::default(), Statistics::default());
+    let report = |run: Observation| {
+        let namespace = "default".to_owned();
+        let reported = Reported { namespace, observations: vec![run], refusals: Vec::new() };
+        observations.note(&driver, &statistics, reported)
+    };
+    report(first).await.unwrap();
+    // All swaps take equally long, so each report reads before any report writes.
+    store.fail_all(Fault::IsSlow);
+    for result in join_all(at_once.into_iter().map(report)).await {
+        result.unwrap();
+    }
+    observations.flush(&driver, true).await.unwrap();
+    let mut counts = BTreeMap::new();
+    for listed in observations.list(&driver).await.unwrap() {
+        *counts.entry(listed.what.statistic()).or_default() += listed.count;
+    }
+    counts
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_duplicate_of_a_redirected_request_counts_when_their_reports_overlap() {
+    for runs in [2, 3, 20] {
+        let found = findings(run(1, true), vec![run(2, false); runs]).await;
+        assert_eq!(found, [(Statistic::ObservedPrevented, runs as u64 - 1)].into());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_one_retry_is_allowed_after_an_unknown_outcome_when_their_reports_overlap() {
+    let unknown = Observation { may_rerun: true, status: 0, ..run(1, false) };
+    let found = findings(unknown, vec![run(1, false); 3]).await;
+    assert_eq!(found, [(Statistic::ObservedAllowed, 1), (Statistic::ObservedPrevented, 2)].into());
+}
