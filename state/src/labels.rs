@@ -18,7 +18,7 @@ use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 
 use crate::tables::dropped::{DropCounter, Dropped};
-use crate::tables::side_data::{ROUNDS_MAX, SideData, Text, busy, value};
+use crate::tables::side_data::{SideData, Text, UPDATE_ROUNDS_MAX, busy, value};
 use crate::{Addition, Collection, Kept, Name, StoreError, Value};
 
 /// The most notes that wait for the store.
@@ -27,8 +27,8 @@ const UNWRITTEN_MAX: usize = 100_000;
 /// The most notes in a request to the store. Claims wait while it writes them.
 const WRITTEN_AT_ONCE: usize = 100;
 
-/// A history changes about twice for each key until it is full, and each lost round is such a change.
-const TRIES_MAX: usize = (2 * KEYS_MAX).div_ceil(ROUNDS_MAX) + 1;
+// A history changes about twice for each key until it is full, and each lost round is such a change.
+const _: () = assert!(2 * KEYS_MAX < UPDATE_ROUNDS_MAX);
 
 /// How many new histories a server remembers: 6 seconds of 5,000 payments per second.
 const CREATED_MAX: usize = 1 << 15;
@@ -197,12 +197,7 @@ impl Labels {
         if expect == Expect::NewLabel {
             self.create_histories(&mut left, &mut results).await;
         }
-        for _ in 0..TRIES_MAX {
-            if left.is_empty() {
-                break;
-            }
-            self.extend_histories(&mut left, &mut results).await;
-        }
+        self.extend_histories(&left, &mut results).await;
         let result = |note: &LabelNote| match results.get(&note.history) {
             // An unreadable history is a doubt for all of its keys, so the note is not needed.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => Ok(()),
@@ -237,19 +232,14 @@ impl Labels {
         }
     }
 
-    /// Reads or guesses each history, and extends it. The histories that other servers keep changing stay in `left`.
-    async fn extend_histories(&self, left: &mut KeysByHistory<'_>, results: &mut Results) {
+    /// Reads or guesses each history, and extends it.
+    async fn extend_histories(&self, left: &KeysByHistory<'_>, results: &mut Results) {
         let names: Vec<_> = left.keys().copied().collect();
         let extend = |at: usize, text: Option<&str>, _| (extended(text, &left[&names[at]]), ());
         let mut guesses = self.take_created(&names);
         let answers =
             self.side_data.update_known(Collection::Labels, &names, &mut guesses, extend).await;
-        for (name, answer) in names.into_iter().zip(answers) {
-            if answer != Err(busy()) {
-                left.remove(&name);
-                results.insert(name, answer);
-            }
-        }
+        results.extend(names.into_iter().zip(answers));
     }
 
     fn take_created(&self, names: &[Name]) -> HashMap<Name, Value> {

@@ -18,6 +18,11 @@ const FORMAT: u8 = 1;
 /// time.
 pub(crate) const ROUNDS_MAX: usize = 8;
 
+/// The same for an update of side data. All servers can write one such entry at once, such as a budget's account, and
+/// the last of them loses one round to each write of the others. Its caller often cannot repeat the update: a gateway
+/// knows nothing of a refund. These rounds are enough for 32 servers that each write twice, after one round to read.
+pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
+
 /// A store with what this server knows of its clocks. A clone is cheap, and shares both.
 #[derive(Clone, Debug)]
 pub struct SideData {
@@ -101,7 +106,8 @@ impl SideData {
     ) -> Vec<Result<T, StoreError>> {
         let mut turns = Vec::new();
         for (at, name) in names.iter().enumerate() {
-            let mut turn = Turn { write: Write::read(*name, None), decided: None, ended: None };
+            let write = Write::read(*name, None);
+            let mut turn = Turn { write, decided: None, ended: None, void_writes: 0 };
             let moment = self.clocks.estimate(name);
             if let Some(value) = known.get(name)
                 && let (Some(change), answer) = decide(at, read(value).ok(), moment)
@@ -112,7 +118,7 @@ impl SideData {
             }
             turns.push(turn);
         }
-        for _ in 0..ROUNDS_MAX {
+        for _ in 0..UPDATE_ROUNDS_MAX {
             let open = turns.iter_mut().enumerate().filter(|(_, turn)| turn.ended.is_none());
             let open: Vec<_> = open.collect();
             if open.is_empty() {
@@ -266,6 +272,8 @@ struct Turn<T> {
     /// The answer if the write is done.
     decided: Option<T>,
     ended: Option<Result<T, StoreError>>,
+    /// How many writes came too late. Each has taken a second, so they end the turn sooner than lost rounds do.
+    void_writes: usize,
 }
 
 impl<T> Turn<T> {
@@ -287,7 +295,8 @@ impl<T> Turn<T> {
             (Swapped::Changed(present), _) => present,
             (Swapped::Void, _) => {
                 self.write = Write::read(name, None);
-                return Ok(());
+                self.void_writes += 1;
+                return if self.void_writes < ROUNDS_MAX { Ok(()) } else { Err(busy()) };
             }
         };
         match decide(present.as_ref().map(read).transpose()?, moment) {

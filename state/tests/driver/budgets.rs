@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use latchkey_core::budget::{AccountId, Budget, Denied, Entry, Limits, Posted, Posting, Scope};
 use latchkey_core::operation::{Claim, FailKind, Operation, Reply, Verdict};
 use latchkey_core::record::Terms;
 use latchkey_state::budgets::{Accounts, Budgets};
+use latchkey_state::faulty::Fault;
 use tokio::task::JoinSet;
 
 use crate::support::{SECOND_US, World, claim, claiming, fail, identity, in_time, subject};
@@ -186,6 +188,21 @@ async fn unused_withdrawals_are_refunded() {
     let claimed = replies.iter().filter(|reply| matches!(reply, Reply::Claimed(_))).count();
     assert_eq!(claimed, 1, "{replies:?}");
     assert_eq!(left(&accounts_of(&world), LIMITS).await, 9, "those who were too late paid nothing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn thirty_two_servers_withdraw_and_refund_at_once_and_lose_nothing() {
+    let roomy = Limits { min_per_s: 5, ..LIMITS };
+    let world = World::start().await;
+    // All swaps take equally long, so only one server wins each round.
+    world.store.fail_all(Fault::IsSlow);
+    let server = async |_| {
+        let accounts = accounts_of(&world);
+        assert_eq!(post(&accounts, roomy, 0, Entry::Withdraw).await, Posted::Done);
+        assert_eq!(post(&accounts, roomy, 0, Entry::Refund).await, Posted::Done);
+    };
+    join_all((0..32).map(server)).await;
+    assert_eq!(left(&accounts_of(&world), roomy).await, 50);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
