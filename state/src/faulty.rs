@@ -50,6 +50,8 @@ pub struct Faulty {
     pub entries_read: AtomicUsize,
     /// Whether lists fail while everything else works.
     pub fails_lists: AtomicBool,
+    /// Whether the next list is read at once, and answered after a second.
+    pub delays_next_list: AtomicBool,
     /// Whether it skips all additions, as Postgres does.
     pub skips_additions: AtomicBool,
 }
@@ -71,6 +73,7 @@ impl Faulty {
             puts,
             entries_read,
             fails_lists,
+            delays_next_list: AtomicBool::new(false),
             skips_additions: AtomicBool::new(false),
         });
         let driver = Arc::new(Driver::new(faulty.clone(), clock));
@@ -207,6 +210,9 @@ impl Store for Faulty {
         }
         let listed = self.store.list(collection, after, limit).await?;
         self.entries_read.fetch_add(listed.len(), Ordering::SeqCst);
+        if self.delays_next_list.swap(false, Ordering::SeqCst) {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
         Ok(listed)
     }
 

@@ -6,7 +6,7 @@ use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
 
-use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamps_of};
+use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamp_in, stamps_of};
 use crate::stores::clock::wall_time;
 use crate::tables::Log;
 use crate::{
@@ -66,14 +66,15 @@ impl<'a> Filling<'a> {
     /// # Errors
     /// If the store cannot be read or written.
     pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
-        let is_left_over = stamps_of(store).await?.iter().any(|stamp| stamp.incomplete);
+        let stamps = stamps_of(store).await?;
+        let is_left_over = stamps.iter().any(|stamp| stamp.incomplete);
         let precious = [Collection::Records, Collection::Tokens, Collection::Audit];
         if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
             return Ok(None);
         }
         let mut mark = Stamp::new(fastrand::u64(..), wall_time());
         mark.incomplete = true;
-        stamp(store, &mark).await?;
+        replace_stamps(store, &stamps, &mark).await?;
         let mut pages = Pages::of(store);
         while let Some(page) = pages.next().await? {
             for entries in page.chunk_by(|a, b| a.collection == b.collection) {
@@ -94,10 +95,11 @@ impl<'a> Filling<'a> {
     /// # Errors
     /// If the store cannot be written, or was emptied meanwhile.
     pub async fn finish(self, whole: &Stamp) -> Result<(), StoreError> {
-        if stamps_of(self.store).await? != vec![self.mark; self.store.parts()] {
-            return Err(StoreError::Busy("another program has changed it meanwhile".into()));
+        let marks = vec![self.mark; self.store.parts()];
+        if stamps_of(self.store).await? != marks {
+            return Err(changed_meanwhile());
         }
-        stamp(self.store, whole).await
+        replace_stamps(self.store, &marks, whole).await
     }
 }
 
@@ -239,7 +241,32 @@ async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreErro
     Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
 }
 
-async fn stamp(store: &dyn Store, stamp: &Stamp) -> Result<(), StoreError> {
-    let entries = (0..store.parts()).map(|part| stamp_entry(part, stamp)).collect();
-    put(store, entries, |_, _| true).await.map(drop)
+/// Gives each part the stamp `new`, unless a server or another copy has written a stamp that is not among the `seen`.
+async fn replace_stamps(store: &dyn Store, seen: &[Stamp], new: &Stamp) -> Result<(), StoreError> {
+    let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
+    let was_seen =
+        |_: &Entry, present: &Value| stamp_in(present).is_none_or(|it| seen.contains(&it));
+    let written = put(store, entries, was_seen).await?;
+    if written.len() == store.parts() { Ok(()) } else { Err(changed_meanwhile()) }
+}
+
+fn changed_meanwhile() -> StoreError {
+    StoreError::Busy("another program has changed it meanwhile".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::StoreClock;
+    use crate::stores::memory::MemoryStore;
+
+    #[tokio::test]
+    async fn a_copy_does_not_replace_a_stamp_that_it_has_not_seen() {
+        let store = MemoryStore::new(StoreClock::manual(StoreTime(1)));
+        let [ours, theirs, whole] = [1, 2, 3].map(|id| [Stamp::new(id, StoreTime(1))]);
+        replace_stamps(&store, &[], &ours[0]).await.unwrap();
+        replace_stamps(&store, &ours, &theirs[0]).await.unwrap();
+        assert_eq!(replace_stamps(&store, &ours, &whole[0]).await, Err(changed_meanwhile()));
+        assert_eq!(stamps_of(&store).await.unwrap(), theirs);
+    }
 }

@@ -248,10 +248,15 @@ impl Access {
         self.read_tokens(driver).await.or_else(|error| kept.map(|(_, tokens)| tokens).ok_or(error))
     }
 
-    /// Replaces the copy of the tokens.
+    /// Replaces the copy of the tokens. A copy is as old as the start of its read, so a slow read cannot bring
+    /// back a token that was revoked meanwhile.
     pub(super) async fn read_tokens(&self, driver: &Driver) -> Result<Vec<Token>, ApiError> {
+        let began = Instant::now();
         let tokens = tokens::all(driver, &self.secrets.signer().await).await?;
-        *lock(&self.tokens) = Some((Instant::now(), tokens.clone()));
+        let mut kept = lock(&self.tokens);
+        if kept.as_ref().is_none_or(|(read_at, _)| *read_at <= began) {
+            *kept = Some((began, tokens.clone()));
+        }
         Ok(tokens)
     }
 }

@@ -294,15 +294,24 @@ async fn switch(
     if !applies(&before) {
         return Ok(Json(before.shown()));
     }
-    let change = run::progress::update(admin, id, |it, _| {
-        applies(it).then(|| {
+    let switching = run::progress::update(admin, id, |it, _| {
+        (applies(it) && !it.is_being_deleted).then(|| {
             (it.state, it.problem) = (state, None);
             if state == SettlementState::Running {
                 it.hand_over(actor);
             }
         })
     });
-    Ok(Json(audited(admin, actor, &before, reason, change).await?.0.shown()))
+    let change = async {
+        let (after, _) = switching.await?;
+        if after.is_being_deleted {
+            let why = "The settlement is being deleted, so its file is no longer complete. Delete it, \
+                       and start a new one.";
+            return Err(ApiError::unprocessable(why));
+        }
+        Ok(after)
+    };
+    Ok(Json(audited(admin, actor, &before, reason, change).await?.shown()))
 }
 
 /// Delete a settlement and its file
@@ -319,12 +328,16 @@ async fn delete(
     Path(id): Path<String>,
 ) -> ApiResult<Json<Settlement>> {
     let progress = run::progress::get(&admin, &actor, &id).await?;
+    let running =
+        || ApiError::unprocessable("The settlement is running. Stop it, and then delete it.");
     if progress.state == SettlementState::Running {
-        return Err(ApiError::unprocessable(
-            "The settlement is running. Stop it, and then delete it.",
-        ));
+        return Err(running());
     }
-    audited(&admin, &actor, &progress, "Deleted", run::progress::delete(&admin, &progress)).await?;
+    let change = async {
+        let is_gone = run::progress::delete(&admin, &progress).await?;
+        if is_gone { Ok(()) } else { Err(running()) }
+    };
+    audited(&admin, &actor, &progress, "Deleted", change).await?;
     Ok(Json(progress.shown()))
 }
 

@@ -244,6 +244,13 @@ impl Stamp {
         }
     }
 
+    /// An operator has confirmed the tokens from before `before_us`. A doubt about later tokens stays.
+    pub const fn confirm_tokens(&mut self, before_us: u64) {
+        if self.doubts_tokens_before_us <= before_us {
+            self.doubts_tokens_before_us = 0;
+        }
+    }
+
     /// The loss that no operator has acknowledged.
     #[must_use]
     pub fn open_loss(&self) -> Option<&Loss> {

@@ -72,3 +72,12 @@ fn a_late_report_makes_a_loss_longer_unless_a_backup_has_that_time() {
     stamp.record(since(12), second(32));
     assert_eq!(stamp.open_loss().unwrap().from_us, second(18).0);
 }
+
+#[test]
+fn a_confirmation_of_tokens_does_not_end_a_later_doubt() {
+    let mut stamp = Stamp { doubts_tokens_before_us: 9, ..Stamp::new(1, StoreTime(10)) };
+    stamp.confirm_tokens(5);
+    assert_eq!(stamp.doubts_tokens_before_us, 9);
+    stamp.confirm_tokens(9);
+    assert_eq!(stamp.doubts_tokens_before_us, 0);
+}

@@ -3,7 +3,7 @@
 use latchkey_core::data_loss::Stamp;
 
 use crate::tables::side_data;
-use crate::{Collection, Entry, Kept, Name, Store, StoreError};
+use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 
 /// Why a store that is half filled is not used.
 pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
@@ -12,7 +12,11 @@ pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. 
 /// The stamps of `store`. Writes nothing.
 pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
     let listed = store.list(Collection::Stamps, None, store.parts()).await?;
-    Ok(listed.iter().filter_map(|(_, value)| parse(side_data::read(value).ok()?)).collect())
+    Ok(listed.iter().filter_map(|(_, value)| stamp_in(value)).collect())
+}
+
+pub(crate) fn stamp_in(value: &Value) -> Option<Stamp> {
+    parse(side_data::read(value).ok()?)
 }
 
 /// The entry that gives `part` this stamp.

@@ -45,6 +45,8 @@ type ByName<T> = HashMap<Arc<str>, T>;
 #[derive(Debug)]
 pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
+    /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals of the next one.
+    flushing: tokio::sync::Mutex<()>,
     incidents: Incidents,
     dropped_minutes: DropCounter,
     /// Separates this server's entries from those of others, and from its own before a restart.
@@ -68,6 +70,7 @@ impl Default for Statistics {
     fn default() -> Self {
         Self {
             spans: Mutex::default(),
+            flushing: tokio::sync::Mutex::default(),
             incidents: Incidents::default(),
             dropped_minutes: DropCounter::default(),
             server: fastrand::u64(..),
@@ -81,6 +84,7 @@ impl Statistics {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
+        let _only_flush = self.flushing.lock().await;
         loop {
             let Some((start_s, text)) = self.changed() else { return Ok(()) };
             let written = kept::write(driver, self.server, start_s, text).await;

@@ -301,3 +301,16 @@ async fn failed_writes_are_retried_and_memory_is_bounded() {
     let found: Vec<_> = world.sums(Width::Minute).await.iter().map(|(at, _)| at / 60).collect();
     assert_eq!(found, (20 - SPANS_MAX as u64..20).collect::<Vec<_>>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_flush_does_not_overwrite_the_totals_of_a_later_one() {
+    let (world, statistics) = (World::start().await, Statistics::default());
+    world.store.fail_all(Fault::IsSlow);
+    world.store.fail(1, 1);
+    let count_and_flush = async || {
+        statistics.add(START, ["test", "payments", "acme"], Statistic::Observed, 1);
+        statistics.flush(&world.driver).await.unwrap();
+    };
+    futures_util::future::join(count_and_flush(), count_and_flush()).await;
+    assert_eq!(world.sums(Width::Minute).await, [(0, 2)]);
+}

@@ -26,6 +26,9 @@ pub(super) enum ChangeError {
     /// The server could not read what it needs for a proposal, such as its `secret_file`.
     #[error("{0}")]
     Unprepared(String),
+    /// A proposal was not stored, because another one came first.
+    #[error("another proposal was made or approved in the meantime")]
+    OtherProposal,
 }
 
 /// The outcome of a key with this result of the store, in a word and in a sentence.
@@ -42,6 +45,11 @@ pub(super) fn of(
             let detail = "The stored record is damaged, or of a newer version. Nothing was \
                           changed. The server's log has more.";
             (OperationOutcome::Refused, detail)
+        }
+        Some(Err(ChangeError::OtherProposal)) => {
+            let detail = "Somebody has just made or approved another proposal for this key. You \
+                          changed nothing. Look again.";
+            (OperationOutcome::Changed, detail)
         }
         Some(Err(_)) | None => {
             (OperationOutcome::Unknown, detail(OperationOutcome::Unknown, force))

@@ -19,9 +19,10 @@ use tokio::time::{Instant, timeout_at};
 use super::super::doubts::{Search, after_answer, against_rerun, of_case, other_keys};
 use super::command::{Requester, Target, What, late};
 use super::grounds::{Grounds, Weighed};
+use super::proposal::{Draft, Found};
 use super::{outcome, proposal, proposed_keys, supplied};
 use crate::Admin;
-use crate::auth::{Actor, Proof};
+use crate::auth::{Actor, Proof, names};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::keys::secret::response_cipher;
 use crate::keys::view::View;
@@ -57,8 +58,7 @@ pub(crate) struct Change {
 /// What the store gets.
 pub(super) enum Step {
     Apply(Box<Event>),
-    /// With the sentence for the operator.
-    Propose(Box<Proposal>, &'static str),
+    Propose(Box<Draft>),
     /// Nothing, because these doubts speak against the change.
     Doubted {
         doubts: Vec<Doubt>,
@@ -199,7 +199,14 @@ pub(crate) async fn prepare_with(
     if !record.terms.second_person {
         return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
     }
-    let first = proposal::read(admin, identity, &record).await?;
+    let Found { stored_id, waiting: first } = proposal::find(admin, identity, &record).await?;
+    // A service neither approves nor replaces what a person has proposed.
+    if let (Grounds::Answer, Some(first)) = (grounds, &first)
+        && !names::is_service(&first.actor)
+    {
+        let why = format!("A proposal of {} already waits for this key.", first.actor);
+        return Err(ApiError::unprocessable(why));
+    }
     let mut is_rerun = matches!(grounds, Grounds::StoredError { .. });
     let is_rerun_proposed = first.as_ref().is_some_and(|first| first.is_rerun);
     if is_rerun_proposed && !is_rerun && action == Action::Forget && unchanged.is_none() {
@@ -222,19 +229,21 @@ pub(crate) async fn prepare_with(
     let own =
         Proposal { id, actor, reason, action, seen, force, status, response, despite, is_rerun };
     change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), &record);
+    let propose =
+        |proposal, detail| Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail }));
     change.step = match (first, unchanged) {
         (Some(first), None) if !proposal::is_same_change(&first, &own) => {
-            Step::Propose(Box::new(own), outcome::REPLACED)
+            propose(own, outcome::REPLACED)
         }
         (_, Some(reply)) => Step::Skip(Ok(reply)),
         (Some(first), None) if proposal::is_same_author(&first, &own) => {
-            Step::Propose(Box::new(first), outcome::REPEATED)
+            propose(first, outcome::REPEATED)
         }
         (Some(first), None) if proposal::begin_approval(admin, identity, &first).await? => {
             change.proposed_by = Some(first.actor);
             Step::Apply(Box::new(event))
         }
-        (_, None) => Step::Propose(Box::new(own), outcome::PROPOSED),
+        (_, None) => propose(own, outcome::PROPOSED),
     };
     Ok(change)
 }

@@ -110,14 +110,36 @@ pub fn id(proposal: &Proposal) -> String {
     hex::encode(&digest[..16])
 }
 
-/// The proposal for this version of the key, while its author can still change the key.
+/// What the store has for a key.
+#[derive(Default)]
+pub(super) struct Found {
+    /// The id of the stored proposal, also if it has ended.
+    pub(super) stored_id: Option<String>,
+    /// The proposal for this version of the key, while its author can still change the key.
+    pub(super) waiting: Option<Proposal>,
+}
+
+/// A proposal that is not stored yet.
+pub(super) struct Draft {
+    pub(super) proposal: Proposal,
+    /// [`Found::stored_id`] when its author decided.
+    pub(super) replaces: Option<String>,
+    /// The sentence for its author.
+    pub(super) detail: &'static str,
+}
+
+/// The proposal that waits for this version of the key.
 pub(crate) async fn read(
     admin: &Admin,
     identity: Identity,
     record: &Record,
 ) -> ApiResult<Option<Proposal>> {
+    Ok(find(admin, identity, record).await?.waiting)
+}
+
+pub(super) async fn find(admin: &Admin, identity: Identity, record: &Record) -> ApiResult<Found> {
     if !record.terms.second_person {
-        return Ok(None);
+        return Ok(Found::default());
     }
     let name = Name(identity.0);
     let cipher = match Cipher::new(&admin.settings.secrets, name).await {
@@ -126,13 +148,16 @@ pub(crate) async fn read(
         Err(error) => {
             let texts =
                 Table::with_encoding(admin.driver.side_data(), Collection::Proposals, PlainText);
-            return if texts.get(name).await?.is_some() { Err(error) } else { Ok(None) };
+            return if texts.get(name).await?.is_some() {
+                Err(error)
+            } else {
+                Ok(Found::default())
+            };
         }
     };
-    match table(admin, cipher).get(name).await? {
-        Some(stored) => waiting(admin, stored, record).await,
-        None => Ok(None),
-    }
+    let Some(stored) = table(admin, cipher).get(name).await? else { return Ok(Found::default()) };
+    let stored_id = Some(id(&stored.details.proposal));
+    Ok(Found { stored_id, waiting: waiting(admin, stored, record).await? })
 }
 
 /// Who has proposed a change, for those of `keys` whose proposal waits. The store gets one call.
@@ -185,11 +210,14 @@ async fn waiting(
     Ok(has_right.then(|| Proposal { id: id(&proposal), ..proposal }))
 }
 
-/// Stores `proposal` instead of an earlier one. Its author has signed in with `proof`.
+/// Stores a proposal, whose author has signed in with `proof`.
+///
+/// It replaces only the proposal that its author has seen, and none whose approval is on its way. Otherwise Anna could
+/// replace her proposal and withdraw the new one, while Ben's approval of the first one releases the key.
 pub(super) async fn write(
     admin: &Admin,
     identity: Identity,
-    proposal: &Proposal,
+    Draft { proposal, replaces, .. }: &Draft,
     proof: Option<&Proof>,
     needs_pointer: bool,
 ) -> Result<(), ChangeError> {
@@ -204,17 +232,24 @@ pub(super) async fn write(
         proposed_keys::add(admin, identity, proposal.seen, until).await?;
     }
     let put = |earlier: Option<StoredProposal>, moment: Moment| {
-        // To repeat a proposal does not call back an approval that is on its way.
-        let repeated = earlier.filter(|earlier| id(&earlier.details.proposal) == id(proposal));
-        let details = Details {
-            proposal: proposal.clone(),
-            proof: proof.cloned(),
-            approving_until_us: repeated.map_or(0, |earlier| earlier.details.approving_until_us),
-        };
+        let mut approving_until_us = 0;
+        if let Some(StoredProposal { details: earlier, .. }) = earlier {
+            let earlier_id = id(&earlier.proposal);
+            let is_being_approved =
+                earlier.proposal.seen == proposal.seen && earlier.approving_until_us > moment.now.0;
+            if earlier_id == id(proposal) {
+                // To repeat a proposal does not call back an approval that is on its way.
+                approving_until_us = earlier.approving_until_us;
+            } else if is_being_approved || Some(earlier_id) != *replaces {
+                return (None, Err(ChangeError::OtherProposal));
+            }
+        }
+        let details =
+            Details { proposal: proposal.clone(), proof: proof.cloned(), approving_until_us };
         let until_us = moment.now.plus(WAITS_US).0;
-        (Some(StoredProposal { until_us, token_ids: tokens.clone(), details }.put()), ())
+        (Some(StoredProposal { until_us, token_ids: tokens.clone(), details }.put()), Ok(()))
     };
-    Ok(table(admin, cipher).update(name, put).await?)
+    table(admin, cipher).update(name, put).await?
 }
 
 /// Notes that an operator approves `proposal`, and returns whether it still waits.

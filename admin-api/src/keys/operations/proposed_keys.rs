@@ -56,9 +56,10 @@ fn table(admin: &Admin) -> Table<Pointer> {
     Table::new(admin.driver.side_data(), Collection::Proposals)
 }
 
+/// Each version of a key has its own pointer, so a slow proposal for an old version cannot hide a newer proposal.
 /// The proposal itself has the key's identity as its name.
-fn name(identity: Identity) -> Name {
-    Name(Sha256::digest(format!("pointer/{}", identity.to_hex())).into())
+fn name(identity: Identity, SeenKey { fence, revision }: SeenKey) -> Name {
+    Name(Sha256::digest(format!("pointer/{}/{fence}/{revision}", identity.to_hex())).into())
 }
 
 /// Lists the key `until` that time. Call it before you store the proposal, so that none is hidden.
@@ -69,7 +70,7 @@ pub(super) async fn add(
     until: StoreTime,
 ) -> Result<(), StoreError> {
     let pointer = Pointer { identity: identity.to_hex(), seen, until_us: until.0 };
-    table(admin).put(name(identity), &pointer, Kept::Listed).await
+    table(admin).put(name(identity, seen), &pointer, Kept::Listed).await
 }
 
 /// Follows the pointers.
@@ -77,9 +78,9 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
     let pointers = table(admin).rows(POINTERS_MAX).await?;
     let is_cut = pointers.len() == POINTERS_MAX;
     let mut following = Vec::new();
-    for (_, pointer) in pointers {
+    for (name, pointer) in pointers {
         if let Some(identity) = Identity::from_hex(&pointer.identity) {
-            following.push(follow(admin, identity, pointer.seen));
+            following.push(follow(admin, name, identity, pointer.seen));
         }
     }
     let found: Vec<_> =
@@ -97,7 +98,12 @@ pub(crate) async fn read(admin: &Admin) -> ApiResult<ProposedKeys> {
 }
 
 /// The key, if it is still as it was `seen`. Otherwise its proposal has ended, and the pointer makes room.
-async fn follow(admin: &Admin, identity: Identity, seen: SeenKey) -> Option<(Identity, Record)> {
+async fn follow(
+    admin: &Admin,
+    name: Name,
+    identity: Identity,
+    seen: SeenKey,
+) -> Option<(Identity, Record)> {
     // One unreadable key must not hide all stuck keys.
     let record = admin.driver.get(identity).await.ok()?;
     if let Some(record) = record
@@ -106,11 +112,11 @@ async fn follow(admin: &Admin, identity: Identity, seen: SeenKey) -> Option<(Ide
         return Some((identity, record));
     }
     if !admin.settings.read_only {
-        // Somebody may just have made a proposal for the key's new version.
+        // Older servers use one name for all versions, and may just have written a pointer to the new version.
         let delete = |pointer: Option<Pointer>, _| {
             (pointer.is_some_and(|pointer| pointer.seen == seen).then_some(RowChange::Delete), ())
         };
-        let _deleted_next_time = table(admin).update(name(identity), delete).await;
+        let _deleted_next_time = table(admin).update(name, delete).await;
     }
     None
 }

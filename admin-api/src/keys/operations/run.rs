@@ -125,10 +125,10 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             Step::Apply(event) => {
                 operations.push(Operation { identity: *identity, event: Event::clone(event) })
             }
-            Step::Propose(it, _) => proposing.push(proposal::write(
+            Step::Propose(draft) => proposing.push(proposal::write(
                 &admin,
                 *identity,
-                it,
+                draft,
                 proof.as_ref(),
                 *needs_pointer,
             )),
@@ -158,16 +158,16 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
             Step::Apply(_) => results.next().map(|result| result.map_err(ChangeError::Store)),
             Step::Doubted { .. } => None,
             Step::Skip(result) => Some(result.clone().map_err(ChangeError::Store)),
-            Step::Propose(..) => {
+            Step::Propose(_) => {
                 proposed.next().unwrap_or_else(|| Err(late().into())).err().map(Err)
             }
         };
         if let Some(Err(error)) = &result {
-            warn!(intent = number, %error, "the store failed to change a key");
+            warn!(intent = number, %error, "a change of a key has failed");
         }
         let operated = match (&change.step, result) {
-            (Step::Propose(_, detail), None) => {
-                operated(&change, (OperationOutcome::NeedsApproval, detail))
+            (Step::Propose(draft), None) => {
+                operated(&change, (OperationOutcome::NeedsApproval, draft.detail))
             }
             (Step::Doubted { doubts, detail }, _) => Operated {
                 doubts: doubts.clone(),

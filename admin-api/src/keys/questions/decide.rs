@@ -18,9 +18,7 @@ use crate::Admin;
 use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
 use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
-use crate::keys::operations::{
-    Grounds, Requester, Target, What, commit, prepare, proposal, supplied,
-};
+use crate::keys::operations::{Grounds, Requester, Target, What, commit, prepare, supplied};
 use crate::questions::answer::{Content, DoneResult, InvalidResult, may_be_success, printable};
 use crate::webhooks::host_of;
 
@@ -155,15 +153,6 @@ async fn change_key(
     let Some(record) = current_record(admin, key).await? else {
         return Ok(Next::Nothing(too_late(admin, key, what).await?.to_owned()));
     };
-    // A service neither approves nor replaces what a person has proposed.
-    if let Some(waiting) = proposal::read(admin, identity, &record).await?
-        && !names::is_service(&waiting.actor)
-    {
-        return Ok(Next::LeaveToPerson(format!(
-            "A proposal of {} already waits for this key.",
-            waiting.actor
-        )));
-    }
     let actor = actor(key, question_id);
     let answer = if is_done { "done" } else { "not done" };
     let reason = format!("The service has answered \"{answer}\" for attempt {}.", record.attempt);

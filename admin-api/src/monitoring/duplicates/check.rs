@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use latchkey_api::audit::{Action, AuditEntry, AuditedKey, Phase};
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
-use latchkey_api::keys::operations::BULK_MAX;
+use latchkey_api::keys::operations::{BULK_MAX, OperationOutcome};
 use latchkey_api::problem::Code;
 use latchkey_state::Name;
 use latchkey_state::duplicates::{Check, Duplicate, id_of, name_of};
@@ -56,21 +56,25 @@ pub(crate) async fn check(
     let own_check = Check { actor: actor.name.clone(), at_us, note: note.to_owned() };
     let marked = duplicates.check_all(&unchecked_names, &own_check).await?;
     let mut outcomes = Vec::new();
-    for (entry, number) in intents.into_iter().zip(numbers) {
-        outcomes.push(AuditEntry { phase: Phase::Outcome, intent: Some(number), at_us, ..entry });
+    let checks = unchecked_names.into_iter().zip(marked);
+    for ((name, duplicate), (entry, number)) in checks.zip(intents.into_iter().zip(numbers)) {
+        let outcome = match duplicate {
+            Some(duplicate) if duplicate.check.as_ref() == Some(&own_check) => {
+                result.checked.push(view(name, duplicate));
+                None
+            }
+            // Another operator was faster.
+            Some(duplicate) => {
+                result.checked_before.push(view(name, duplicate));
+                Some(OperationOutcome::Changed)
+            }
+            None => Some(OperationOutcome::NotFound),
+        };
+        let (phase, intent) = (Phase::Outcome, Some(number));
+        outcomes.push(AuditEntry { phase, intent, outcome, at_us, ..entry });
     }
     if let Err(error) = admin.log.append(&outcomes).await {
         tracing::error!(%error, "an outcome may be missing in the audit log");
-    }
-
-    for (name, duplicate) in unchecked_names.into_iter().zip(marked) {
-        let Some(duplicate) = duplicate else { continue };
-        // Another operator may have been faster.
-        if duplicate.check.as_ref() == Some(&own_check) {
-            result.checked.push(view(name, duplicate));
-        } else {
-            result.checked_before.push(view(name, duplicate));
-        }
     }
     Ok(Json(result))
 }

@@ -83,6 +83,9 @@ pub(crate) struct Progress {
     /// The server that runs it. Others take over after the lease's end, in µs.
     pub(crate) runner: String,
     pub(crate) lease_until_us: u64,
+    /// Whether a server has begun to delete its parts. Nobody can continue it then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_being_deleted: bool,
 }
 
 impl Progress {
@@ -114,6 +117,7 @@ impl Progress {
             begun_at_us: 0,
             runner: String::new(),
             lease_until_us: 0,
+            is_being_deleted: false,
         }
     }
 
@@ -202,12 +206,25 @@ pub(crate) async fn update(
     table(admin).update(name(id, None), decide).await?.ok_or_else(not_found)
 }
 
-pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+/// Deletes a settlement, unless it is running now. Returns whether it is gone.
+pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
+    let mark = |stored: Option<Progress>, _| match stored {
+        Some(stored) if stored.state == SettlementState::Running => (None, false),
+        Some(stored) => (
+            Some(RowChange::Put(Progress { is_being_deleted: true, ..stored }, Kept::Listed)),
+            true,
+        ),
+        None => (None, true),
+    };
+    let name = name(&progress.id, None);
+    if !table(admin).update(name, mark).await? {
+        return Ok(false);
+    }
     // The parts go first. If the store fails in between, the settlement is still listed, and you can
     // delete it again.
     parts::delete(admin, progress).await?;
-    table(admin).delete(name(&progress.id, None)).await?;
-    Ok(())
+    table(admin).delete(name).await?;
+    Ok(true)
 }
 
 #[cfg(test)]

@@ -81,6 +81,7 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
         return Err(ApiError::new(Code::TooManyRequests, why));
     }
     for old in to_delete {
+        // A settlement that somebody has just continued stays. The next new one makes up for that.
         progress::delete(admin, old).await?;
     }
     Ok(())

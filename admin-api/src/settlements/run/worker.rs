@@ -192,6 +192,8 @@ async fn change(
     }
     let results =
         operations::commit(Arc::clone(admin), actor, &taken.reason, changes, true).await?;
+    // While this server was slow, another one may have taken over and changed the keys.
+    let has_other_try = taken.tries > 1 || is_taken_over(admin, taken).await;
     for ((step, line), result) in changed.into_iter().zip(results) {
         if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
@@ -204,12 +206,17 @@ async fn change(
             }
         }
         let is_new = matches!(line.verdict, Verdict::Resolved | Verdict::Released);
-        if taken.tries > 1 && !is_new && was_changed_before(admin, taken, step).await {
+        if has_other_try && !is_new && was_changed_before(admin, taken, step).await {
             line.verdict = if step.paid.is_some() { Verdict::Resolved } else { Verdict::Released };
             "The key was changed just before an interruption.".clone_into(&mut line.detail);
         }
     }
     Ok(())
+}
+
+async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
+    let current = progress::update(admin, &taken.id, |_, _| None).await;
+    current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }
 
 /// One search for the other keys of all selected keys in `part`. For a file, its plan has searched.

@@ -1,8 +1,13 @@
 //! Revoked tokens, and stores that go back.
 
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::json;
 
+use crate::tests::keys::failures::fail;
 use crate::tests::world::World;
 
 #[tokio::test]
@@ -28,4 +33,19 @@ async fn a_revoked_token_that_is_put_back_stays_revoked() {
     vic.send(vic.request("GET", "/me", None)).await.check(401, "unauthenticated");
     let later = vic.restarted().await;
     later.send(later.request("GET", "/me", None)).await.check(401, "unauthenticated");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_read_of_the_tokens_does_not_bring_back_a_revoked_one() {
+    let mut anna = World::start().await;
+    let store = fail(&mut anna, Fault::IsSlow, 0, 0).await;
+    let vic = World { operator: anna.viewer.clone(), ..anna.clone() };
+    store.delays_next_list.store(true, Ordering::SeqCst);
+    let revoke = async {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        anna.revoke("vic").await;
+    };
+    let (before, ()) = tokio::join!(vic.send(vic.request("GET", "/me", None)), revoke);
+    assert_eq!(before.status, 200);
+    vic.send(vic.request("GET", "/me", None)).await.check(401, "unauthenticated");
 }

@@ -2,7 +2,7 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, Phase};
-use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::operations::{OperationOutcome, Proposal};
 use latchkey_core::operation::{FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, REST_US};
 use latchkey_state::{Collection, Name, Store as _};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::approvals::{change, hold, key};
-use crate::keys::operations::{Grounds, Requester, Target, What, prepare};
+use crate::keys::operations::{Change, Grounds, Requester, Target, What, commit, prepare};
 use crate::secrets::cipher::Cipher;
 use crate::tests::auth::namespaces::only;
 use crate::tests::world::{Response, SECOND_US, World, claim, identity, outcome};
@@ -137,20 +137,42 @@ async fn only_the_proposal_that_you_saw_ends_and_only_in_your_namespaces() {
     assert_eq!(key(&ben).await["proposal"]["status"], 201);
 }
 
+/// A release of the key as it is now, which has read all that it needs and is not committed yet.
+async fn prepared_release(world: &World, actor: &Actor) -> Change {
+    let seen = serde_json::from_value(world.seen("a").await).unwrap();
+    let what = What::Release { force: false, grounds: Grounds::Selection };
+    let deadline = Instant::now() + std::time::Duration::from_secs(600);
+    let by = Requester { actor, reason: "checked" };
+    prepare(&world.plane.0, by, Target { identity: identity("a"), seen }, &what, deadline)
+        .await
+        .unwrap()
+}
+
 #[tokio::test]
-async fn a_proposal_whose_approval_is_on_its_way_cannot_be_withdrawn() {
+async fn a_slow_proposal_does_not_replace_one_that_its_author_has_not_seen() {
+    for has_seen_an_earlier_one in [false, true] {
+        let anna = World::start().await;
+        hold(&anna, "a").await;
+        if has_seen_an_earlier_one {
+            change(&anna, "resolve", json!({ "status": 200 })).await;
+        }
+        let carla = Actor::without_token("carla", "");
+        let slow = prepared_release(&anna, &carla).await;
+        assert_eq!(change(&anna, "resolve", json!({ "status": 201 })).await, "needs_approval");
+        let operated = commit(anna.plane.0.clone(), &carla, "checked", vec![slow], false).await;
+        assert_eq!(operated.unwrap()[0].outcome, OperationOutcome::Changed);
+        assert_eq!(key(&anna).await["proposal"]["status"], 201);
+    }
+}
+
+#[tokio::test]
+async fn a_proposal_whose_approval_is_on_its_way_cannot_be_withdrawn_or_replaced() {
     let anna = World::start().await;
     hold(&anna, "a").await;
     let id = propose(&anna).await;
-    let seen = serde_json::from_value(anna.seen("a").await).unwrap();
-    let ben = Actor::without_token("ben", "");
-    let what = What::Release { force: false, grounds: Grounds::Selection };
-    let deadline = Instant::now() + std::time::Duration::from_secs(600);
-    let by = Requester { actor: &ben, reason: "checked" };
-    prepare(&anna.plane.0, by, Target { identity: identity("a"), seen }, &what, deadline)
-        .await
-        .unwrap();
+    prepared_release(&anna, &Actor::without_token("ben", "")).await;
     assert_eq!(propose(&anna).await, id);
+    assert_eq!(change(&anna, "resolve", json!({ "status": 201 })).await, "changed");
     assert!(end(&anna, "withdraw", &id).await.text.contains("has just approved"));
     // The approval never reached the key.
     anna.clock.advance(61 * SECOND_US);

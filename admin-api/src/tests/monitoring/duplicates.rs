@@ -2,14 +2,17 @@
 
 use latchkey_api::access::Role;
 use latchkey_api::audit::{Action, AuditEntry};
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_core::operation::{
     Event, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Seen,
 };
 use latchkey_core::record::{OnAmbiguous, Strangers};
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
 
 use crate::tests::auth::namespaces::only;
+use crate::tests::keys::failures;
 use crate::tests::world::{SECOND_US, World, claim, derived_key, fail, identity, outcome};
 use crate::{Actor, audit_entry};
 
@@ -212,6 +215,27 @@ async fn a_checked_entry_keeps_its_first_note_and_is_one_line_of_the_audit_file(
     assert_eq!(column(&world, "/audit/csv", "Reason").await, as_text);
     assert_eq!(column(&world, "/audit/csv", "Client").await, ["acme"]);
     assert_eq!(world.audit().await.len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_audit_log_shows_which_of_two_checks_at_once_has_counted() {
+    let mut anna = World::start().await;
+    run_twice(&anna, "a").await;
+    let ids = [entries(&anna, "").await[0]["id"].take()];
+    // Both read the entry before either marks it.
+    failures::fail(&mut anna, Fault::IsSlow, 1, usize::MAX).await;
+    let check = async |reason| {
+        anna.post("/duplicates/check", &json!({ "ids": ids, "reason": reason })).await
+    };
+    tokio::join!(check("refunded"), check("no second charge"));
+    let note = entries(&anna, "").await[0]["check"]["note"].take();
+    let mut outcomes = anna.audit().await;
+    outcomes.retain(|entry| entry.intent.is_some());
+    assert_eq!(outcomes.len(), 2);
+    for entry in outcomes {
+        let wanted = (note != entry.reason).then_some(OperationOutcome::Changed);
+        assert_eq!(entry.outcome, wanted, "{}", entry.reason);
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Settlements that are stopped, interrupted, shared between servers, and deleted.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 use super::super::world::{SECOND_US, World, defaults, identity};
 use super::{choices, finish, held, preview, result, start, start_of, state, work_until};
 use crate::auth::tokens::create;
+use crate::tests::keys::failures::fail;
 use crate::{AdminPlane, AdminSettings, Signer};
 
 /// A settlement that has started, in which even orders are paid.
@@ -49,6 +51,58 @@ async fn another_server_finishes_wherever_the_first_one_ends() {
             break;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_server_reports_the_changes_of_the_server_that_took_over() {
+    // The first two swaps take the lease.
+    const AFTER_THE_LEASE: usize = 3;
+    for last in 1.. {
+        let (world, _) = started(4).await;
+        let (slow, slow_plane) = faulty_server(&world, Fault::IsSlow).await;
+        slow.fail(AFTER_THE_LEASE, AFTER_THE_LEASE);
+        let (ending, ending_plane) = faulty_server(&world, Fault::Hangs).await;
+        ending.fail(last, last);
+        let take_over = async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            world.clock.advance(6 * SECOND_US);
+            ending_plane.run_settlements().await;
+        };
+        let both = async { tokio::join!(slow_plane.run_settlements(), take_over) };
+        let _ended = tokio::time::timeout(Duration::from_millis(1_500), both).await;
+        world.clock.advance(6 * SECOND_US);
+        assert_eq!(finish(&world).await["summary"], "2 resolved. 2 released.", "call {last}");
+        if ending.swaps.load(Ordering::SeqCst) < last {
+            assert!(last > 10, "{last}");
+            break;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_settlement_is_either_deleted_or_continued_when_both_happen_at_once() {
+    let mut winners = BTreeSet::new();
+    for slow_swap in 1.. {
+        let (ben, path) = started(4).await;
+        ben.post(&format!("{path}/stop"), &Value::Null).await;
+        let mut anna = ben.restarted().await;
+        let faulty = fail(&mut anna, Fault::IsSlow, slow_swap, slow_swap).await;
+        let delete = async { anna.post(&format!("{path}/delete"), &Value::Null).await.status };
+        let resume = async {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            ben.post(&format!("{path}/continue"), &Value::Null).await.status
+        };
+        let (deleted, continued) = tokio::join!(delete, resume);
+        assert!((deleted == 200) != (continued == 200), "swap {slow_swap}: {deleted}, {continued}");
+        if continued == 200 {
+            assert_eq!(finish(&ben).await["summary"], "2 resolved. 2 released.");
+        }
+        winners.insert(continued == 200);
+        if faulty.swaps.load(Ordering::SeqCst) < slow_swap {
+            break;
+        }
+    }
+    assert_eq!(winners.len(), 2);
 }
 
 #[tokio::test(start_paused = true)]

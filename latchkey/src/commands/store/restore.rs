@@ -1,6 +1,6 @@
 //! `store restore`: adds what the store lacks, and undoes nothing that it knows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use latchkey_admin_api::audit_entry;
@@ -110,7 +110,7 @@ pub(super) async fn restore(
         removed.into_iter().filter(|it| it.action == Action::RevokeToken).collect();
     report.restored_tokens = token::all(&driver).await?;
     report.restored_tokens.retain(|it| tokens_before.iter().all(|before| before.id != it.id));
-    report.tokens_need_confirmation = !token::in_doubt(&driver).await?.is_empty();
+    report.tokens_need_confirmation = !token::in_doubt(&driver).await?.tokens.is_empty();
     super::report(arguments.json, &json!(report), &(text + &report.text()));
     Ok(())
 }
@@ -156,7 +156,8 @@ async fn add(
             it.collection != Collection::Sessions && !removed.contains(&format!("{:?}", it.name))
         });
         let mut displaced_blocks = Vec::new();
-        let mut repeated = Vec::new();
+        // By name, because `decide` runs again if a server changes the key meanwhile.
+        let (mut repeated, mut repeated_keys) = (BTreeMap::new(), BTreeMap::new());
         let decide = |entry: &Entry, present: &Value| {
             if entry.collection == Collection::Chain {
                 displaced_blocks.push(entry.clone());
@@ -164,10 +165,11 @@ async fn add(
             let Some(old) = record(entry) else { return false };
             let Ok(present) = decode_record(&present.bytes) else { return true };
             if ran_twice(&old, &present) {
-                report.ran_twice.push(Key::new(entry.name, old.clone()));
+                repeated_keys.insert(entry.name, Key::new(entry.name, old.clone()));
                 let cause = duplicates::Cause::DataLoss;
                 let finding = Finding::of_latest_attempt(&present, cause, driver.moment().now);
-                repeated.push(Duplicate::new(Identity(entry.name.0), &present, finding));
+                repeated
+                    .insert(entry.name, Duplicate::new(Identity(entry.name.0), &present, finding));
             }
             replaces(&old, &present)
         };
@@ -176,7 +178,8 @@ async fn add(
             let open = record(&entry).filter(Record::unresolved);
             report.without_outcome.extend(open.map(|it| Key::new(entry.name, it)));
         }
-        to.ask(driver.bookkeeping().duplicates.write(repeated)).await?;
+        report.ran_twice.extend(repeated_keys.into_values());
+        to.ask(driver.bookkeeping().duplicates.write(repeated.into_values().collect())).await?;
         // Without them, the backup's part of the audit log would look as if someone had deleted blocks.
         for block in &displaced_blocks {
             to.ask(driver.side_data().audit_blocks().add_displaced(block)).await?;

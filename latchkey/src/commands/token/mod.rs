@@ -147,7 +147,7 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
             print_aside(&format!("{}: {advice}\n", warning.label()));
         }
     }
-    if !in_doubt(&opened).await?.is_empty() {
+    if !in_doubt(&opened).await?.tokens.is_empty() {
         print_aside(&format!("{IN_DOUBT}\n"));
     }
     Ok(())
@@ -155,14 +155,14 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
 
 async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
     let (opened, location) = open_store::open(arguments, Absent::Tell).await?;
-    let (log, tokens) =
-        (open_store::audit_log_to_append(&opened, arguments).await?, in_doubt(&opened).await?);
+    let log = open_store::audit_log_to_append(&opened, arguments).await?;
+    let InDoubt { tokens, before_us } = in_doubt(&opened).await?;
     for token in &tokens {
         audit(&opened, &log, Action::ConfirmTokens, token).await.map_err(unavailable)?;
     }
     if !tokens.is_empty() {
         opened
-            .change_stamps(|stamp, _| stamp.doubts_tokens_before_us = 0)
+            .change_stamps(|stamp, _| stamp.confirm_tokens(before_us))
             .await
             .map_err(unavailable)?;
     }
@@ -179,12 +179,18 @@ async fn confirm(arguments: &StoreArguments) -> Result<(), Failure> {
 }
 
 /// The tokens that servers reject until you confirm them.
-pub(super) async fn in_doubt(driver: &Driver) -> Result<Vec<TokenInfo>, Failure> {
+pub(super) struct InDoubt {
+    pub(super) tokens: Vec<TokenInfo>,
+    /// They were all created before this time.
+    before_us: u64,
+}
+
+pub(super) async fn in_doubt(driver: &Driver) -> Result<InDoubt, Failure> {
     let stamps = driver.stamps().await.map_err(unavailable)?;
     let before_us = stamps.iter().map(|it| it.doubts_tokens_before_us).max().unwrap_or(0);
     let mut tokens = token_infos(driver).await.map_err(unavailable)?;
     tokens.retain(|it| it.created_at_us < before_us);
-    Ok(tokens)
+    Ok(InDoubt { tokens, before_us })
 }
 
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
