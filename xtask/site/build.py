@@ -1,7 +1,8 @@
 """Builds the manual's site from `docs/`: `build.py MDBOOK FOLDER`. `cargo xtask docs` runs it.
 
 mdBook does the work. Before it, this script brings in the files that pages link to outside of `docs/`.
-After it, this script removes what the server's security policy forbids: scripts and styles inside a page.
+After it, this script removes what the server's security policy forbids, which is scripts and styles inside a page,
+and what browsers complain about.
 """
 
 import hashlib
@@ -80,18 +81,39 @@ class Sources:
         return self.extra_pages[target]
 
 
+def write_script(site: Path, name: str, code: str) -> str:
+    """Returns the file's name. It has a hash of the code, because browsers keep a script forever."""
+    file_name = f"{name}-{hashlib.sha256(code.encode()).hexdigest()[:8]}.js"
+    (site / file_name).write_text(code)
+    return file_name
+
+
+def change_script(site: Path, name: str, old: str, new: str) -> None:
+    """Replaces a text in one of mdBook's scripts."""
+    script = next(site.glob(f"{name}-*.js"))
+    code = script.read_text()
+    if old not in code:
+        sys.exit(f"mdBook's {script.name} no longer has `{old}`. Update xtask/site/build.py.")
+    script.unlink()
+    file_name = write_script(site, name, code.replace(old, new))
+    for page in site.glob("*.html"):
+        page.write_text(page.read_text().replace(script.name, file_name))
+
+
 def remove_inline_code(site: Path) -> None:
     def script_file(found: re.Match[str]) -> str:
-        name = f"inline-{hashlib.sha256(found[1].encode()).hexdigest()[:8]}.js"
-        (site / name).write_text(found[1])
-        return f'<script src="{name}"></script>'
+        return f'<script src="{write_script(site, "inline", found[1])}"></script>'
 
     for page in site.glob("*.html"):
         text = INLINE_SCRIPT.sub(script_file, page.read_text())
         page.write_text(STYLE_ATTRIBUTE.sub(r'\1 data-style="', text))
     # The policy allows a script to set a style through the property, but not through the attribute.
-    for script in site.glob("searcher-*.js"):
-        script.write_text(script.read_text().replace(".setAttribute('style', ", ".style.cssText = ("))
+    change_script(site, "searcher", ".setAttribute('style', ", ".style.cssText = (")
+
+
+def remove_unload_handler(site: Path) -> None:
+    """Chromium forbids it. mdBook sets an empty one, only to keep pages out of the cache of the Back button."""
+    change_script(site, "book", "window.onunload = function() { };", "")
 
 
 def unmark_unknown_languages(site: Path) -> None:
@@ -123,6 +145,7 @@ def main(mdbook: Path, site: Path) -> None:
     if built.returncode != 0:
         sys.exit(built.returncode)
     remove_inline_code(site)
+    remove_unload_handler(site)
     unmark_unknown_languages(site)
 
 
