@@ -263,17 +263,11 @@ fn stats_shows_request_outcomes() {
     world.hold("order-17");
     world.complete("order-18");
     // Sums reach the store once a second.
-    let whole = (0..100).find_map(|_| {
+    let whole = eventually("the store has the sums", || {
         let told = world.json(&["stats", "--minutes", "5"]);
-        let all = told["wholes"].as_array().into_iter().flatten();
-        let mut known = all.filter(|it| it["rule"] == "payments" && it["first_executions"] == 2);
-        let whole = known.next().cloned();
-        if whole.is_none() {
-            std::thread::sleep(std::time::Duration::from_millis(100));
-        }
-        whole
+        let mut all = told["wholes"].as_array().into_iter().flatten();
+        all.find(|it| it["rule"] == "payments" && it["first_executions"] == 2).cloned()
     });
-    let whole = whole.expect("the sums in the store within ten seconds");
     assert_eq!(whole["completions"], 1, "{whole}");
     let told = world.run(&["stats", "--by", "client"]).ok().out;
     for wanted in ["payments", "\\u{1b}[2J", "Needs decision              1"] {

@@ -7,5 +7,6 @@ pub mod ports;
 pub mod postgres;
 pub mod processes;
 pub mod redis;
+pub mod sizes;
 pub mod tools;
 pub mod wait;

@@ -26,7 +26,7 @@ pub use gateway::Gateway;
 pub use peer::{PEER_PATH, Peer};
 pub use rules::EXECUTE_TIMEOUT_MS;
 pub use service::Service;
-pub use setup::Setup;
+pub use setup::{PATIENT_LEASE_MS, Setup};
 pub use side::Side;
 pub use state::{StateServer, StateStage};
 pub use store::StoreKind;

@@ -18,6 +18,9 @@ const NAME: &str = "\n  - name: ";
 const KIND: &str =
     "\n  - \"@type\": type.googleapis.com/envoy.config.listener.v3.Listener\n    name: ";
 
+/// The lease of all rules after [`Setup::be_patient`]: six times as long as gateways then wait for the server.
+pub const PATIENT_LEASE_MS: u64 = 18_000;
+
 /// A gateway's configuration.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -74,6 +77,19 @@ impl Setup {
         let rules = self.filter["rules"].as_array_mut();
         let mut rules = rules.into_iter().flatten();
         rules.find(|rule| rule["name"] == name).expect("a rule of the stage")
+    }
+
+    /// For a test that keeps a small machine busy: no call to the server times out because of that, and no lease
+    /// ends. The server waits for its store as long as its gateways wait.
+    ///
+    /// # Errors
+    /// When the filter has no rules.
+    pub fn be_patient(&mut self) -> anyhow::Result<()> {
+        self.filter["state"]["timeout_ms"] = (PATIENT_LEASE_MS / 6).into();
+        for rule in self.filter["rules"].as_array_mut().context("no rules")? {
+            rule["lease_ms"] = PATIENT_LEASE_MS.into();
+        }
+        Ok(())
     }
 
     /// Everything but the filter's configuration.

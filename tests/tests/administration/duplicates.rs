@@ -7,6 +7,7 @@ use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
+use latchkey_harness::sizes::size;
 use latchkey_state::duplicates::{Duplicate, List};
 use latchkey_state::{Driver, StoreUrl};
 use latchkey_tests::scenario::{check_status, pay};
@@ -29,11 +30,11 @@ type Line = BTreeMap<String, String>;
 
 fn with_labels(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("orders")["label"] = "reference".into();
-    Ok(())
+    // An order that loses its lease would run once more, and have two entries.
+    setup.be_patient()
 }
 
-/// Creates anna's token, and lets `count` orders fail once and then run again. On a busy machine, an order can also
-/// lose its lease, and then has two entries.
+/// Creates anna's token, and lets `count` orders fail once and then run again. Each has exactly one entry.
 async fn run_twice(site: &Site<'_>, count: usize) -> anyhow::Result<()> {
     site.run("latchkey token create --name anna --role operator > token")?;
     let one = async |number: usize| {
@@ -42,12 +43,17 @@ async fn run_twice(site: &Site<'_>, count: usize) -> anyhow::Result<()> {
         check_status(&site.send(&request).await?, 201)
     };
     stream::iter(0..count).map(one).buffer_unordered(CLIENTS).try_collect::<()>().await?;
-    until("the server has the token and all entries", async || {
+    let lines = until("the server has the token and all entries", async || {
         let lines = csv(site, DUPLICATES)?;
-        let labels: BTreeSet<_> = lines.iter().map(|line| &line["Label"]).collect();
-        Ok((labels.len() == count).then_some(()))
+        Ok((labels(&lines).len() == count).then_some(lines))
     })
-    .await
+    .await?;
+    ensure!(lines.len() == count, "{} entries for {count} orders", lines.len());
+    Ok(())
+}
+
+fn labels(lines: &[Line]) -> BTreeSet<&String> {
+    lines.iter().map(|line| &line["Label"]).collect()
 }
 
 /// The lines that `command` prints with `--csv`. No cell of these tests has a comma.
@@ -99,16 +105,17 @@ fn utc(at_us: u64, format: &str) -> anyhow::Result<String> {
     Ok(jiff::Timestamp::from_microsecond(at_us.try_into()?)?.strftime(format).to_string())
 }
 
-async fn six_hundred_are_in_the_file(url: &str) {
+async fn each_is_in_the_file_once(url: &str) {
+    let count = size(120, 600);
     with_rules(url, with_labels, async |site| {
-        run_twice(site, 600).await?;
+        run_twice(site, count).await?;
         let upstream_keys = site.twice().await?;
         site.stage.server.end().await?;
         let newest_first = let_forty_days_pass(site, url).await?;
 
         site.stage.server.start_again().await?;
         until("the sweep has deleted the entry that is too old", async || {
-            Ok((csv(site, DUPLICATES)?.len() == newest_first.len()).then_some(()))
+            Ok((csv(site, DUPLICATES)?.len() == count).then_some(()))
         })
         .await?;
         site.stage.server.kill();
@@ -118,9 +125,8 @@ async fn six_hundred_are_in_the_file(url: &str) {
         let to = utc(newest_first[0].at_us, "%Y-%m-%d")?;
         let export = format!("{DUPLICATES} --from {from} --to {to}");
         let lines = until("the server answers", async || csv(site, &export).map(Some)).await?;
-        let labels: BTreeSet<_> = lines.iter().map(|line| &line["Label"]).collect();
-        ensure!(labels.len() == 600, "{} labels", labels.len());
-        ensure!(lines.len() == newest_first.len(), "{} lines", lines.len());
+        ensure!(labels(&lines).len() == count, "{} labels", labels(&lines).len());
+        ensure!(lines.len() == count, "{} lines", lines.len());
         for (entry, line) in newest_first.iter().zip(&lines) {
             ensure!(line["Cause"].starts_with("Retried after"), "{line:?}");
             let upstream_key = upstream_keys.get(&entry.label).context("not in the ledger")?;
@@ -144,28 +150,28 @@ async fn six_hundred_are_in_the_file(url: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn six_hundred_duplicates_of_forty_days_ago_are_exported_from_sqlite() {
-    six_hundred_are_in_the_file(SQLITE).await;
+async fn each_duplicate_of_forty_days_ago_is_exported_once_from_sqlite() {
+    each_is_in_the_file_once(SQLITE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn six_hundred_duplicates_of_forty_days_ago_are_exported_from_redis() {
+async fn each_duplicate_of_forty_days_ago_is_exported_once_from_redis() {
     let redis = RedisServer::start(&[]).await;
-    six_hundred_are_in_the_file(&redis.url("")).await;
+    each_is_in_the_file_once(&redis.url("")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn six_hundred_duplicates_of_forty_days_ago_are_exported_from_postgres() {
+async fn each_duplicate_of_forty_days_ago_is_exported_once_from_postgres() {
     let postgres = PostgresServer::start();
-    six_hundred_are_in_the_file(&postgres_url(&postgres)).await;
+    each_is_in_the_file_once(&postgres_url(&postgres)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_list_of_duplicates_says_so_and_a_note_reaches_both_files_a_backup_and_a_copy() {
     let redis = RedisServer::start(&[]).await;
     with_rules(SQLITE, with_labels, async |site| {
-        run_twice(site, 101).await?;
-        let count = csv(site, DUPLICATES)?.len();
+        let count = 101;
+        run_twice(site, count).await?;
         let first_page = site.json(DUPLICATES)?;
         let next = first_page["next"].as_str().context("no next page")?;
         let list = site.run(&format!("{DUPLICATES} 2>&1"))?;

@@ -8,4 +8,5 @@ mod links;
 mod moves;
 mod partitions;
 mod sentinels;
+mod split;
 mod upgrades;

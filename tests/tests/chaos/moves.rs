@@ -10,6 +10,7 @@ use latchkey_tests::stage::{StoreKind, counted};
 use latchkey_tests::wait::until;
 
 use crate::fleet::{Fleet, stage};
+use crate::split::{postgres_takes_keys, redis_takes_keys};
 
 /// One server keeps running through `moves`, and the other starts after it. Once the first has followed,
 /// no payment may run twice, and those before have to be counted.
@@ -44,9 +45,7 @@ async fn servers_follow_the_name_of_redis() -> anyhow::Result<()> {
     symlink(first, &name)?;
     pay_through(&format!("redis+unix://{name}"), async || {
         new.tell("REPLICAOF NO ONE").await;
-        let size = async |it: &RedisServer| it.ask::<u64>(&redis::cmd("DBSIZE")).await;
-        let differ = async || Ok((size(&old).await > size(&new).await + 5).then_some(()));
-        until("the old one takes writes", differ).await.unwrap();
+        redis_takes_keys(&old, &new).await.unwrap();
         std::fs::remove_file(&name).and_then(|()| symlink(second, &name)).unwrap();
     })
     .await
@@ -61,10 +60,7 @@ async fn servers_follow_a_proxy_in_front_of_postgres() -> anyhow::Result<()> {
         &format!("postgres://postgres@{}/postgres?sslmode=disable", proxy.address()),
         async || {
             new.run("SELECT pg_promote()").await;
-            let size =
-                async |it: &PostgresServer| it.run("SELECT 1 FROM latchkey.entries").await.len();
-            let differ = async || Ok((size(&old).await > size(&new).await + 5).then_some(()));
-            until("the old one takes writes", differ).await.unwrap();
+            postgres_takes_keys(&old, &new).await.unwrap();
             proxy.lead_to(([127, 0, 0, 1], new.port).into());
         },
     )

@@ -4,32 +4,45 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use latchkey_harness::postgres::PostgresServer;
-use latchkey_harness::wait::until_some;
-use latchkey_tests::stage::StoreKind;
+use latchkey_harness::sizes::size;
+use latchkey_tests::stage::{StoreKind, counted};
+use latchkey_tests::wait::until;
 
 use crate::fleet::{Fleet, stage};
-use crate::sentinels::{Sentinels, cut_off, named};
+use crate::sentinels::{DOWN_AFTER_MS, Sentinels, cut_off, named};
+use crate::split::{postgres_takes_keys, redis_takes_keys};
 
-/// How long clients keep paying, without and with a setting that stops the old primary.
-const LONG: Duration = Duration::from_secs(60);
-const SHORT: Duration = Duration::from_secs(3);
+/// How many payments must run after the failover.
+const PAYMENTS_AFTERWARDS: usize = 50;
 
 /// One server keeps its connections through `fail_over`, and the other starts after it. Returns how many
 /// payments ran twice. The servers have to warn of `setting` unless it `is_set`.
 async fn pay_through(
     url: &str,
     (setting, is_set): (&str, bool),
-    fail_over: impl AsyncFnOnce(),
+    fail_over: impl AsyncFnOnce() -> anyhow::Result<()>,
 ) -> anyhow::Result<u64> {
     let holding = (&["/payments", "/direct"][..], 1);
     let mut fleet =
         Fleet::start(stage(StoreKind::Sqlite).await?, [url; 2], holding, |_| ()).await?;
     fleet.sides[1].server.end().await?;
     let cut = Instant::now();
-    fail_over().await;
+    fail_over().await?;
     fleet.lossy.push(cut..Instant::now());
     fleet.sides[1].server.start_again().await?;
-    tokio::time::sleep(if is_set { SHORT } else { LONG }).await;
+    if !is_set {
+        until("the first server has left the old primary, and counted the loss", async || {
+            Ok((counted(fleet.sides[0].metrics, "store_lost").await? > 0).then_some(()))
+        })
+        .await?;
+        // Clients go on. If a server went back to the old primary, their payments would run twice.
+        tokio::time::sleep(Duration::from_secs(size(5, 60))).await;
+    }
+    let wanted = fleet.stage.all_executions().await?.len() + PAYMENTS_AFTERWARDS;
+    until("payments run again", async || {
+        Ok((fleet.stage.all_executions().await?.len() >= wanted).then_some(()))
+    })
+    .await?;
     let has_warned = fleet.sides[0].server.log()?.contains(setting);
     let twice = fleet.verdict().await?;
     ensure!(has_warned != is_set, "the warning about {setting}");
@@ -38,12 +51,23 @@ async fn pay_through(
 
 async fn behind_sentinels(settings: &[&str]) -> anyhow::Result<u64> {
     let redis = Sentinels::start(settings).await;
-    pay_through(&redis.url(), ("min-replicas-to-write", !settings.is_empty()), async || {
-        cut_off(&redis.nodes[0], true).await;
-        until_some("another master", async || {
-            (named(&redis.sentinels[0]).await != redis.nodes[0].port).then_some(())
+    // Neither a busy machine nor the cut may start the failover before the test is ready for it.
+    redis.fail_over_after(1_000 * DOWN_AFTER_MS).await;
+    let (master, replica, needs_replica) = (&redis.nodes[0], &redis.nodes[1], !settings.is_empty());
+    pay_through(&redis.url(), ("min-replicas-to-write", needs_replica), async || {
+        ensure!(named(&redis.sentinels[0]).await == master.port, "the master has changed");
+        cut_off(master, true).await;
+        if needs_replica {
+            let refusal = async || Ok(master.info("errorstats").await.find("NOREPLICAS"));
+            until("the old master refuses a write", refusal).await?;
+        } else {
+            redis_takes_keys(master, replica).await?;
+        }
+        redis.fail_over_after(DOWN_AFTER_MS).await;
+        until("another master", async || {
+            Ok((named(&redis.sentinels[0]).await != master.port).then_some(()))
         })
-        .await;
+        .await
     })
     .await
 }
@@ -56,16 +80,23 @@ async fn on_postgres(is_synchronous: bool) -> anyhow::Result<u64> {
         primary.run("ALTER SYSTEM SET synchronous_standby_names = '*'").await;
         primary.run("SELECT pg_reload_conf()").await;
         let synchronous = "SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'";
-        until_some("the standby counts", async || primary.run(synchronous).await.pop()).await;
+        until("the standby counts", async || Ok(primary.run(synchronous).await.pop())).await?;
     }
     let hosts = format!("127.0.0.1:{},127.0.0.1:{}", standby.port, primary.port);
     let url = format!("postgres://ours@{hosts}/postgres?sslmode=disable");
     pay_through(&url, ("synchronous_standby_names", is_synchronous), async || {
         standby.run("ALTER SYSTEM SET primary_conninfo = ''").await;
         standby.run("SELECT pg_reload_conf()").await;
-        // The time in which a failover tool decides.
-        tokio::time::sleep(Duration::from_secs(2)).await;
+        if is_synchronous {
+            let is_cut = "SELECT 1 WHERE NOT EXISTS (SELECT FROM pg_stat_replication)";
+            let waits = "AND EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep')";
+            let waiting = async || Ok(primary.run(&format!("{is_cut} {waits}")).await.pop());
+            until("a write waits for the standby in vain", waiting).await?;
+        } else {
+            postgres_takes_keys(&primary, &standby).await?;
+        }
         standby.run("SELECT pg_promote()").await;
+        Ok(())
     })
     .await
 }

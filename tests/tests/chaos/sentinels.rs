@@ -4,6 +4,10 @@ use futures_util::future::join_all;
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::wait::until_some;
 
+/// How long a master may be silent. A promotion closes the Sentinels' links, which then count as down since their last
+/// ping, up to 1 s ago (`sentinelCheckSubjectivelyDown`). With a limit near that, a second failover can follow.
+pub(crate) const DOWN_AFTER_MS: u64 = 2_500;
+
 pub(crate) struct Sentinels {
     pub(crate) nodes: Vec<RedisServer>,
     pub(crate) sentinels: Vec<RedisServer>,
@@ -28,9 +32,7 @@ impl Sentinels {
         for sentinel in &sentinels {
             let settings = "quorum 2 failover-timeout 2000 auth-user inner auth-pass secret";
             sentinel.tell(&format!("SENTINEL SET latchkey {settings}")).await;
-            // A promotion closes the Sentinels' links, which then count as down since their last ping, up to
-            // 1 s ago (`sentinelCheckSubjectivelyDown`). With a limit near that, a second failover can follow.
-            sentinel.tell("SENTINEL SET latchkey down-after-milliseconds 2500").await;
+            fail_over_after(sentinel, DOWN_AFTER_MS).await;
         }
         for node in &nodes {
             // So that Sentinels log in.
@@ -45,11 +47,22 @@ impl Sentinels {
         Self { nodes, sentinels }
     }
 
+    /// Sets how long a master may be silent.
+    pub(crate) async fn fail_over_after(&self, ms: u64) {
+        for sentinel in &self.sentinels {
+            fail_over_after(sentinel, ms).await;
+        }
+    }
+
     pub(crate) fn url(&self) -> String {
         let hosts: Vec<_> =
             self.sentinels.iter().map(|it| format!("127.0.0.1:{}", it.port)).collect();
         format!("redis+sentinel://{}/latchkey", hosts.join(","))
     }
+}
+
+async fn fail_over_after(sentinel: &RedisServer, ms: u64) {
+    sentinel.tell(&format!("SENTINEL SET latchkey down-after-milliseconds {ms}")).await;
 }
 
 /// Cuts a server off from Sentinels and replicas, or reconnects it. All share one address, so this

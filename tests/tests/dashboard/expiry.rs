@@ -3,10 +3,10 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::check_status;
-use latchkey_tests::stage::{Options, Setup, StoreKind};
+use latchkey_tests::stage::{Options, PATIENT_LEASE_MS, Setup, StoreKind};
 
 use super::looks::is_readable;
-use super::stand::{LEASE_MS, held_once, prove_with, with_labels};
+use super::stand::{held_once, prove_with, with_labels};
 
 const DAY_S: u64 = 24 * 60 * 60;
 
@@ -58,7 +58,7 @@ async fn the_audit_log_has_the_names_of_a_key_that_expired_undecided() {
     let one_lease = |setup: &mut Setup| {
         let rule = setup.rule("payments");
         (rule["ttl_s"], rule["held_ttl_s"]) =
-            ((LEASE_MS / 1_000).into(), (LEASE_MS / 1_000).into());
+            ((PATIENT_LEASE_MS / 1_000).into(), (PATIENT_LEASE_MS / 1_000).into());
         with_labels(setup)
     };
     prove_with(Options::on(StoreKind::Redis), one_lease, async |act, visit| {

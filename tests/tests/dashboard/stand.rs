@@ -14,9 +14,6 @@ use latchkey_tests::scenario::{Act, Narrator, OUTCOME_UNKNOWN, check_problem, ch
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use serde_json::{Value, json};
 
-/// The lease of all rules: six times as long as gateways wait for the server.
-pub(super) const LEASE_MS: u64 = 18_000;
-
 /// A browser at a dashboard.
 pub(super) struct Visit {
     browser: Browser,
@@ -60,20 +57,11 @@ pub(super) async fn prove_with(
         visit.has_left_nothing().await
     };
     let set_up = |setup: &mut Setup| {
-        be_patient(setup)?;
+        // A browser keeps a small machine busy.
+        setup.be_patient()?;
         change(setup)
     };
     Stage::prove_with(options, set_up, act).await;
-}
-
-/// A browser keeps a small machine busy, and no payment may fail because of that. The server waits for
-/// its store as long as its gateways wait.
-fn be_patient(setup: &mut Setup) -> anyhow::Result<()> {
-    setup.filter["state"]["timeout_ms"] = 3_000.into();
-    for rule in setup.filter["rules"].as_array_mut().context("no rules")? {
-        rule["lease_ms"] = LEASE_MS.into();
-    }
-    Ok(())
 }
 
 /// Gives each payment its reference as a label.

@@ -48,7 +48,8 @@ async fn a_crash_under_load_loses_nothing_that_was_acknowledged() {
             kept
         });
     }
-    let many = "SELECT 1 FROM latchkey.entries LIMIT 1 OFFSET 100";
+    // Each of the eight writers can have one entry that is not acknowledged yet.
+    let many = "SELECT 1 FROM latchkey.entries LIMIT 1 OFFSET 108";
     eventually(async || !server.run(many).await.is_empty()).await;
     // If one process crashes, Postgres ends all of them and recovers.
     let sessions = "SELECT pid FROM pg_stat_activity WHERE application_name = 'latchkey'";

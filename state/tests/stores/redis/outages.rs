@@ -26,9 +26,10 @@ pub(super) async fn recovered(store: &dyn Store) {
     .await;
 }
 
+/// A store that waits for a busy machine.
 async fn start(settings: &[&str]) -> (RedisServer, Arc<dyn Store>) {
     let server = RedisServer::start(settings).await;
-    let store = connect(&server.url("")).await.unwrap();
+    let store = connect(&server.url("?timeout_ms=60000")).await.unwrap();
     (server, store)
 }
 
@@ -80,6 +81,7 @@ async fn a_connection_that_redis_closed_costs_no_request() {
 #[tokio::test]
 async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
     let (server, store) = start(&[]).await;
+    let impatient = until_some("it connects", async || connect(&server.url("")).await.ok()).await;
     let calls = async || {
         let statistics = server.info("commandstats").await;
         let calls = statistics.split("cmdstat_evalsha:calls=").nth(1).unwrap();
@@ -90,12 +92,12 @@ async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
     // Without a time limit of its own, the store would answer only after the thaw.
     let void_after = StoreTime(start.0 + 100_000);
     let late = Write { void_after, ..put(1, None, &value("late"), Kept::Listed) };
-    let frozen = attempt(&*store, late).await;
+    let frozen = attempt(&*impatient, late).await;
     assert!(matches!(&frozen, Err(error) if error.is_temporary()), "{frozen:?}");
     server.thaw();
     until_some("Redis runs the late write", async || (calls().await >= before + 2).then_some(()))
         .await;
-    recovered(&*store).await;
+    recovered(&*impatient).await;
     assert_eq!(get(&*store, 1).await, None);
 }
 
