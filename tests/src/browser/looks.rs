@@ -44,15 +44,15 @@ impl Page {
         self.session.call("Emulation.setDeviceMetricsOverride", size).await.map(drop)
     }
 
-    /// Sets the user's preferences. Animations are off, so screenshots do not catch them halfway.
+    /// Sets the user's preferences. Animations are always off: without a graphics card, one pulsing dot keeps
+    /// a processor busy, and a screenshot could catch an animation halfway.
     ///
     /// # Errors
     /// When Chromium returns an error.
-    pub async fn prefers(&self, scheme: Scheme, motion: bool) -> anyhow::Result<()> {
-        let motion = if motion { "no-preference" } else { "reduce" };
+    pub async fn prefers(&self, scheme: Scheme) -> anyhow::Result<()> {
         let media = json!({ "features": [
             { "name": "prefers-color-scheme", "value": scheme.name() },
-            { "name": "prefers-reduced-motion", "value": motion },
+            { "name": "prefers-reduced-motion", "value": "reduce" },
         ] });
         self.session.call("Emulation.setEmulatedMedia", media).await.map(drop)
     }

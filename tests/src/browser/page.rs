@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::connection::{Session, lock};
 use super::events::{Complaint, Events, Response};
+use super::looks::Scheme;
 use crate::wait;
 
 /// How much of a page's text a failure shows.
@@ -33,6 +34,7 @@ impl Page {
         session.call("Emulation.setScrollbarsHidden", json!({ "hidden": true })).await?;
         let page = Self { session, events };
         page.size(1280, 800).await?;
+        page.prefers(Scheme::Light).await?;
         Ok(page)
     }
 

@@ -97,11 +97,11 @@ async fn pages_are_separate_and_follow_the_preferred_colour_scheme() {
     assert_eq!(other.evaluate(kept).await.unwrap(), "null");
 
     one.size(360, 700).await.unwrap();
-    one.prefers(Scheme::Dark, false).await.unwrap();
+    one.prefers(Scheme::Dark).await.unwrap();
     let seen = "[innerWidth, matchMedia('(prefers-color-scheme: dark)').matches,
         matchMedia('(prefers-reduced-motion: reduce)').matches]";
     assert_eq!(one.evaluate(seen).await.unwrap(), json!([360, true, true]));
-    assert_eq!(other.evaluate(seen).await.unwrap(), json!([1280, false, false]));
+    assert_eq!(other.evaluate(seen).await.unwrap(), json!([1280, false, true]));
     for page in [&one, &other] {
         let both = "[document.hasFocus(), document.visibilityState]";
         assert_eq!(page.evaluate(both).await.unwrap(), json!([true, "visible"]));

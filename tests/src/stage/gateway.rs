@@ -10,11 +10,11 @@ use serde_json::Value;
 use super::rules::configuration;
 use super::service::{Ready, Service};
 use super::setup::{Resources, Setup, with_listeners_apart};
-use super::{envoy, pool};
+use super::{envoy, pool, printed};
 use crate::client::Request;
 use crate::ports;
 use crate::processes::Watchdog;
-use crate::tools::{Tools, program};
+use crate::tools::Tools;
 
 /// What a gateway is made of.
 pub(super) struct Parts<'a> {
@@ -52,21 +52,9 @@ impl Gateway {
         filter: bool,
         change: Change<'_>,
     ) -> anyhow::Result<Self> {
-        let Parts { tools, latchkey, folder, watchdog, upstream, state, state_tls } = *parts;
+        let Parts { tools, folder, watchdog, state_tls, .. } = *parts;
         let (address, admin) = (ports::free()?, ports::free()?);
-        let rules = folder.join(format!("{name}.json"));
-        std::fs::write(&rules, configuration().to_string())?;
-        let mut print = program(latchkey);
-        print.args(["envoy-config", "--listen", &address.to_string()]);
-        print.args(["--upstream", &upstream.to_string(), "--state", &state.to_string()]);
-        print.arg("--filter").arg(tools.filter.canonicalize()?).arg("--config").arg(rules);
-        if let Some(directory) = state_tls {
-            print.arg("--state-tls").arg(directory);
-        }
-        let printed = print.output().context("`latchkey envoy-config` does not run")?;
-        let stderr = String::from_utf8_lossy(&printed.stderr);
-        ensure!(printed.status.success(), "`latchkey envoy-config` failed: {stderr}");
-        let printed = String::from_utf8(printed.stdout)?;
+        let printed = printed::bootstrap(parts, address)?;
         let mut setup = Setup::new(&printed, configuration(), address, folder)?;
         // Its lines would hide Envoy's warnings, and benchmarks would measure them.
         setup.ingress.remove("          access_log:", "          # Route timeouts")?;

@@ -8,6 +8,7 @@ mod envoy;
 mod gateway;
 mod peer;
 mod pool;
+mod printed;
 mod rules;
 mod service;
 mod setup;

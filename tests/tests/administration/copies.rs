@@ -3,13 +3,14 @@
 use anyhow::ensure;
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
+use latchkey_harness::sizes::size;
 use latchkey_tests::wait::until;
 
 use crate::site::{CONTINUES, SQLITE, on, postgres_url};
 
-/// `LATCHKEY_PAYMENTS=100000` takes several minutes.
+/// A copy reads 256 entries at a time. `LATCHKEY_PAYMENTS=100000` takes several minutes.
 fn payments() -> usize {
-    std::env::var("LATCHKEY_PAYMENTS").map_or(2_000, |it| it.parse().unwrap())
+    std::env::var("LATCHKEY_PAYMENTS").map_or(size(600, 2_000), |it| it.parse().unwrap())
 }
 
 #[tokio::test(flavor = "multi_thread")]

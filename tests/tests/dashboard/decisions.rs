@@ -1,13 +1,14 @@
 //! From a customer's order number to a recorded result, and decisions about many keys.
 
 use anyhow::ensure;
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{Act, check_problem, check_status, pay, pay_without_key};
 use latchkey_tests::stage::{Options, StoreKind};
 use serde_json::json;
 
 use super::looks::is_readable;
-use super::stand::{Seat, Visit, held_once, prove, prove_with, with_labels};
+use super::stand::{Seat, Visit, held_once, prove, prove_with, shown, with_labels};
 
 const STUCK: [&str; 4] =
     ["order-7011-left-stuck", "order-7012-left-stuck", "order-7013-left-stuck", "order-7021"];
@@ -143,49 +144,49 @@ async fn stored_errors_run_again_after_a_preview_without_a_mouse() {
     .await;
 }
 
-/// How many keys are stuck in the bad night.
-const NIGHT: u64 = 3_000;
-
 #[tokio::test(flavor = "multi_thread")]
-async fn three_thousand_stuck_keys_are_released_by_client_and_cause() {
+async fn the_stuck_keys_of_a_bad_night_are_released_by_client_and_cause() {
     prove(&[], async |act, visit| {
+        // Each of the 50 clients has more keys than fit on a page.
+        let (keys, page) = size((600, 10), (3_000, 50));
+        let (all, of_client) = (shown(keys), keys / 50);
         let mut filler = latchkey_tests::bench::Filler::new(act.stage.server.address());
-        filler.leave_stuck(NIGHT).await?;
-        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
-        anna.lists(50).await?;
+        filler.leave_stuck(keys.try_into()?).await?;
+        let anna = visit.sign_in(act, "operator", &format!("/in-flight?limit={page}")).await?;
+        anna.lists(page).await?;
         let started = std::time::Instant::now();
         anna.choose("form.filters select[aria-label='Cause']", "no_response").await?;
         anna.choose("form.filters select[aria-label='Client']", "client-7").await?;
-        let of_client = usize::try_from(NIGHT / 50)?;
         anna.until(
             "the client's keys are listed",
             &format!("document.querySelector('.pages p').innerText.includes('{of_client} keys')"),
         )
         .await?;
         anna.click("#keys thead input[type=checkbox]").await?;
-        anna.click_named(".selection-bar button", "Select all 60 that match").await?;
-        anna.sees_named(".selection-bar p", "60 keys selected").await?;
+        anna.click_named(".selection-bar button", &format!("Select all {of_client} that match"))
+            .await?;
+        anna.sees_named(".selection-bar p", &format!("{of_client} keys selected")).await?;
         anna.click_named("form.filters button", "Clear filters").await?;
         anna.until(
             "all keys are listed",
-            "document.querySelector('.pages p')?.innerText.includes('3,000 keys')",
+            &format!("document.querySelector('.pages p')?.innerText.includes('{all} keys')"),
         )
         .await?;
         ensure!(anna.count(".selection-bar").await? == 0, "other keys are listed now");
         anna.click("#keys thead input[type=checkbox]").await?;
-        anna.click_named(".selection-bar button", "Select all 3,000 that match").await?;
-        anna.sees_named(".selection-bar p", "3,000 keys selected").await?;
+        anna.click_named(".selection-bar button", &format!("Select all {all} that match")).await?;
+        anna.sees_named(".selection-bar p", &format!("{all} keys selected")).await?;
         anna.click_named(".selection-bar button", "Release\u{2026}").await?;
-        anna.submit("the provider has none of them", "Release 3,000 keys").await?;
+        anna.submit("the provider has none of them", &format!("Release {all} keys")).await?;
         // The server changes so many keys in the background. Each wait is for one of its parts.
         let done = "document.querySelector('dialog[open] progress')?.value";
-        for least in (200..=NIGHT).step_by(200) {
+        for least in (200..=keys).step_by(200) {
             anna.until("the dialog shows progress", &format!("{done} >= {least}")).await?;
         }
-        anna.sees_named("dialog[open] [role=status]", "3,000 released.").await?;
+        anna.sees_named("dialog[open] [role=status]", &format!("{all} released.")).await?;
         let stuck = visit.api(act, &anna.token, "/keys?stuck=true", None).await?;
         ensure!(stuck["total"] == json!(0), "{} keys are still stuck", stuck["total"]);
-        act.does(format_args!("released {NIGHT} keys in {:?}", started.elapsed()));
+        act.does(format_args!("released {keys} keys in {:?}", started.elapsed()));
         Ok(())
     })
     .await;

@@ -1,14 +1,13 @@
-//! A list of ten thousand keys.
+//! A list of thousands of keys.
 
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
+use latchkey_harness::sizes::size;
 use latchkey_tests::bench::Filler;
 use latchkey_tests::wait::DEADLINE;
 
 use super::stand::{Seat, prove};
-
-const KEYS: u64 = 10_000;
 
 /// The largest batch that the server takes.
 const BATCH: u64 = 1_000;
@@ -31,10 +30,10 @@ const NEW_AND_REDRAWN: &str = "{ \
         known.filter(it => window.marked.get(it.dataset.identity) !== it).length] }";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_thousand_keys_in_flight_are_scrolled_while_only_new_rows_are_drawn() {
+async fn thousands_of_keys_in_flight_are_scrolled_while_only_new_rows_are_drawn() {
     prove(&[], async |act, visit| {
         let mut filler = Filler::new(act.stage.server.address());
-        for _ in 0..KEYS / BATCH {
+        for _ in 0..size(2_000, 10_000) / BATCH {
             filler.leave_open(BATCH).await?;
         }
         // One new key in fifty is of the last client, and comes first.

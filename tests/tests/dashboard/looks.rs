@@ -1,4 +1,4 @@
-//! Screenshots and accessibility checks of each page, in both colour schemes and on a phone.
+//! Accessibility checks of each page, in both colour schemes and on a phone, and screenshots on request.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::stand::{Seat, Visit, prove};
 
-/// Where pictures go; without it, into `screenshots` in the target folder.
+/// Names a folder for screenshots. Without it, none are taken.
 const FOLDER_VARIABLE: &str = "LATCHKEY_SCREENSHOTS";
 
 /// A phone, a desktop and a wall display, in CSS pixels.
@@ -20,7 +20,7 @@ const NARROW: (u32, u32) = (360, 740);
 const USUAL: (u32, u32) = (1_280, 800);
 const WIDE: (u32, u32) = (2_560, 1_300);
 
-/// A common laptop and phone. They only get pictures, and only if you name a folder for them.
+/// A common laptop and phone. They only get screenshots.
 const FOR_REVIEW: [(u32, u32); 2] = [(1_440, 900), (390, 844)];
 
 /// The most findings of one kind that are shown for a page.
@@ -56,7 +56,7 @@ const FLAGS: [&str; 2] = ["--admin-environment", "staging"];
 /// Looks at pages.
 struct Looker<'a> {
     seat: &'a Seat,
-    folder: PathBuf,
+    folder: Option<PathBuf>,
     axe: String,
     wrong: Vec<String>,
 }
@@ -194,16 +194,9 @@ async fn button(seat: &Seat) -> anyhow::Result<String> {
     seat.text("dialog[open] button[type=submit]").await
 }
 
-fn folder() -> anyhow::Result<PathBuf> {
-    let folder = match std::env::var_os(FOLDER_VARIABLE).filter(|it| !it.is_empty()) {
-        Some(folder) => PathBuf::from(folder),
-        None => {
-            let here = std::env::current_exe()?;
-            let target = here.ancestors().nth(3).context("this program is in no target folder")?;
-            target.join("screenshots")
-        }
-    };
-    std::fs::create_dir_all(&folder)?;
+fn folder() -> anyhow::Result<Option<PathBuf>> {
+    let folder = std::env::var_os(FOLDER_VARIABLE).filter(|it| !it.is_empty()).map(PathBuf::from);
+    folder.iter().try_for_each(std::fs::create_dir_all)?;
     Ok(folder)
 }
 
@@ -212,19 +205,19 @@ fn folder() -> anyhow::Result<PathBuf> {
 impl Looker<'_> {
     /// Looks at the page as it is, in both schemes and all sizes.
     async fn look(&mut self, name: &str) -> anyhow::Result<()> {
-        self.seat.prefers(Scheme::Light, false).await?;
+        self.seat.prefers(Scheme::Light).await?;
         self.seat.sees("#heading").await?;
         self.seat.until("it is drawn", "!document.querySelector('.waiting, .live.waits')").await?;
         for scheme in [Scheme::Light, Scheme::Dark] {
-            self.seat.prefers(scheme, false).await?;
+            self.seat.prefers(scheme).await?;
             self.at(USUAL, &format!("{name}-{}", scheme.name())).await?;
         }
-        self.seat.prefers(Scheme::Light, false).await?;
+        self.seat.prefers(Scheme::Light).await?;
         self.at(NARROW, &format!("{name}-narrow")).await?;
-        if std::env::var_os(FOLDER_VARIABLE).is_some() {
+        if let Some(folder) = &self.folder {
             for (width, height) in FOR_REVIEW {
                 self.seat.size(width, height).await?;
-                self.seat.screenshot(&self.folder.join(format!("{name}-{width}.png"))).await?;
+                self.seat.screenshot(&folder.join(format!("{name}-{width}.png"))).await?;
             }
         }
         self.seat.size(WIDE.0, WIDE.1).await?;
@@ -237,7 +230,9 @@ impl Looker<'_> {
         // Waits until the page is redrawn.
         let drawn = "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
         self.seat.evaluate(drawn).await?;
-        self.seat.screenshot(&self.folder.join(format!("{name}.png"))).await?;
+        if let Some(folder) = &self.folder {
+            self.seat.screenshot(&folder.join(format!("{name}.png"))).await?;
+        }
         self.fits(name).await?;
         if self.seat.evaluate("typeof axe").await? == "undefined" {
             self.seat.evaluate(&self.axe).await?;

@@ -124,7 +124,7 @@ async fn take(seat: &Seat, name: &str) -> anyhow::Result<()> {
     let height = seat.evaluate("document.documentElement.scrollHeight").await?;
     seat.size(WIDTH, serde_json::from_value(height)?).await?;
     for scheme in [Scheme::Light, Scheme::Dark] {
-        seat.prefers(scheme, false).await?;
+        seat.prefers(scheme).await?;
         let drawn = "new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))";
         seat.evaluate(drawn).await?;
         seat.screenshot(&folder.join(format!("{name}-{}.png", scheme.name()))).await?;

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::{Client, Request};
 use latchkey_tests::scenario::{Act, OUTCOME_UNKNOWN, check_problem, check_status};
 use latchkey_tests::stage::{Options, Setup, StoreKind};
@@ -11,10 +12,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::looks::is_readable;
-use super::stand::{Seat, held_once, prove, prove_with, with_labels};
+use super::stand::{Seat, held_once, prove, prove_with, shown, with_labels};
 
-const KEYS: usize = 3_000;
-const PAID: usize = 2_351;
 const CLIENTS: [&str; 3] = ["acme", "globex", "initech"];
 
 /// How many payments are sent at once.
@@ -32,11 +31,11 @@ fn payment(number: usize) -> Request {
     request.header("x-api-key", format!("{}-demo-key", CLIENTS[number % 3]))
 }
 
-async fn hold_all(act: &Act<'_>) -> anyhow::Result<()> {
+async fn hold_all(act: &Act<'_>, keys: usize) -> anyhow::Result<()> {
     let (mut senders, gateway) = (JoinSet::new(), act.stage.gateway());
     for first in 0..AT_ONCE {
         senders.spawn(async move {
-            for number in (first..KEYS).step_by(AT_ONCE) {
+            for number in (first..keys).step_by(AT_ONCE) {
                 check_status(&payment(number).send(gateway).await?, 500)?;
             }
             Ok(())
@@ -98,14 +97,17 @@ pub(super) async fn tab_to(seat: &Seat, selector: &str) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn three_thousand_keys_of_three_clients_are_settled_from_one_file_across_a_restart() {
+async fn many_keys_of_three_clients_are_settled_from_one_file_across_a_restart() {
+    // The table shows 500 rows, and the server changes 200 keys at a time.
+    let (keys, paid) = size((800, 627), (3_000, 2_351));
+    let [all, resolved, released, left_out] = [keys, paid, keys - paid, keys - 500].map(shown);
     prove_with(Options::on(StoreKind::Redis), set_up, async |act, visit| {
-        hold_all(act).await?;
+        hold_all(act, keys).await?;
         let line = |it| {
-            if it < PAID { format!("{it};captured;{it},50\n") } else { format!("{it};unknown;\n") }
+            if it < paid { format!("{it};captured;{it},50\n") } else { format!("{it};unknown;\n") }
         };
         let file =
-            format!("Payments\n\norder;status;amount\n{}", (0..KEYS).map(line).collect::<String>());
+            format!("Payments\n\norder;status;amount\n{}", (0..keys).map(line).collect::<String>());
         let anna = visit.sign_in(act, "operator", "/").await?;
         let began = Instant::now();
         anna.follow("Settle from file").await?;
@@ -118,11 +120,11 @@ async fn three_thousand_keys_of_three_clients_are_settled_from_one_file_across_a
         anna.fill("textarea", r#"{"order": "{order}", "amount": {amount}}"#).await?;
         anna.press("Tab").await?;
         anna.sees("#settle-choices[aria-busy=false]").await?;
-        show_table(&anna, "Settle 3,000 keys").await?;
-        anna.sees_named("form [data-action=resolve] strong", "2,351").await?;
-        anna.sees_named("form [data-action=release] strong", "649").await?;
-        ensure!(anna.text("#settle-left-out").await?.starts_with("2,500 more rows"));
-        confirm(&anna, "Settle 3,000 keys").await?;
+        show_table(&anna, &format!("Settle {all} keys")).await?;
+        anna.sees_named("form [data-action=resolve] strong", &resolved).await?;
+        anna.sees_named("form [data-action=release] strong", &released).await?;
+        ensure!(anna.text("#settle-left-out").await?.starts_with(&format!("{left_out} more rows")));
+        confirm(&anna, &format!("Settle {all} keys")).await?;
 
         let done = until("it has begun", async || {
             let all = visit.api(act, &anna.token, "/settlements", None).await?;
@@ -130,29 +132,29 @@ async fn three_thousand_keys_of_three_clients_are_settled_from_one_file_across_a
         })
         .await?;
         act.stage.server.kill();
-        ensure!(done < KEYS as u64, "it was done before the restart");
+        ensure!(done < keys as u64, "it was done before the restart");
         act.stage.server.start_again().await?;
-        anna.sees_named(".settled", "2,351 resolved. 649 released.").await?;
+        anna.sees_named(".settled", &format!("{resolved} resolved. {released} released.")).await?;
         act.does(format!(
-            "settles {KEYS} keys in {:?}, with a restart after {done}",
+            "settles {keys} keys in {:?}, with a restart after {done}",
             began.elapsed()
         ));
 
         let download = "fetch(document.querySelector('.settlement a').href).then(it => it.text())";
         let result = anna.evaluate(download).await?;
         let lines = |word| result.as_str().map_or(0, |it| it.matches(word).count());
-        ensure!((lines(";resolved;"), lines(";released;")) == (PAID, KEYS - PAID));
-        for number in (0..PAID).step_by(100).chain([PAID - 1, PAID, PAID + 1, KEYS - 1]) {
+        ensure!((lines(";resolved;"), lines(";released;")) == (paid, keys - paid));
+        for number in (0..paid).step_by(100).chain([paid - 1, paid, paid + 1, keys - 1]) {
             let retry = act.send(&payment(number)).await?;
             check_status(&retry, 201)?;
             let recorded = format!(r#"{{"order": "{number}", "amount": {number}.50}}"#);
-            ensure!((retry.body == recorded) == (number < PAID), "{number}: {:?}", retry.body);
-            act.executed(&format!("order-{number}"), if number < PAID { 1 } else { 2 }).await?;
+            ensure!((retry.body == recorded) == (number < paid), "{number}: {:?}", retry.body);
+            act.executed(&format!("order-{number}"), if number < paid { 1 } else { 2 }).await?;
         }
 
         anna.follow("Audit log").await?;
-        anna.sees_named("#audit a", "2,351 keys").await?;
-        anna.sees_named("#audit a", "649 keys").await?;
+        anna.sees_named("#audit a", &format!("{resolved} keys")).await?;
+        anna.sees_named("#audit a", &format!("{released} keys")).await?;
         ensure!(anna.count("#audit tbody tr").await? < 10);
         for width in [1_024, 390] {
             anna.size(width, 800).await?;

@@ -72,6 +72,14 @@ pub(super) fn with_labels(setup: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// A number below a million, as pages show it.
+pub(super) fn shown(number: usize) -> String {
+    match number / 1_000 {
+        0 => number.to_string(),
+        thousands => format!("{thousands},{:03}", number % 1_000),
+    }
+}
+
 fn base_of(flags: &'static [&'static str]) -> &'static str {
     let mut flags = flags.iter().skip_while(|flag| **flag != "--admin-base-path");
     flags.nth(1).copied().unwrap_or_default()

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
 use latchkey_client::Retries;
+use latchkey_harness::sizes::size;
 use latchkey_tests::chaos::ChaosProxy;
 use latchkey_tests::client::Client;
 use latchkey_tests::ports;
@@ -24,7 +25,6 @@ use serde_json::json;
 use sqlx::PgPool;
 use tokio::task::JoinSet;
 
-const PAYMENTS: usize = 10_000;
 const CLIENTS: usize = 32;
 
 /// What fails while clients pay.
@@ -53,7 +53,7 @@ struct Clients {
 }
 
 impl Clients {
-    fn start(gateway: SocketAddr) -> anyhow::Result<Self> {
+    fn start(gateway: SocketAddr, payments: usize) -> anyhow::Result<Self> {
         let client = client()?;
         let (next, paid) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let mut receipts = JoinSet::new();
@@ -64,7 +64,7 @@ impl Clients {
                 let mut receipts = Vec::new();
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= PAYMENTS {
+                    if number >= payments {
                         return Ok(receipts);
                     }
                     receipts.push(pay(&client, gateway, &format!("payment-{number}")).await?);
@@ -144,10 +144,11 @@ async fn each_payment_is_made_once(
     let mut process = program::start(service, &bank, &folder, &watchdog).await?;
 
     let started = Instant::now();
-    let clients = Clients::start(stage.gateway())?;
+    let payments = size(1_000, 10_000);
+    let clients = Clients::start(stage.gateway(), payments)?;
     let failures = failures();
     for (number, failure) in failures.iter().enumerate() {
-        clients.until_paid(PAYMENTS * (number + 1) / (failures.len() + 1)).await?;
+        clients.until_paid(payments * (number + 1) / (failures.len() + 1)).await?;
         println!("{:?}: {failure:?}", started.elapsed());
         match failure {
             Failure::Gateway => {
@@ -173,8 +174,8 @@ async fn each_payment_is_made_once(
             }
         }
     }
-    clients.until_paid(PAYMENTS).await?;
-    println!("{PAYMENTS} payments in {:?}", started.elapsed());
+    clients.until_paid(payments).await?;
+    println!("{payments} payments in {:?}", started.elapsed());
 
     let mut made: BTreeMap<String, Vec<i64>> = BTreeMap::new();
     let rows: Vec<(String, i64)> = sqlx::query_as("SELECT reference, id FROM payments")
@@ -183,7 +184,7 @@ async fn each_payment_is_made_once(
     for (reference, id) in rows {
         made.entry(reference).or_default().push(id);
     }
-    ensure!(made.len() == PAYMENTS, "{} of {PAYMENTS} payments were made", made.len());
+    ensure!(made.len() == payments, "{} of {payments} payments were made", made.len());
     for receipts in clients.receipts.join_all().await {
         for Receipt { id, reference } in receipts? {
             let ids = made.get(&reference);
