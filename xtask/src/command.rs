@@ -27,6 +27,11 @@ pub(crate) fn target() -> Outcome<PathBuf> {
         .ok_or_else(|| fail!("{} is not in a target folder", here.display()))
 }
 
+/// Whether the variable `CI` is set, as in `.ci/run`.
+pub(crate) fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|it| !["", "0", "false"].contains(&it.as_str()))
+}
+
 /// The cargo that runs us.
 pub(crate) fn cargo() -> Outcome<Command> {
     Ok(crate::wasm::cargo(&workspace()?))

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::folder::{filled, step, write, write_script};
-use super::{chosen, npm, suitable};
+use super::{HAS_DOWNLOADS, chosen, npm, suitable};
 use crate::{Outcome, fail};
 
 /// Names of a Chromium on the path.
@@ -16,7 +16,7 @@ pub(crate) fn chromium() -> Outcome<PathBuf> {
     let starts = |name| suitable(name, "--version", |version| version.contains("Chrom"));
     match chosen("LATCHKEY_CHROMIUM")?.or_else(|| NAMES.into_iter().find_map(starts)) {
         Some(found) => Ok(found),
-        None if cfg!(all(target_os = "linux", target_arch = "x86_64")) => download_chromium(),
+        None if HAS_DOWNLOADS => download_chromium(),
         None => Err(fail!(
             "Chromium is missing, and there is no download for this machine. Install it, or set \
              LATCHKEY_CHROMIUM"

@@ -3,13 +3,14 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use super::HAS_DOWNLOADS;
 use super::folder::{filled, pins, step, write};
 use super::python::{self, PYTHON};
 use crate::{Outcome, fail};
 
 /// The `program` in the packages of `NAME.conda.txt`.
 pub(super) fn program(name: &str, program: &str) -> Outcome<PathBuf> {
-    if !cfg!(all(target_os = "linux", target_arch = "x86_64")) {
+    if !HAS_DOWNLOADS {
         return Err(fail!(
             "no suitable {name} is on the path, and its download is only pinned for Linux on x86_64. \
              Install the version that xtask/pins/{name}.conda.txt names"

@@ -2,6 +2,8 @@
 //!
 //! A suitable program on the path comes first. Otherwise xtask downloads the files that `xtask/pins`
 //! lists with their hashes. It only writes to the target folder, so `cargo clean` removes them.
+//!
+//! In CI, only the downloads count. So CI runs the programs that a newcomer gets, whatever else its machine has.
 
 mod browser;
 mod conda;
@@ -11,10 +13,10 @@ mod folder;
 mod npm;
 mod python;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-use crate::command::{cargo, output};
+use crate::command::{cargo, is_ci, output};
 use crate::{Outcome, fail};
 pub(crate) use browser::{axe, chromium};
 pub(crate) use envoy::envoy;
@@ -30,6 +32,9 @@ pub(crate) const PEER_PROGRAM: &str = "LATCHKEY_PEER";
 
 /// The variable with the folder of Grafana's SDK.
 pub(crate) const GRAFANA_SDK: &str = "LATCHKEY_GRAFANA_SDK";
+
+/// Whether every tool has a pinned download for this machine.
+const HAS_DOWNLOADS: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
 
 /// Finds or downloads a tool.
 type Fetch = fn() -> Outcome<PathBuf>;
@@ -99,7 +104,7 @@ pub(crate) fn postgres() -> Outcome<PathBuf> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let debian = versions.map(|version| version.path().join("bin/postgres"));
     let found = chosen(POSTGRES_PROGRAM)?.or_else(|| on_path("postgres"));
-    let found = found.or_else(|| debian.filter(|file| file.is_file()).max());
+    let found = found.or_else(|| debian.filter(|file| is_usable(file)).max());
     found.map_or_else(|| conda::program("postgres", "bin/postgres"), Ok)
 }
 
@@ -200,8 +205,7 @@ pub(crate) fn ruff() -> Outcome<PathBuf> {
 
 pub(crate) fn shellcheck() -> Outcome<PathBuf> {
     // Any version is better than none where there is no download.
-    let has_download = cfg!(all(target_os = "linux", target_arch = "x86_64"));
-    let suits = |version: &str| !has_download || version.contains("version: 0.11.");
+    let suits = |version: &str| !HAS_DOWNLOADS || version.contains("version: 0.11.");
     let found = suitable("shellcheck", "--version", suits);
     found.map_or_else(|| conda::program("shellcheck", "bin/shellcheck"), Ok)
 }
@@ -238,10 +242,15 @@ fn chosen(variable: &str) -> Outcome<Option<PathBuf>> {
     }
 }
 
+/// Whether the machine has this program, and it may take the place of a download.
+fn is_usable(program: &Path) -> bool {
+    program.is_file() && !(is_ci() && HAS_DOWNLOADS)
+}
+
 fn all_on_path(name: &str) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let files = std::env::split_paths(&path).map(|folder| folder.join(name));
-    files.filter(|file| file.is_file()).collect()
+    files.filter(|file| is_usable(file)).collect()
 }
 
 fn on_path(name: &str) -> Option<PathBuf> {

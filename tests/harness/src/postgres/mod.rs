@@ -5,15 +5,18 @@ mod server;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
 use anyhow::anyhow;
+use rustix::process::geteuid;
 pub use server::PostgresServer;
 
 use crate::processes::Folder;
 use crate::tools::{self, output};
+
+const NOBODY: u32 = 65_534;
 
 /// Creates an empty database in `folder`, and returns the command that serves it on a loopback port.
 ///
@@ -38,10 +41,10 @@ pub fn create(folder: &Path, port: u16) -> anyhow::Result<Command> {
 ///
 /// # Errors
 /// If `path` is not writable.
-pub fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
+pub fn write_private(path: &Path, text: &str) -> anyhow::Result<()> {
     fs::write(path, text)?;
     fs::set_permissions(path, Permissions::from_mode(0o600))?;
-    chown(path, other_user(), other_user())
+    Ok(chown(path, other_user()?, other_user()?)?)
 }
 
 fn serve(folder: &Path, port: u16) -> anyhow::Result<Command> {
@@ -52,17 +55,28 @@ fn serve(folder: &Path, port: u16) -> anyhow::Result<Command> {
 
 /// A program of Postgres that works on `folder/data`. Its user becomes the owner of `folder`.
 fn program(name: &str, folder: &Path) -> anyhow::Result<Command> {
-    // If `postgres` is a link, the other programs are next to its target.
-    let mut command = tools::program(&fs::canonicalize(tools::postgres()?)?.with_file_name(name));
-    if let Some(user) = other_user() {
+    let file = programs()?.join(name);
+    let mut command = tools::program(&file);
+    if let Some(user) = other_user()? {
         chown(folder, Some(user), Some(user))?;
         command.uid(user).gid(user);
+    } else if geteuid().is_root() {
+        // In this namespace root has another name, and keeps its files.
+        command = tools::program(Path::new("unshare"));
+        command.args([format!("--map-user={NOBODY}"), format!("--map-group={NOBODY}")]).arg(file);
     }
     command.current_dir(folder).arg("-D").arg(folder.join("data"));
     Ok(command)
 }
 
-/// Postgres does not run as root.
-fn other_user() -> Option<u32> {
-    rustix::process::geteuid().is_root().then_some(65534)
+/// The folder of Postgres' programs. If `postgres` is a link, the other programs are next to its target.
+fn programs() -> anyhow::Result<PathBuf> {
+    Ok(fs::canonicalize(tools::postgres()?)?.with_file_name(""))
+}
+
+/// Postgres does not run as root. But another user cannot start a download in a private folder, such as `/root`.
+fn other_user() -> anyhow::Result<Option<u32>> {
+    let is_open =
+        |folder: &Path| folder.metadata().is_ok_and(|it| it.permissions().mode() & 1 == 1);
+    Ok((geteuid().is_root() && programs()?.ancestors().all(is_open)).then_some(NOBODY))
 }

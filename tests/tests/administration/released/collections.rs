@@ -56,9 +56,12 @@ impl Past {
         has(&checked, &json!({ "keys": about["keys"], "open_keys": about["open_keys"] }))?;
         ensure!(checked["unreadable"] == json!([]), "{checked}");
         self.latchkey(site, &format!("store backup backup.sqlite --store '{url}'"))?;
-        let list = "sqlite3 backup.sqlite 'SELECT DISTINCT collection FROM entries ORDER BY 1'";
-        let copied = site.run(&format!("{list}; rm backup.sqlite*"))?;
-        let copied: Vec<u64> = copied.lines().map(str::parse).collect::<Result<_, _>>()?;
+        let backup = rusqlite::Connection::open(site.stage.folder().join("backup.sqlite"))?;
+        let list = "SELECT DISTINCT collection FROM entries ORDER BY 1";
+        let copied: Vec<u64> =
+            backup.prepare(list)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+        drop(backup);
+        site.run("rm backup.sqlite*")?;
         ensure!(json!(copied) == about["collections"], "a backup has {copied:?}");
         Ok(())
     }

@@ -151,10 +151,9 @@ async fn each_store_of_each_release_opens_whole_also_if_its_migration_is_interru
         let (dump, postgres) = (Dump::read("0e6f6bf", "postgres.sql"), PostgresServer::start());
         postgres.run(&dump.text).await;
         is_whole(site, &postgres_url(&postgres), &dump).await?;
-        ensure!(
-            site.run("sqlite3 ee00a7c-true.format-1 'SELECT count(*) FROM records'")?.trim()
-                == "13"
-        );
+        let kept = rusqlite::Connection::open(site.stage.folder().join("ee00a7c-true.format-1"))?;
+        let records: u64 = kept.query_row("SELECT count(*) FROM records", [], |row| row.get(0))?;
+        ensure!(records == 13, "the file of the first format has {records} records");
         site.run("! grep -q 'by hand' ee00a7c-true").map(drop).context("a response is in the clear")
     })
     .await;
