@@ -7,6 +7,9 @@ use std::process::{Command, ExitCode};
 use crate::command::{target, workspace};
 use crate::{Failure, Outcome, fail, progress, version, wasm};
 
+/// The folder in `target` with the programs that the tests run.
+const TESTED: &str = "tested";
+
 /// How the native binaries are built. The filter is always optimised.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
@@ -44,7 +47,12 @@ pub(crate) fn everything(profile: Profile) -> Outcome<Built> {
     build(profile, None)
 }
 
-/// The same, with the commit in their version. Tests do without it, so a commit rebuilds nothing.
+/// Whether `cargo xtask test` has built the programs before.
+pub(crate) fn has_test_build() -> Outcome<bool> {
+    Ok(target()?.join(TESTED).is_dir())
+}
+
+/// The same as [`everything`], with the commit in their version. Tests do without it, so a commit rebuilds nothing.
 pub(crate) fn with_commit(profile: Profile) -> Outcome<Built> {
     build(profile, version::with_commit().as_deref())
 }
@@ -108,8 +116,8 @@ impl Profile {
 
 impl Built {
     /// Links the programs into a folder of their own, where another build does not replace them.
-    pub(crate) fn set_aside(self, name: &str) -> Outcome<Self> {
-        let binaries = target()?.join(name);
+    pub(crate) fn set_aside(self) -> Outcome<Self> {
+        let binaries = target()?.join(TESTED);
         let link = |program| {
             let _missing = fs::remove_file(binaries.join(program));
             fs::hard_link(self.binaries.join(program), binaries.join(program))

@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
-use crate::build::{Profile, everything};
+use crate::build::{Profile, everything, has_test_build};
 use crate::tools::{POSTGRES_PROGRAM, REDIS_PROGRAM, envoy, postgres, redis};
 use crate::{Outcome, fail};
 
@@ -17,10 +17,15 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         "postgres" => Some((POSTGRES_PROGRAM, postgres()?)),
         _ => None,
     };
+    // A build for the tests has everything. Only without one is it faster to leave out features.
+    let profile = if server.is_some() || has_test_build()? { Profile::Test } else { Profile::Demo };
     eprintln!("xtask: building the demo, about 5 minutes on two cores for the first time");
     let envoy = std::thread::spawn(envoy);
-    let built = everything(if server.is_some() { Profile::Test } else { Profile::Demo });
+    let built = everything(profile);
     let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);
+    if arguments.iter().any(|it| it == "--no-run") {
+        return Ok(ExitCode::SUCCESS);
+    }
     let mut demo = Command::new(built.binaries.join("latchkey-demo"));
     demo.args(arguments).envs(server);
     let error = built.tell(&mut demo, &envoy).exec();
@@ -33,12 +38,15 @@ fn store(arguments: &[String]) -> Outcome<&str> {
     let mut rest = arguments.iter();
     while let Some(argument) = rest.next() {
         let store = match argument.as_str() {
-            "--check" => continue,
+            "--check" | "--no-run" => continue,
             "--store" => rest.next().map(String::as_str),
             other => other.strip_prefix("--store="),
         };
         chosen = store.filter(|it| STORES.contains(it)).ok_or_else(|| {
-            fail!("unknown arguments {arguments:?}. Use --check and --store {}", STORES.join("|"))
+            fail!(
+                "unknown arguments {arguments:?}. Use --check, --no-run and --store {}",
+                STORES.join("|")
+            )
         })?;
     }
     Ok(chosen)

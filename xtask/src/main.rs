@@ -27,19 +27,22 @@ use std::process::ExitCode;
 const HELP: &str = "\
 Latchkey's commands
 
-  cargo xtask demo [--check] [--store sqlite|redis|postgres]
+  cargo xtask demo [--check] [--no-run] [--store sqlite|redis|postgres]
         Shows what Latchkey saves, through a real Envoy. Then you can pay twice in your browser.
-        --check  crashes gateways and stores instead; the exit code says whether every step was right
-        --store  where keys are remembered: sqlite (default), or a server that it starts
+        --check   crashes gateways and stores instead; the exit code says whether every step was right
+        --no-run  only downloads and builds
+        --store   where keys are remembered: sqlite (default), or a server that it starts
 
-  cargo xtask check [--scripts]
+  cargo xtask check [--core|--scripts]
         Takes a few minutes: format, Clippy, the linters for Python and shell, and the tests that need
         no Envoy, store or browser. Leaves the exhaustive searches to `test`, and closes with the sums.
+        --core     after a change in `core` or `plugin`: only their lints, their tests and the simulation
         --scripts  only ruff, mypy and shellcheck
 
-  cargo xtask test [ARGUMENTS FOR cargo test]
-        Runs every test, also those through real Envoy, Redis and Postgres, and closes with the sums.
-        A test that this machine cannot run counts as skipped, and as failed if CI is set.
+  cargo xtask test [--full-size] [ARGUMENTS FOR cargo test]
+        Runs every test, also those through real Envoy, Redis and Postgres, and closes with their times
+        and the sums. A test that this machine cannot run counts as skipped, and as failed if CI is set.
+        --full-size  with more keys, payments and seconds in the large tests, as a release needs it
 
   cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres|regions] [--seconds N] [--seed N]
         Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
@@ -87,6 +90,7 @@ Latchkey's commands
         Without a name, lists the tools. xtask/pins has the source and the hash of each download.
 
 Environment
+  CI                     if set, tools on the path are ignored, and their pinned downloads are used
   LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git
   LATCHKEY_ENVOY         a supported Envoy to use instead of the one on the path
   LATCHKEY_REDIS_SERVER  a redis-server or valkey-server binary, likewise
@@ -141,6 +145,7 @@ fn main() -> ExitCode {
         "docs" => docs::run(&rest),
         "record" => record::run(&rest),
         "tool" => tools::run(&rest),
+        test::timed::COMMAND => test::timed::run(&rest),
         "help" | "--help" | "-h" => {
             print!("{HELP}");
             Ok(ExitCode::SUCCESS)

@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use crate::command::is_ci;
+use crate::test::Times;
+
 /// What the test programs said so far.
 #[derive(Default, Debug)]
 pub(crate) struct Sums {
@@ -12,6 +15,7 @@ pub(crate) struct Sums {
     skipped: Vec<String>,
     /// The same for the program that is running. A test can skip several times.
     skipping: BTreeSet<String>,
+    pub(crate) times: Times,
 }
 
 // === impl Sums ===
@@ -39,10 +43,11 @@ impl Sums {
         }
     }
 
-    pub(crate) fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: Self) {
         self.passed += other.passed;
         self.failed += other.failed;
-        self.skipped.extend_from_slice(&other.skipped);
+        self.skipped.extend(other.skipped);
+        self.times.merge(other.times);
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -51,7 +56,7 @@ impl Sums {
 
     /// Prints the closing lines, and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
-        let is_ci = std::env::var("CI").is_ok_and(|it| !["", "0", "false"].contains(&it.as_str()));
+        let is_ci = is_ci();
         if self.is_empty() {
             eprintln!("xtask: no test ran");
         }

@@ -1,0 +1,120 @@
+//! `cargo xtask test`: every test there is, where the time went, and one line of sums at the end.
+
+mod plan;
+pub(crate) mod timed;
+mod times;
+
+use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, ExitCode, Stdio};
+use std::thread::available_parallelism;
+use std::time::Instant;
+
+use crate::build::{Profile, everything};
+use crate::command::{Led, cargo};
+use crate::sums::Sums;
+use crate::tools::{
+    GRAFANA_SDK, POSTGRES_PROGRAM, REDIS_PROGRAM, axe, chromium, envoy, grafana_sdk, kubernetes,
+    postgres, redis,
+};
+use crate::{Outcome, fail};
+pub(crate) use times::Times;
+
+/// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
+const PARALLEL_TESTS_MAX: usize = 8;
+
+const THREADS: &str = "RUST_TEST_THREADS";
+
+/// Our own flag. Tests read it in `tests/harness/src/sizes.rs`.
+const FULL_SIZE_FLAG: &str = "--full-size";
+const FULL_SIZE_VARIABLE: &str = "LATCHKEY_FULL_SIZE";
+
+/// Runs them.
+pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
+    let (full_size, arguments): (Vec<_>, Vec<_>) =
+        arguments.iter().map(String::as_str).partition(|it| *it == FULL_SIZE_FLAG);
+    // Before it is built again: the path of a replaced program leads nowhere.
+    let xtask = std::env::current_exe().map_err(|error| fail!("cannot find myself: {error}"))?;
+    let (envoy, tools, built) = std::thread::scope(|scope| {
+        let fetching = scope.spawn(|| Outcome::Ok((envoy()?, other_tools()?)));
+        let built = everything(Profile::Test)?.set_aside()?;
+        let (envoy, tools) = fetching.join().map_err(|_| fail!("a thread has panicked"))??;
+        Outcome::Ok((envoy, tools, built))
+    })?;
+
+    let command = |arguments: &[&str]| {
+        let mut command = cargo()?;
+        let runner = format!("target.'cfg(all())'.runner = [{xtask:?}, {:?}]", timed::COMMAND);
+        command
+            .args(["test", "--workspace", "--no-fail-fast", "--config", &runner])
+            .args(arguments);
+        built.tell(&mut command, &envoy).envs(tools.iter().cloned()).env("LATCHKEY_XTASK", &xtask);
+        if !full_size.is_empty() {
+            command.env(FULL_SIZE_VARIABLE, "1");
+        }
+        limit_parallelism(command.envs(variables.iter().cloned()));
+        Ok(command)
+    };
+    let sums = if arguments.is_empty() {
+        plan::run_all(command)?
+    } else {
+        count(&mut command(&arguments)?, print)?
+    };
+    if sums.is_empty() && arguments.contains(&"--no-run") {
+        return Ok(ExitCode::SUCCESS);
+    }
+    print(&sums.times.tables());
+    Ok(sums.report())
+}
+
+/// Finds or fetches the tools that many tests use, and returns each with the variable that names it.
+/// A test asks `cargo xtask tool` for any other.
+fn other_tools() -> Outcome<[(&'static str, PathBuf); 6]> {
+    Ok([
+        (REDIS_PROGRAM, redis()?),
+        (POSTGRES_PROGRAM, postgres()?),
+        ("LATCHKEY_CHROMIUM", chromium()?),
+        ("LATCHKEY_AXE", axe()?),
+        (GRAFANA_SDK, grafana_sdk()?),
+        ("LATCHKEY_KUBERNETES", kubernetes()?),
+    ])
+}
+
+fn print(line: &str) {
+    println!("{line}");
+}
+
+/// Runs `cargo test`, and passes on each line of its output.
+pub(crate) fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
+    let unreadable = |error| fail!("cannot read what the tests print: {error}");
+    let (output, writer) = std::io::pipe().map_err(unreadable)?;
+    let tests = Led::start(command.stdout(writer.try_clone().map_err(unreadable)?).stderr(writer))?;
+    // The pipe only ends when our copies are closed.
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    let (mut sums, started) = (Sums::default(), Instant::now());
+    for line in BufReader::new(output).split(b'\n') {
+        let line = line.map_err(unreadable)?;
+        let line = String::from_utf8_lossy(&line);
+        if !sums.times.read(&line, started.elapsed().as_secs_f64()) {
+            show(&line);
+        }
+        sums.read(&line);
+    }
+    let status = tests.wait()?;
+    if !status.success() && sums.failed == 0 {
+        eprintln!("xtask: a test program did not compile, or ended before its result: {status}");
+        sums.failed = 1;
+    }
+    Ok(sums)
+}
+
+pub(crate) fn limit_parallelism(command: &mut Command) {
+    if std::env::var_os(THREADS).is_none() {
+        command.env(THREADS, threads(2));
+    }
+}
+
+fn threads(for_each_processor: usize) -> String {
+    let processors = available_parallelism().map_or(1, usize::from);
+    (for_each_processor * processors).min(PARALLEL_TESTS_MAX).to_string()
+}
