@@ -110,7 +110,7 @@ async fn a_rule_can_withhold_the_headers_that_make_go_proxies_repeat_a_request()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_second_gateway_with_the_same_rule_accepts_what_the_first_one_sends() {
+async fn a_rule_accepts_the_headers_that_it_sends_upstream() {
     let rule = orders(json!({ "key": { "also": ["x-other"] } }));
     play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
         let first = received(act, upstream, "first", &[("x-other", "k1")]).await?;
