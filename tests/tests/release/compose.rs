@@ -44,6 +44,7 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     user.env("PATH", format!("{}:{path}", programs.display()));
     user.env("STATE", &state).env("COMPOSE", compose);
     user.env("ENVOY", Tools::find()?.envoy).env("REDIS", redis_server()?);
+    user.env("REDIS_CLI", fetched(&["redis-cli"])?);
     let printed = output(&mut user)?;
 
     let count = |text: &str| printed.matches(text).count();

@@ -68,14 +68,9 @@ def machine():
         for name in os.listdir("/"):
             (root / name).symlink_to(f"/host/{name}")
         place(root, "/tmp").mkdir()
-        for variable, name in ("ENVOY", "envoy"), ("REDIS", "redis-server"):
+        for variable, name in ("ENVOY", "envoy"), ("REDIS", "redis-server"), ("REDIS_CLI", "redis-cli"):
             program = os.path.realpath(os.environ[variable])
             place(root, f"/usr/bin/{name}").symlink_to(f"/host{program}")
-        if not shutil.which("redis-cli"):
-            # The Redis that `cargo xtask` downloads has no client, which the health check needs.
-            client = place(root, "/usr/bin/redis-cli")
-            client.write_text("#!/bin/bash\nexec 3<>/dev/tcp/localhost/6379; echo PING >&3; read <&3\n")
-            client.chmod(0o755)
     return root
 
 
@@ -106,7 +101,8 @@ def install(model, service):
 def run(service, command=None, prefix=(), **options):
     """Starts the service, or a command in it."""
     root, defaults = root_of(service)
-    environment = {"PATH": os.environ["PATH"], **service.get("environment", {})}
+    # The programs that `machine` has placed come before others of their name.
+    environment = {"PATH": f"/usr/bin:{os.environ['PATH']}", **service.get("environment", {})}
     environment.update(it.split("=", 1) for it in defaults.get("Env", []))
     if command is None:
         command = service["entrypoint"] or defaults.get("Entrypoint", [])
