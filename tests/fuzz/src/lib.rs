@@ -10,6 +10,7 @@
 
 mod bytes;
 pub mod config;
+pub mod envoy;
 pub mod filter;
 pub mod fingerprint;
 pub mod key;

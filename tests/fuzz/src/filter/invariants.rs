@@ -9,18 +9,7 @@ use latchkey_core::record::State;
 use super::server::at_once;
 use super::world::World;
 
-/// The numbers of a run.
-#[derive(Clone, Copy, Debug)]
-pub struct Summary {
-    /// Keys whose clients got a success.
-    pub successes: usize,
-    /// Executions of a key that the upstream had already executed.
-    pub duplicates: u64,
-    /// The duplicates that the server has counted as possible.
-    pub suspected: u64,
-}
-
-pub(super) fn check(world: &World) -> Summary {
+pub(super) fn check(world: &World) {
     let (mut keys, mut fences, mut duplicates) = (BTreeSet::new(), BTreeSet::new(), 0);
     for execution in world.gateways.iter().flat_map(|it| it.envoy.executions.take().into_values()) {
         fences.insert(execution.fence);
@@ -44,7 +33,6 @@ pub(super) fn check(world: &World) -> Summary {
         assert!(bodies.keys().all(|key| is_completed(world, key)), "a success was never stored");
         check_open_records(world, &fences);
     }
-    Summary { successes: bodies.len(), duplicates, suspected }
 }
 
 fn is_completed(world: &World, key: &str) -> bool {

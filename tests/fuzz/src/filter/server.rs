@@ -10,9 +10,9 @@ use latchkey_state::budgets::Budgets;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{Driver, StoreClock};
 
-use super::host::Call;
-use super::stream::header;
-use super::upstream::Upstream;
+use crate::envoy::host::Call;
+use crate::envoy::stream::header;
+use crate::envoy::upstream::Upstream;
 
 pub(super) struct Server {
     pub(super) clock: StoreClock,

@@ -3,17 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::bytes::Bytes;
-
-/// How executions are made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
-    /// By calls to the cluster that the route chose.
-    Direct,
-    /// By calls to an internal listener.
-    Cluster,
-    /// By Envoy's router.
-    Attached,
-}
+use crate::envoy::{Manner, Setup};
 
 /// The choices of a run.
 #[derive(Clone, Copy, Debug)]
@@ -35,16 +25,11 @@ pub(super) struct Settings {
     pub(super) response_body_max_bytes: usize,
 }
 
-pub(super) const STATE_TIMEOUT_MS: u64 = 500;
+const STATE_TIMEOUT_MS: u64 = 500;
 
 // === impl Settings ===
 
 impl Settings {
-    /// Two gateways with wide limits.
-    pub(super) fn fleet(manner: Manner, waits: bool, holds: bool) -> Self {
-        Self { manner, waits, holds, fleet: true, ..Self::read(&mut Bytes::new(&[])) }
-    }
-
     pub(super) fn read(bytes: &mut Bytes<'_>) -> Self {
         let flags = bytes.byte();
         let manner = match flags & 3 {
@@ -68,7 +53,12 @@ impl Settings {
         }
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(super) fn setup(&self) -> Setup {
+        let Self { manner, passes, holds, response_body_max_bytes, .. } = *self;
+        Setup { json: self.json(), manner, passes, holds, response_body_max_bytes }
+    }
+
+    fn json(&self) -> Value {
         let execute = match self.manner {
             // The slowest answers come after the timeout, while the gateway listens.
             Manner::Direct => json!({"direct": true, "timeout_ms": 14_000, "listen_ms": 8_000}),

@@ -5,15 +5,16 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::gateway::Gateway;
-use super::host::{Call, Faults};
 use super::invariants;
 use super::server::Server;
-use super::settings::{Manner, Settings};
-use super::stream::{Model, pair};
-use super::upstream::Upstream;
+use super::settings::Settings;
 use super::world::World;
 use crate::bytes::Bytes;
+use crate::envoy::Manner;
+use crate::envoy::gateway::Gateway;
+use crate::envoy::host::{Call, Faults};
+use crate::envoy::stream::{Model, pair};
+use crate::envoy::upstream::Upstream;
 
 /// More steps find nothing new.
 const STEPS_MAX: usize = 400;

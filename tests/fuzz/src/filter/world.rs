@@ -1,13 +1,13 @@
 //! Gateways and their server, with one time for all.
 
-use super::gateway::Gateway;
 use super::server::Server;
 use super::settings::Settings;
-use super::stream::Model;
-use super::upstream::Upstream;
+use crate::envoy::gateway::Gateway;
+use crate::envoy::stream::Model;
+use crate::envoy::upstream::Upstream;
 
-pub(super) const TICK_US: u64 = 50_000;
-pub(super) const TICKS_PER_PING: u64 = 20;
+const TICK_US: u64 = 50_000;
+const TICKS_PER_PING: u64 = 20;
 
 /// Longer than any timeout, wait or lease of the configuration.
 const TICKS_MAX: u64 = 2_000;
@@ -20,7 +20,7 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(settings: Settings) -> Self {
-        let gateways = (0..=u64::from(settings.fleet)).map(|it| Gateway::new(it, settings));
+        let gateways = (0..=u64::from(settings.fleet)).map(|it| Gateway::new(it, settings.setup()));
         Self { settings, gateways: gateways.collect(), server: Server::new() }
     }
 

@@ -9,14 +9,14 @@ use super::upstream::Upstream;
 const UNAVAILABLE: u32 = 14;
 
 /// A stream that Envoy knows.
-pub(super) struct StateStream {
-    pub(super) root: u32,
-    pub(super) next: Next,
+pub struct StateStream {
+    pub root: u32,
+    pub next: Next,
 }
 
 /// What happens to a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub enum Next {
     Nothing,
     /// At the next tick, it gets the first message or the reply to a ping.
     EmptyReply,
@@ -29,7 +29,7 @@ pub(super) enum Next {
 }
 
 impl Gateway {
-    pub(super) fn tick_state_streams(&mut self) {
+    pub fn tick_state_streams(&mut self) {
         let all: Vec<_> =
             self.envoy.state_streams.borrow().iter().map(|(id, it)| (*id, it.next)).collect();
         for (token, next) in all {
@@ -42,7 +42,7 @@ impl Gateway {
     }
 
     /// Ends a stream's call as `answer` would end an HTTP call. Envoy has no timeout for it.
-    pub(super) fn reply(&mut self, token: u32, answer: &Upstream) {
+    pub fn reply(&mut self, token: u32, answer: &Upstream) {
         match answer.status {
             Some(status) if answer.details == "via_upstream" => {
                 // Now and then, the server wants to stop.

@@ -8,9 +8,9 @@ use latchkey_plugin::filter::host::Turn;
 use latchkey_plugin::filter::{Root, Stream};
 
 use super::host::{Call, Envoy, RootModel, Running};
-use super::settings::{Manner, Settings};
-use super::stream::{Model, PASS, Pairs, Reply, Success, header};
+use super::stream::{ClientResponse, Model, PASS, Pairs, Reply, Success, header};
 use super::upstream::Upstream;
+use super::{Manner, Setup};
 
 /// How deep actions may nest. About 300 overflow V8's stack, and fewer with more filters.
 const NESTED_MAX: usize = 64;
@@ -18,34 +18,37 @@ const NESTED_MAX: usize = 64;
 /// Envoy's details for a response that does not fit into its buffers.
 const TOO_LARGE: &[u8] = b"response_payload_too_large";
 
-pub(super) struct Gateway {
-    pub(super) envoy: Rc<Envoy>,
-    pub(super) roots: BTreeMap<u32, Root>,
-    pub(super) streams: BTreeMap<u32, Stream>,
+pub struct Gateway {
+    pub envoy: Rc<Envoy>,
+    pub roots: BTreeMap<u32, Root>,
+    pub streams: BTreeMap<u32, Stream>,
     /// The root that new streams get.
-    pub(super) newest: u32,
-    pub(super) successes: Vec<Success>,
-    pub(super) has_crashed: bool,
-    settings: Settings,
+    pub newest: u32,
+    pub successes: Vec<Success>,
+    /// What the clients of ended streams have got, by stream.
+    pub responses: Vec<(u32, Option<ClientResponse>)>,
+    pub has_crashed: bool,
+    setup: Setup,
 }
 
 impl Gateway {
-    pub(super) fn new(number: u64, settings: Settings) -> Self {
+    pub fn new(number: u64, setup: Setup) -> Self {
         let mut gateway = Self {
-            envoy: Rc::new(Envoy::new(number, settings.passes)),
+            envoy: Rc::new(Envoy::new(number, setup.passes)),
             roots: BTreeMap::new(),
             streams: BTreeMap::new(),
             newest: 0,
             successes: Vec::new(),
+            responses: Vec::new(),
             has_crashed: false,
-            settings,
+            setup,
         };
         gateway.configure();
         gateway
     }
 
     /// The process ends without any callback, and starts again.
-    pub(super) fn crash(&mut self) {
+    pub fn crash(&mut self) {
         self.roots.clear();
         self.streams.clear();
         self.envoy.crash();
@@ -56,7 +59,7 @@ impl Gateway {
     /// A new configuration, and a new root with it.
     fn configure(&mut self) {
         let id = self.envoy.fresh_id();
-        *self.envoy.configuration.borrow_mut() = self.settings.json().to_string().into_bytes();
+        *self.envoy.configuration.borrow_mut() = self.setup.json.to_string().into_bytes();
         self.envoy.roots.borrow_mut().insert(id, RootModel::default());
         let mut root = Root::new(id, Rc::clone(&self.envoy) as Rc<_>);
         let taken = self.envoy.enter(Running::Root(id), || root.configure());
@@ -70,7 +73,7 @@ impl Gateway {
     }
 
     /// Another configuration comes, and roots without streams are asked to end.
-    pub(super) fn replace(&mut self) {
+    pub fn replace(&mut self) {
         self.configure();
         let (newest, envoy) = (self.newest, Rc::clone(&self.envoy));
         let has_streams = |id: u32| envoy.streams.borrow().values().any(|it| it.root == id);
@@ -104,7 +107,7 @@ impl Gateway {
     }
 
     /// Runs a callback of a root that is still there, and does what it asked for.
-    pub(super) fn root(&mut self, id: u32, callback: impl FnOnce(&mut Root)) {
+    pub fn root(&mut self, id: u32, callback: impl FnOnce(&mut Root)) {
         let Some(root) = self.roots.get_mut(&id) else { return };
         self.envoy.enter(Running::Root(id), || callback(root));
         self.settle_acts();
@@ -117,11 +120,11 @@ impl Gateway {
         Some(self.envoy.enter(Running::Stream(id), || callback(stream)))
     }
 
-    pub(super) fn model<T>(&self, id: u32, act: impl FnOnce(&mut Model) -> T) -> Option<T> {
+    pub fn model<T>(&self, id: u32, act: impl FnOnce(&mut Model) -> T) -> Option<T> {
         self.envoy.streams.borrow_mut().get_mut(&id).map(act)
     }
 
-    pub(super) fn streams_that(&self, wanted: impl Fn(&Model) -> bool) -> Vec<u32> {
+    pub fn streams_that(&self, wanted: impl Fn(&Model) -> bool) -> Vec<u32> {
         let streams = self.envoy.streams.borrow();
         streams.iter().filter(|(_, model)| wanted(model)).map(|(id, _)| *id).collect()
     }
@@ -129,7 +132,7 @@ impl Gateway {
     // --- requests ---
 
     /// A request's headers arrive. Returns its stream.
-    pub(super) fn open(&mut self, model: Model, whole: bool) -> u32 {
+    pub fn open(&mut self, model: Model, whole: bool) -> u32 {
         let root = &self.roots[&self.newest];
         let id = self.envoy.fresh_id();
         let stream = root.stream(id);
@@ -143,7 +146,7 @@ impl Gateway {
         id
     }
 
-    pub(super) fn request_piece(&mut self, id: u32, piece: &[u8], end: bool) {
+    pub fn request_piece(&mut self, id: u32, piece: &[u8], end: bool) {
         let size = self.model(id, |model| {
             model.body.extend_from_slice(piece);
             model.whole_body.extend_from_slice(piece);
@@ -158,7 +161,7 @@ impl Gateway {
     }
 
     /// Trailers.
-    pub(super) fn end_of_request(&mut self, id: u32) {
+    pub fn end_of_request(&mut self, id: u32) {
         self.model(id, |model| model.request_is_whole = true);
         if let Some(turn) = self.stream(id, Stream::request_trailers) {
             self.model(id, |model| model.request_turn(turn));
@@ -169,7 +172,7 @@ impl Gateway {
     // --- responses ---
 
     /// The upstream answers a call or a stream. The bits of `framing` say how a stream's body ends.
-    pub(super) fn upstream_answers(&mut self, id: u32, upstream: &Upstream, framing: u8) {
+    pub fn upstream_answers(&mut self, id: u32, upstream: &Upstream, framing: u8) {
         // Only with this header can a later hop speak for the one that redirected.
         let is_explicit = header(&upstream.headers, "idempotency-outcome").is_some();
         let first_hop = self.model(id, |it| it.first_hop).flatten().filter(|_| is_explicit);
@@ -178,7 +181,7 @@ impl Gateway {
         {
             // Under `reexecute`, an upstream's own 503 promises that it did nothing.
             let is_busy = upstream.status == Some(503) && upstream.details == "via_upstream";
-            execution.executed = upstream.executed && (self.settings.holds || !is_busy);
+            execution.executed = upstream.executed && (self.setup.holds || !is_busy);
         }
         if self.streams.contains_key(&id) {
             self.router_answers(id, upstream, framing);
@@ -226,7 +229,7 @@ impl Gateway {
     }
 
     fn response_turn(&mut self, id: u32, callback: impl FnOnce(&mut Stream) -> Turn) {
-        let held_max = self.settings.response_body_max_bytes;
+        let held_max = self.setup.response_body_max_bytes;
         if let Some(turn) = self.stream(id, callback) {
             self.model(id, |model| model.response_turn(turn, held_max));
         }
@@ -234,7 +237,7 @@ impl Gateway {
     }
 
     /// The stream ends: its client has hung up, or it was reset.
-    pub(super) fn gone(&mut self, id: u32, details: &[u8]) {
+    pub fn gone(&mut self, id: u32, details: &[u8]) {
         self.model(id, |model| model.details = details.to_vec());
         self.end_stream(id);
     }
@@ -245,12 +248,13 @@ impl Gateway {
         let model = self.envoy.streams.borrow_mut().remove(&id);
         if let Some(model) = model {
             model.check_answer();
+            self.responses.push((id, model.client_response()));
             self.successes.extend(model.success());
         }
     }
 
     /// Envoy follows a redirect. Unless it `comes_back`, an earlier filter rejects the next hop.
-    pub(super) fn redirect(&mut self, id: u32, comes_back: bool) {
+    pub fn redirect(&mut self, id: u32, comes_back: bool) {
         let next = self.model(id, |model| {
             let state = model.state.iter().filter(|(name, _)| model.declared.contains(*name));
             let state: BTreeMap<_, _> = state.map(|(a, b)| (a.clone(), b.clone())).collect();
@@ -272,7 +276,7 @@ impl Gateway {
 
     // --- the root's calls ---
 
-    pub(super) fn wake(&mut self) {
+    pub fn wake(&mut self) {
         let waiting: Vec<(u32, u32)> = {
             let roots = self.envoy.roots.borrow();
             let waiting = roots.iter().filter(|(_, root)| root.messages > 0);
@@ -284,11 +288,11 @@ impl Gateway {
     }
 
     /// The calls in flight, oldest first.
-    pub(super) fn calls(&self) -> Vec<(u32, Rc<Call>)> {
+    pub fn calls(&self) -> Vec<(u32, Rc<Call>)> {
         self.envoy.calls.borrow().iter().map(|(token, call)| (*token, Rc::clone(call))).collect()
     }
 
-    pub(super) fn end_call(&mut self, token: u32, answer: &Upstream) {
+    pub fn end_call(&mut self, token: u32, answer: &Upstream) {
         let Some(call) = self.envoy.calls.borrow_mut().remove(&token) else { return };
         if call.is_to_server()
             && let Ok(reply) = wire::BatchReply::decode(&answer.body[..])
@@ -302,7 +306,7 @@ impl Gateway {
         if let Some(stream) = call.stream {
             return self.reply(stream, answer);
         }
-        let pairs = answer.pairs(self.settings.manner);
+        let pairs = answer.pairs(self.setup.manner);
         let (count, size) = (pairs.len(), answer.body.len());
         *self.envoy.ended.borrow_mut() = (pairs, answer.body.clone());
         self.root(call.root, |root| root.call_ended(token, count, size));
@@ -310,7 +314,7 @@ impl Gateway {
     }
 
     /// Late calls time out, and each root gets a tick.
-    pub(super) fn tick(&mut self) {
+    pub fn tick(&mut self) {
         for (token, call) in self.calls() {
             if call.until_us < self.envoy.now_us.get() {
                 self.end_call(token, &Upstream::timeout());

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use latchkey_plugin::filter::host::Turn;
 use latchkey_plugin::responses::HttpResponse;
 
-pub(super) type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// The state of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Fate {
+pub enum Fate {
     /// A callback is running, or the filter holds it.
     #[default]
     Open,
@@ -21,7 +21,7 @@ pub(super) enum Fate {
 
 /// The state of the router's response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Reply {
+pub enum Reply {
     /// There is none yet.
     #[default]
     None,
@@ -33,61 +33,68 @@ pub(super) enum Reply {
 
 /// A stream's context.
 #[derive(Debug, Default)]
-pub(super) struct Model {
+pub struct Model {
     /// The root that it belongs to.
-    pub(super) root: u32,
+    pub root: u32,
     /// The key as the client sent it.
-    pub(super) key: Option<String>,
+    pub key: Option<String>,
     /// The stream that began its execution. After a redirect, this is an earlier one.
-    pub(super) first_hop: Option<u32>,
-    pub(super) fate: Fate,
-    pub(super) reply: Reply,
+    pub first_hop: Option<u32>,
+    pub fate: Fate,
+    pub reply: Reply,
     /// Whether the request, or else the response, waits for the filter.
-    pub(super) paused: bool,
-    pub(super) request: Pairs,
+    pub paused: bool,
+    pub request: Pairs,
     /// What is buffered of the request's body, and the piece that is being shown.
-    pub(super) body: Vec<u8>,
+    pub body: Vec<u8>,
     /// The body until now.
-    pub(super) whole_body: Vec<u8>,
-    pub(super) request_is_whole: bool,
-    pub(super) response: Pairs,
-    pub(super) response_body: Vec<u8>,
-    pub(super) response_is_whole: bool,
+    pub whole_body: Vec<u8>,
+    pub request_is_whole: bool,
+    pub response: Pairs,
+    pub response_body: Vec<u8>,
+    pub response_is_whole: bool,
     /// What the filter answered.
-    pub(super) answer: Option<HttpResponse>,
+    pub answer: Option<HttpResponse>,
     /// `response.code_details`.
-    pub(super) details: Vec<u8>,
+    pub details: Vec<u8>,
     /// `upstream.request_attempt_count`.
-    pub(super) attempts: u64,
+    pub attempts: u64,
     /// `xds.cluster_name`.
-    pub(super) cluster: Option<&'static str>,
+    pub cluster: Option<&'static str>,
     /// The rule that the route names.
-    pub(super) rule: Option<&'static str>,
+    pub rule: Option<&'static str>,
     /// Filter state, and the names in it that survive redirects.
-    pub(super) state: BTreeMap<String, Vec<u8>>,
-    pub(super) declared: BTreeSet<String>,
+    pub state: BTreeMap<String, Vec<u8>>,
+    pub declared: BTreeSet<String>,
     /// Whether the filter may not let it pass on its own.
-    pub(super) is_guarded: bool,
+    pub is_guarded: bool,
 }
 
 /// A response that told a client that its guarded payment went through.
-pub(super) struct Success {
-    pub(super) key: String,
-    pub(super) body: Vec<u8>,
-    pub(super) is_unstored: bool,
+pub struct Success {
+    pub key: String,
+    pub body: Vec<u8>,
+    pub is_unstored: bool,
+}
+
+/// A whole response, as a client gets it.
+pub struct ClientResponse {
+    pub status: u16,
+    pub headers: Pairs,
+    pub body: Vec<u8>,
 }
 
 /// A fence that a client has made up.
 const FORGED: &[u8] = b"9999";
 
 /// The filter state by which the filter knows a redirected request.
-pub(super) const PASS: &str = "latchkey_pass";
+pub const PASS: &str = "latchkey_pass";
 
 // === impl Model ===
 
 impl Model {
     /// A guarded request.
-    pub(super) fn post(path: &str, key: Option<&str>) -> Self {
+    pub fn post(path: &str, key: Option<&str>) -> Self {
         let mut request = vec![
             pair(":method", b"POST"),
             pair(":scheme", b"http"),
@@ -100,28 +107,42 @@ impl Model {
         Self { key, request, cluster: Some("upstream"), is_guarded: true, ..Self::default() }
     }
 
-    pub(super) fn success(self) -> Option<Success> {
+    /// `None` if the stream has broken off.
+    pub fn client_response(&self) -> Option<ClientResponse> {
+        let headers = self.response.clone();
+        if let Some(answer) = &self.answer {
+            return Some(ClientResponse {
+                status: answer.status,
+                headers,
+                body: answer.body.clone(),
+            });
+        }
+        let status = std::str::from_utf8(header(&headers, ":status")?).ok()?.parse().ok()?;
+        self.is_over().then(|| ClientResponse { status, headers, body: self.response_body.clone() })
+    }
+
+    pub fn success(self) -> Option<Success> {
         let is_released = self.is_claimed() && self.reply == Reply::Delivered;
         let body = self.answer.map(|it| it.body).or(is_released.then_some(self.response_body))?;
         let is_unstored = header(&self.response, "idempotency-status").is_some();
         body.starts_with(b"paid").then_some(Success { key: self.key?, body, is_unstored })
     }
 
-    pub(super) fn waits_for_upstream(&self) -> bool {
+    pub fn waits_for_upstream(&self) -> bool {
         self.fate == Fate::Forwarded && self.reply == Reply::None
     }
 
-    pub(super) fn request_header(&self, name: &str) -> Option<&[u8]> {
+    pub fn request_header(&self, name: &str) -> Option<&[u8]> {
         header(&self.request, name)
     }
 
     /// Whether the filter sent it on under a claim.
-    pub(super) fn is_claimed(&self) -> bool {
+    pub fn is_claimed(&self) -> bool {
         self.state.contains_key(PASS)
     }
 
     /// Whether its client has all it will get.
-    pub(super) fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         match self.fate {
             Fate::Open => false,
             Fate::Answered => true,
@@ -130,7 +151,7 @@ impl Model {
     }
 
     /// A request callback has returned.
-    pub(super) fn request_turn(&mut self, turn: Turn) {
+    pub fn request_turn(&mut self, turn: Turn) {
         match (turn, self.fate) {
             (Turn::Continue, Fate::Open) => {
                 assert!(!self.paused, "one Continue sends upstream what was held");
@@ -149,7 +170,7 @@ impl Model {
 
     /// A response callback has returned. A guarded response of up to `held_max` bytes must be
     /// stored before its client gets it.
-    pub(super) fn response_turn(&mut self, turn: Turn, held_max: usize) {
+    pub fn response_turn(&mut self, turn: Turn, held_max: usize) {
         if self.fate == Fate::Answered || !self.is_claimed() {
             assert_eq!(turn, Turn::Continue, "the response would stay paused");
             self.reply = Reply::Delivered;
@@ -177,7 +198,7 @@ impl Model {
     }
 
     /// The filter answers. Returns whether the response passes through the filter.
-    pub(super) fn answered(&mut self, answer: &HttpResponse) -> bool {
+    pub fn answered(&mut self, answer: &HttpResponse) -> bool {
         let comes_by = match (self.fate, self.reply) {
             (Fate::Open, Reply::None) => {
                 self.fate = Fate::Answered;
@@ -209,7 +230,7 @@ impl Model {
     }
 
     /// The answer as its client gets it is the one that the filter gave.
-    pub(super) fn check_answer(&self) {
+    pub fn check_answer(&self) {
         let Some(answer) = &self.answer else { return };
         let given = answer.headers.iter().find(|(name, _)| name == "content-type");
         let given = given.map(|(_, value)| value.as_slice());
@@ -218,7 +239,7 @@ impl Model {
         }
     }
 
-    pub(super) fn resumed(&mut self) {
+    pub fn resumed(&mut self) {
         assert_eq!(self.fate, Fate::Open, "Envoy would execute it twice");
         assert!(self.paused && self.request_is_whole, "only what is held whole can be resumed");
         self.forwarded();
@@ -230,17 +251,17 @@ impl Model {
         self.fate = Fate::Forwarded;
     }
 
-    pub(super) fn released(&mut self) {
+    pub fn released(&mut self) {
         assert_eq!(self.reply, Reply::Open, "Envoy would crash");
         assert!(self.paused && self.response_is_whole, "only what is held whole can be resumed");
         (self.reply, self.paused) = (Reply::Delivered, false);
     }
 }
 
-pub(super) fn pair(name: &str, value: &[u8]) -> (Vec<u8>, Vec<u8>) {
+pub fn pair(name: &str, value: &[u8]) -> (Vec<u8>, Vec<u8>) {
     (name.as_bytes().to_vec(), value.to_vec())
 }
 
-pub(super) fn header<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a [u8]> {
+pub fn header<'a>(pairs: &'a Pairs, name: &str) -> Option<&'a [u8]> {
     pairs.iter().find(|(it, _)| it == name.as_bytes()).map(|(_, value)| value.as_slice())
 }

@@ -1,21 +1,21 @@
 //! What an upstream, or Envoy in its place, can answer.
 
-use super::settings::Manner;
+use super::Manner;
 use super::stream::{Pairs, pair};
 use crate::bytes::Bytes;
 
 /// A response, or the failure to get one.
 #[derive(Debug, Default)]
-pub(super) struct Upstream {
+pub struct Upstream {
     /// `None` if nothing came back.
-    pub(super) status: Option<u16>,
-    pub(super) headers: Pairs,
-    pub(super) body: Vec<u8>,
+    pub status: Option<u16>,
+    pub headers: Pairs,
+    pub body: Vec<u8>,
     /// `%RESPONSE_CODE_DETAILS%`.
-    pub(super) details: &'static str,
-    pub(super) attempts: u64,
+    pub details: &'static str,
+    pub attempts: u64,
     /// Whether the request may have been executed.
-    pub(super) executed: bool,
+    pub executed: bool,
 }
 
 const RESET: &str = "upstream connect error or disconnect/reset before headers. reset reason: ";
@@ -23,47 +23,48 @@ const RESET: &str = "upstream connect error or disconnect/reset before headers. 
 // === impl Upstream ===
 
 impl Upstream {
-    pub(super) fn paid() -> Self {
+    pub fn paid() -> Self {
         Self::answer(201, b"paid")
     }
 
-    pub(super) fn answer(status: u16, body: &[u8]) -> Self {
+    pub fn answer(status: u16, body: &[u8]) -> Self {
         let headers = vec![pair("x-envoy-upstream-service-time", b"1")];
         let (body, details) = (body.to_vec(), "via_upstream");
         let status = Some(status);
         Self { status, headers, body, details, attempts: 1, executed: true }
     }
 
-    pub(super) fn unreachable() -> Self {
+    pub fn unreachable() -> Self {
         let details = "upstream_reset_before_response_started{remote_connection_failure}";
         Self::local(503, "remote connection failure", details, false)
     }
 
-    pub(super) fn terminated() -> Self {
+    pub fn terminated() -> Self {
         let details = "upstream_reset_before_response_started{connection_termination}";
         Self::local(503, "connection termination", details, true)
     }
 
-    pub(super) fn reset() -> Self {
+    pub fn reset() -> Self {
         Self { executed: true, attempts: 1, ..Self::default() }
     }
 
-    pub(super) fn timeout() -> Self {
+    pub fn timeout() -> Self {
         Self::local(504, "", "response_timeout", true)
     }
 
     /// A response that Envoy makes itself.
-    pub(super) fn local(status: u16, reason: &str, details: &'static str, executed: bool) -> Self {
+    pub fn local(status: u16, reason: &str, details: &'static str, executed: bool) -> Self {
         let body = format!("{RESET}{reason}").into_bytes();
         Self { status: Some(status), body, details, attempts: 1, executed, ..Self::default() }
     }
 
-    fn with(mut self, name: &str, value: &[u8]) -> Self {
+    #[must_use]
+    pub fn with(mut self, name: &str, value: &[u8]) -> Self {
         self.headers.push(pair(name, value));
         self
     }
 
-    pub(super) fn read(bytes: &mut Bytes<'_>) -> Self {
+    pub(crate) fn read(bytes: &mut Bytes<'_>) -> Self {
         match bytes.below(18) {
             0 | 1 => Self::paid(),
             2 => Self::answer(200, b"").with("content-type", b"text/plain"),
@@ -87,7 +88,7 @@ impl Upstream {
     }
 
     /// As the headers of a call-out.
-    pub(super) fn pairs(&self, manner: Manner) -> Pairs {
+    pub fn pairs(&self, manner: Manner) -> Pairs {
         let Some(status) = self.status else { return Pairs::new() };
         let mut pairs = vec![pair(":status", status.to_string().as_bytes())];
         pairs.extend(self.headers.iter().cloned());

@@ -14,7 +14,7 @@ use super::stream::{Fate, Model, Pairs, Reply, header, pair};
 
 /// The callback that runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Running {
+pub enum Running {
     #[default]
     Nothing,
     Root(u32),
@@ -24,70 +24,70 @@ pub(super) enum Running {
 }
 
 /// A call-out that is under way.
-pub(super) struct Call {
-    pub(super) root: u32,
-    pub(super) cluster: String,
-    pub(super) headers: Pairs,
-    pub(super) body: Vec<u8>,
-    pub(super) until_us: u64,
+pub struct Call {
+    pub root: u32,
+    pub cluster: String,
+    pub headers: Pairs,
+    pub body: Vec<u8>,
+    pub until_us: u64,
     /// The gRPC stream on which it is a message.
-    pub(super) stream: Option<u32>,
+    pub stream: Option<u32>,
 }
 
 impl Call {
-    pub(super) fn is_to_server(&self) -> bool {
+    pub fn is_to_server(&self) -> bool {
         self.cluster == "state"
     }
 }
 
 /// A request that went upstream under a claim.
-pub(super) struct Execution {
+pub struct Execution {
     /// The derived key.
-    pub(super) key: Vec<u8>,
-    pub(super) fence: u64,
+    pub key: Vec<u8>,
+    pub fence: u64,
     /// True unless the upstream's response rules it out.
-    pub(super) executed: bool,
+    pub executed: bool,
 }
 
 /// A root's context.
 #[derive(Debug, Default)]
-pub(super) struct RootModel {
-    pub(super) queue: u32,
-    pub(super) messages: u32,
-    pub(super) owes_done: bool,
-    pub(super) done: bool,
+pub struct RootModel {
+    pub queue: u32,
+    pub messages: u32,
+    pub owes_done: bool,
+    pub done: bool,
     metrics: Vec<(String, MetricType, i64)>,
 }
 
 /// What fails for now.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Faults {
-    pub(super) dispatch: bool,
-    pub(super) enqueue: bool,
-    pub(super) random: bool,
-    pub(super) buffers: bool,
+pub struct Faults {
+    pub dispatch: bool,
+    pub enqueue: bool,
+    pub random: bool,
+    pub buffers: bool,
 }
 
 /// Envoy.
 #[derive(Default)]
-pub(super) struct Envoy {
-    pub(super) now_us: Cell<u64>,
-    pub(super) configuration: RefCell<Vec<u8>>,
-    pub(super) streams: RefCell<BTreeMap<u32, Model>>,
-    pub(super) roots: RefCell<BTreeMap<u32, RootModel>>,
-    pub(super) calls: RefCell<BTreeMap<u32, Rc<Call>>>,
-    pub(super) state_streams: RefCell<BTreeMap<u32, StateStream>>,
+pub struct Envoy {
+    pub now_us: Cell<u64>,
+    pub configuration: RefCell<Vec<u8>>,
+    pub streams: RefCell<BTreeMap<u32, Model>>,
+    pub roots: RefCell<BTreeMap<u32, RootModel>>,
+    pub calls: RefCell<BTreeMap<u32, Rc<Call>>>,
+    pub state_streams: RefCell<BTreeMap<u32, StateStream>>,
     /// Streams that were answered or resumed: Envoy acts once the callback has returned.
-    pub(super) acts: RefCell<VecDeque<u32>>,
-    pub(super) faults: Cell<Faults>,
+    pub acts: RefCell<VecDeque<u32>>,
+    pub faults: Cell<Faults>,
     /// The call-out whose answer is being delivered.
-    pub(super) ended: RefCell<(Pairs, Vec<u8>)>,
+    pub ended: RefCell<(Pairs, Vec<u8>)>,
     /// The fences of the granted claims that have reached this gateway.
-    pub(super) granted: RefCell<BTreeSet<u64>>,
+    pub granted: RefCell<BTreeSet<u64>>,
     /// All executions so far, by their call or stream.
-    pub(super) executions: RefCell<BTreeMap<u32, Execution>>,
+    pub executions: RefCell<BTreeMap<u32, Execution>>,
     /// The calls and streams that have just sent something into the network.
-    pub(super) outgoing: RefCell<Vec<u32>>,
+    pub outgoing: RefCell<Vec<u32>>,
     /// Whether the rule lets requests pass while the server is away.
     may_pass: bool,
     /// Each shared value with its version.
@@ -102,7 +102,7 @@ pub(super) struct Envoy {
 
 impl Envoy {
     /// Each `number` gives other random bytes.
-    pub(super) fn new(number: u64, may_pass: bool) -> Self {
+    pub fn new(number: u64, may_pass: bool) -> Self {
         Self {
             now_us: Cell::new(1_000_000),
             seed: Cell::new(number << 8),
@@ -112,7 +112,7 @@ impl Envoy {
     }
 
     /// Ids keep counting, so late responses find no call or stream of the new process.
-    pub(super) fn crash(&self) {
+    pub fn crash(&self) {
         self.streams.take();
         self.roots.take();
         self.calls.take();
@@ -129,13 +129,13 @@ impl Envoy {
         self.executions.borrow_mut().insert(id, execution);
     }
 
-    pub(super) fn fresh_id(&self) -> u32 {
+    pub fn fresh_id(&self) -> u32 {
         self.last_id.set(self.last_id.get() + 1);
         self.last_id.get()
     }
 
     /// Runs a callback.
-    pub(super) fn enter<T>(&self, running: Running, callback: impl FnOnce() -> T) -> T {
+    pub fn enter<T>(&self, running: Running, callback: impl FnOnce() -> T) -> T {
         let (Running::Root(context) | Running::Stream(context) | Running::Log(context)) = running
         else {
             panic!("a callback needs a context")
@@ -159,7 +159,7 @@ impl Envoy {
     }
 
     /// What the gauges of a root say.
-    pub(super) fn gauges(&self, root: u32) -> i64 {
+    pub fn gauges(&self, root: u32) -> i64 {
         let roots = self.roots.borrow();
         let gauges = roots[&root].metrics.iter().filter(|(_, kind, _)| *kind == MetricType::Gauge);
         gauges.map(|(_, _, sum)| sum).sum()
@@ -462,6 +462,6 @@ impl Host for Envoy {
     }
 
     fn environment(&self, _: &str) -> Option<String> {
-        Some("a secret of enough bytes".to_owned())
+        Some("a-secret-of-enough-bytes".to_owned())
     }
 }
