@@ -92,6 +92,8 @@ pub use settings::{AdminSettings, Dashboard, ManualFiles, REDACTED, Rights, SsoS
 pub use settlements::{
     SettlementWorker, WorkerError, encode_file, restore_columns, run_as_file_reader,
 };
+#[cfg(feature = "simulated")]
+pub use webhooks::Network;
 pub use webhooks::{WebhookSecrets, WebhookSettings, WebhookUrl, host_of};
 
 #[cfg(feature = "sso")]
@@ -172,6 +174,17 @@ impl AdminPlane {
             #[cfg(feature = "sso")]
             sso,
         }))
+    }
+
+    /// A plane whose calls go to `network`. From now on, this process reads uploaded files itself.
+    #[cfg(feature = "simulated")]
+    #[must_use]
+    pub fn simulated(mut self, network: Network) -> Self {
+        settlements::read_files_in_this_process();
+        if let Some(admin) = Arc::get_mut(&mut self.0) {
+            admin.webhooks.network = Some(network);
+        }
+        self
     }
 
     /// The path and query of a link that signs one browser in, once. For servers that only their

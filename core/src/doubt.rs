@@ -11,12 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::identity::Identity;
 use crate::label::{Standing, is_success};
-use crate::record::{Record, State};
+use crate::record::Record;
 use crate::time::StoreTime;
-
-/// How long a service may go on working on a request that nobody waits for, in µs. By default, a
-/// gateway listens as long for a late answer.
-pub const SERVICE_WORKS_US: u64 = 300_000_000;
 
 /// How far a provider's clock may be behind the store's, in µs.
 const CLOCKS_DIFFER_US: u64 = 5_000_000;
@@ -101,6 +97,10 @@ pub enum Gap {
     Unreadable,
     /// The name has too many keys to look at.
     TooManyKeys,
+    /// The same, and at least this many of the client's keys have succeeded.
+    TooManyPayments(u64),
+    /// The label has too many keys of other clients. Those of the key's own client are all there.
+    OtherClients,
 }
 
 /// The keys that have a name in common with the key in question.
@@ -161,15 +161,11 @@ pub enum Doubt {
 #[must_use]
 pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if !case.record.unresolved() {
-        // Nothing can be decided about a completed key. But to delete it would let a retry run, and
-        // whoever has resolved it as failed may not have known the service's answer.
-        let hides_success =
-            case.record.is_said_done && Standing::of(case.record) != Standing::Succeeded;
-        let is_doubted = hides_success && case.decision == Decision::Release;
-        return Vec::from_iter(is_doubted.then_some(Doubt::ServiceSaidDone));
+        // Nothing can be decided about a completed key, but to delete it would let a retry run.
+        return if case.decision == Decision::Release { against_delete(case) } else { Vec::new() };
     }
     match case.decision {
-        Decision::Release if next_retry_runs(case.record) => Vec::new(),
+        Decision::Release if case.record.lets_retry_run(now) => against_needless_release(case),
         Decision::Release => against_release(case, now),
         Decision::Resolve { status } if is_success(status) => against_success(case),
         // A client that hears "failed" pays again with a new key.
@@ -187,7 +183,7 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
         return Vec::new();
     }
     let mut doubts = doubts(case, now);
-    if case.record.listening.until(now).is_none() {
+    if case.record.listening_at(now).is_none() {
         doubts.retain(|doubt| !matches!(doubt, Doubt::StillWorking { .. }));
     }
     doubts
@@ -230,16 +226,52 @@ pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     runs_instead.or_else(|| cannot_check(&case))
 }
 
-/// Whether the key's next retry runs even without a release.
-fn next_retry_runs(record: &Record) -> bool {
-    let State::Retryable { unknown, released, .. } = record.state else { return false };
-    let would_be_held = unknown && record.terms.on_ambiguous.holds();
-    released || (record.sent < record.terms.attempts_max && !would_be_held)
+/// Whether the order of the key with this `record` is taken by one of the `others`, or may be.
+#[must_use]
+pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
+    let case = Case { record, decision: Decision::Release, evidence: None, others };
+    let may_have_paid = |other: &OtherKey| {
+        matches!(other.standing, Standing::Succeeded | Standing::Running | Standing::Unknown)
+    };
+    cannot_check(&case).is_some()
+        || others.keys.iter().any(|other| may_have_paid(other) && is_same_order(&case, other))
+}
+
+/// What speaks against a new run of a key that has a result. Whoever deletes a success knows that it pays again.
+fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
+    if case.record.has_stored_success() {
+        return Vec::new();
+    }
+    let mut doubts = Vec::from_iter(case.record.is_said_done().then_some(Doubt::ServiceSaidDone));
+    doubts.extend(case.others.keys.iter().filter_map(|other| of_same_order(case, other)));
+    doubts.extend(cannot_check(case));
+    doubts
+}
+
+/// The key's next retry runs without a release. But if the key was held, that retry looks at the order's other
+/// keys first, and a release or a delete would end that.
+fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
+    if !case.record.looks_at_other_keys() {
+        return Vec::new();
+    }
+    let accepted_at = case.record.attempts.other_keys_accepted_at;
+    let news = case.others.keys.iter().filter(|other| other.at > accepted_at);
+    news.filter_map(|other| of_same_order(case, other)).collect()
+}
+
+/// What `other` says against a new run, if it is a key of the same order.
+fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
+    let doubt = match other.standing {
+        Standing::Succeeded => Doubt::OtherKeySucceeded,
+        Standing::Running | Standing::Unknown | Standing::WaitsForRetry => Doubt::OtherKeyOpen,
+        Standing::Declined => return None,
+    };
+    is_same_order(case, other).then(|| doubt(other.clone()))
 }
 
 /// What speaks against the view that the request has had no effect.
 fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
-    if record.is_said_done {
+    if record.is_said_done() {
         return vec![Doubt::ServiceSaidDone];
     }
     Vec::from_iter(still_working(record, now))
@@ -248,24 +280,12 @@ fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
 fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     let mut doubts = against_failure(case.record, now);
     for other in &case.others.keys {
-        let doubt = if is_same_order(case, other) {
-            match other.standing {
-                Standing::Succeeded => Doubt::OtherKeySucceeded,
-                Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
-                    Doubt::OtherKeyOpen
-                }
-                Standing::Declined => continue,
-            }
-        } else if line_fits(case, other) {
-            let is_own_decline = other.standing == Standing::Declined && is_same_series(other);
-            if is_own_decline {
-                continue;
-            }
-            Doubt::LineFitsOtherKey
-        } else {
-            continue;
-        };
-        doubts.push(doubt(other.clone()));
+        let is_own_decline = other.standing == Standing::Declined && is_same_series(other);
+        if is_same_order(case, other) {
+            doubts.extend(of_same_order(case, other));
+        } else if line_fits(case, other) && !is_own_decline {
+            doubts.push(Doubt::LineFitsOtherKey(other.clone()));
+        }
     }
     if let Some(evidence) = &case.evidence {
         doubts.extend(too_old_to_release(case, evidence, now));
@@ -367,26 +387,21 @@ pub const fn accepts_export_from_now(record: &Record) -> bool {
 fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
     let line_fits_others =
         case.evidence.is_some_and(|evidence| evidence.names_key_by != NamedBy::UpstreamKey);
-    let others_matter = line_fits_others || !case.record.terms.label_repeats;
-    case.others.gap.filter(|_| others_matter).map(Doubt::CannotCheck)
+    let gap = case.others.gap?;
+    let matters = match gap {
+        Gap::OtherClients => {
+            line_fits_others && case.evidence.is_some_and(|evidence| !evidence.is_limited_to_client)
+        }
+        Gap::Unreadable | Gap::TooManyKeys | Gap::TooManyPayments(_) => {
+            line_fits_others || !case.record.terms.label_repeats
+        }
+    };
+    matters.then_some(Doubt::CannotCheck(gap))
 }
 
 fn still_working(record: &Record, now: StoreTime) -> Option<Doubt> {
-    let until = works_until(record, now).filter(|until| *until > now)?;
+    let until = record.may_run_until(now).filter(|until| *until > now)?;
     Some(Doubt::StillWorking { until })
-}
-
-/// Until when the service may work on an attempt whose end nobody has seen.
-fn works_until(record: &Record, now: StoreTime) -> Option<StoreTime> {
-    let is_gateway_lost = match record.state {
-        State::InProgress { lease_until, .. } => lease_until <= now,
-        State::Held { lost_lease, .. } => lost_lease,
-        State::Retryable { .. } | State::Completed { .. } => false,
-    };
-    let after_loss = is_gateway_lost.then(|| last_claim(record).plus(SERVICE_WORKS_US));
-    let after_timeout = record.timed_out_at.map(|at| at.plus(SERVICE_WORKS_US));
-    let while_listening = record.listening.calls().iter().map(|call| call.until).max();
-    after_loss.max(after_timeout).max(while_listening)
 }
 
 /// When the last attempt began. A fence is the time of its claim, or a little later.
@@ -401,7 +416,7 @@ pub const fn last_claim(record: &Record) -> StoreTime {
 /// Otherwise the file must be from after the attempt's end: then it would have a paid line too.
 fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> Option<Doubt> {
     let began = last_claim(case.record);
-    let ended = works_until(case.record, now).unwrap_or_default().max(case.record.changed_at);
+    let ended = case.record.may_run_until(now).unwrap_or_default().max(case.record.changed_at);
     let ended = ended.max(began);
     if let Some(line) = evidence.line_time {
         if line.latest < began {

@@ -12,9 +12,9 @@
 //! 3. **What is stored.** [`budget`] limits retries. [`record`] is what the store has for a key, and
 //!    [`operation`] what gateways and operators can ask of a record.
 //! 4. **Facts of HTTP.** [`http`] says what a response means, and writes the errors that clients get.
-//! 5. **How long a record stays.** [`strangers`] limits what requests without authentication leave in
-//!    the store, and [`retention`] says when a record expires. [`questions`] says when a server asks the
-//!    service about a held key.
+//!    [`standing`] is the rule for what a key's attempts mean.
+//! 5. **How long a record stays.** [`retention`] says when a record expires, and limits what requests without
+//!    authentication leave in the store. [`questions`] says when a server asks the service about a held key.
 //! 6. **What happens to a record.** [`transition`] decides every operation. [`label`] remembers the keys of
 //!    an order, and [`doubt`] says what speaks against an operator's decision.
 //! 7. **Bytes.** [`wire`] has the messages between filter and server, and the stored formats. Its
@@ -45,7 +45,7 @@ pub mod questions;
 pub mod record;
 pub mod request;
 pub mod retention;
-pub mod strangers;
+pub mod standing;
 pub mod time;
 pub mod transition;
 pub mod wire;

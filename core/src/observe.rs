@@ -13,7 +13,7 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::operation::FailKind;
 use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{OnAmbiguous, Record, State, Strangers};
-use crate::strangers::{Leftover, of_final_error};
+use crate::retention::strangers::{Leftover, of_final_error};
 use crate::time::StoreTime;
 use crate::wire::state_v1::Observation;
 
@@ -81,7 +81,9 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
     }
     let on_ambiguous = rule.terms.on_ambiguous;
     match meaning(origin, response, on_ambiguous, &rule.statuses) {
-        Meaning::Failed(FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain) => return,
+        Meaning::Failed(
+            FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable,
+        ) => return,
         Meaning::Failed(FailKind::Ambiguous) => {
             // Only an attached execution ends if its client hangs up.
             let hung_up = response.details.is_some_and(|it| it.starts_with(b"downstream_"));

@@ -213,6 +213,8 @@ pub enum FailKind {
     Retryable,
     /// The upstream asks for the same request again. It may have done a part of the work.
     SendAgain,
+    /// A 503 that the rule retries like `Retryable`, although a proxy may have sent it while the service works on.
+    Unavailable,
     /// It may have been executed, or may still be running.
     Ambiguous,
 }
@@ -233,6 +235,8 @@ pub enum OperatorEvent {
     Release {
         /// Also where an execution is running, which may then happen twice.
         force: bool,
+        /// Whether the retry may run in spite of what the order's other keys have done until now.
+        accepts_other_keys: bool,
     },
     /// Says what the outcome is.
     Resolve {
@@ -253,8 +257,8 @@ pub enum OperatorEvent {
         /// For at least this long from now, in µs.
         for_us: u64,
     },
-    /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike
-    /// a release, this gives the key no attempts back, and the rule's budget pays for the retry.
+    /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike after
+    /// a release, the retry waits for a growing pause, and the rule's budget pays for it.
     Close,
     /// Leaves the key to a person: it is no longer asked about.
     StopAsking,
@@ -263,6 +267,8 @@ pub enum OperatorEvent {
     NoteDone {
         /// The execution of that attempt.
         execution: ExecutionId,
+        /// The status that the service has named, or 200.
+        status: u16,
         /// Whether another key has paid the same order.
         is_order_paid_twice: bool,
     },
@@ -319,6 +325,8 @@ pub struct Claimed {
     pub attempt: u32,
     /// Executions that were sent, this one included.
     pub sent: u32,
+    /// Whether an earlier attempt may have succeeded, or may still succeed.
+    pub earlier_may_have_succeeded: bool,
     /// Whether the execution had claimed before, and asks again. Servers count by it; gateways do
     /// not get it.
     pub repeated: bool,
@@ -367,7 +375,7 @@ pub enum Verdict<O = Sealed> {
     Mismatch,
     /// The key was stored with a name, a secret or a fingerprint that the gateway does not know.
     RuleChanged,
-    /// It ran while its rule only observed, so its response is not stored.
+    /// It ran, but no gateway has stored its response: its rule only observed, or only the service has told of it.
     Observed {
         /// The response's status.
         status: u16,

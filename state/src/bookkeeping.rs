@@ -6,6 +6,7 @@
 //! | room | is told | promise |
 //! |---|---|---|
 //! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
+//! | [`Orders`] | by `Labels`, of a success next to another key | buffered |
 //! | [`ExpiryNotes`] | before an undecided record goes | durable |
 //! | [`Duplicates`] | before the reply that shows a duplicate | durable |
 //! | [`Strangers`] | when a record or a mark is written | buffered |
@@ -20,6 +21,7 @@ use latchkey_core::time::StoreTime;
 
 use crate::expiries::{Expiry, ExpiryNotes};
 use crate::incidents::duplicates::{Duplicate, Duplicates};
+use crate::labels::orders::Orders;
 use crate::labels::{LabelNote, Labels};
 use crate::search::{KeyNames, SearchIndex};
 use crate::strangers::Strangers;
@@ -32,6 +34,8 @@ use crate::{Addition, Name, StoreError, Version};
 pub struct Bookkeeping {
     /// The keys that have had each label.
     pub labels: Arc<Labels>,
+    /// The keys of each client and label, compared.
+    pub orders: Orders,
     /// The keys that have expired undecided.
     pub expiries: ExpiryNotes,
     /// The requests that may have run twice.
@@ -59,6 +63,7 @@ impl Bookkeeping {
     pub(crate) fn new(side_data: &SideData) -> Self {
         let labels = Arc::new(Labels::new(side_data.clone()));
         Self {
+            orders: Orders::new(side_data.clone(), Arc::clone(&labels)),
             expiries: ExpiryNotes::new(side_data.clone()),
             duplicates: Duplicates::new(side_data.clone()),
             strangers: Strangers::new(side_data.clone(), Arc::clone(&labels)),
@@ -127,6 +132,13 @@ impl Bookkeeping {
         }
     }
 
+    /// The store may have written the key's record, but has not confirmed that.
+    pub(crate) fn after_write_is_unconfirmed(&self, news: &KeyNews) {
+        if let Some(success) = news.label.as_ref().and_then(LabelNote::success_of_order) {
+            self.labels.compare_later(success);
+        }
+    }
+
     /// Writes what the rooms have buffered.
     ///
     /// # Errors
@@ -138,7 +150,8 @@ impl Bookkeeping {
             self.strangers.flush(),
             self.duplicates.flush()
         );
-        search.and(labels).and(strangers).and(duplicates)
+        let orders = self.orders.flush(&self.duplicates).await;
+        search.and(labels).and(strangers).and(duplicates).and(orders)
     }
 
     /// What the rooms' buffers have dropped instead of writing it.

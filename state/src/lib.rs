@@ -11,6 +11,7 @@
 //! * `allowances`: limits the side data that senders without authentication cause.
 //! * `incidents`: what can go wrong with a request, and the record of [`duplicates`].
 //! * [`labels`]: the keys that have had each label.
+//! * [`orders`]: compares the keys of one client and label.
 //! * [`expiries`]: the notes of keys that have expired undecided.
 //! * [`strangers`]: drops what senders without authentication have left, oldest first.
 //! * [`search`]: the index from the names of completed keys to their identities.

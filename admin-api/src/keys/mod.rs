@@ -2,6 +2,7 @@
 //!
 //! Only `operations` changes a key. This room knows neither settlements nor the pages of `monitoring`.
 
+mod attempts;
 pub(crate) mod deprecated;
 pub(crate) mod detail;
 pub(crate) mod doubts;

@@ -1,15 +1,16 @@
 //! What operators see of a record.
 
-use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse, What};
+use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse};
 use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
+use latchkey_core::label::Standing;
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
 use latchkey_core::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
-use latchkey_core::time::StoreTime;
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 
+use super::attempts::happenings;
 use crate::Admin;
 
 /// Digits of a fingerprint.
@@ -93,6 +94,11 @@ impl<'a> View<'a> {
                 "No answer has decided the key within {} minutes.",
                 PATIENCE_US / 60_000_000
             )),
+            // Only the order's other keys hold a key again whose attempts have had no effect.
+            (_, Some(_)) if !record.may_have_succeeded() => Some(
+                "No attempt has had an effect, but the key did not run again, because its order has another key."
+                    .to_owned(),
+            ),
             // An older server stores `ask` as `hold`, and leaves no trace of that.
             (OnAmbiguous::Hold | OnAmbiguous::Reexecute, Some(_)) => Some(
                 "This server has an address for the rule, but the key is not stored with \
@@ -135,11 +141,6 @@ impl<'a> View<'a> {
 
     pub(crate) fn summary(&self, identity: &Identity, record: &Record) -> KeySummary {
         let subject = &record.subject;
-        let last_status = match &record.state {
-            State::InProgress { .. } => None,
-            State::Completed { outcome, .. } => Some(outcome.status),
-            State::Retryable { last_status, .. } | State::Held { last_status, .. } => *last_status,
-        };
         KeySummary {
             identity: identity.to_hex(),
             namespace: subject.namespace.clone(),
@@ -163,13 +164,13 @@ impl<'a> View<'a> {
             sent: record.sent,
             attempts_max: record.terms.attempts_max,
             gateway: record.gateway.clone(),
-            last_status,
+            last_status: record.last_status(),
             created_at_us: record.created_at.0,
             changed_at_us: record.changed_at.0,
             expires_at_us: record.expires_at().0,
             resolved_retention_us: record.resolved_retention_us(),
             lease_left_us: self.lease_left_us(record),
-            listening_until_us: record.listening.until(self.moment.now).map(|until| until.0),
+            listening_until_us: record.listening_at(self.moment.now).map(|until| until.0),
             fence: record.fence.0,
             revision: record.revision,
             key_prefix: key_prefix(&subject.key),
@@ -185,7 +186,7 @@ impl<'a> View<'a> {
         blocked: Blocked,
         questions: Option<KeyQuestions>,
     ) -> KeyDetail {
-        let mut timeline = happenings(record);
+        let mut timeline = happenings(record, self.moment.now);
         timeline.extend(acts);
         timeline.sort_by_key(|it| it.at_us);
         let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
@@ -193,6 +194,7 @@ impl<'a> View<'a> {
             summary: self.summary(identity, record),
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
+            standing: Standing::of(record).name().to_owned(),
             not_asking_because: self.not_asking_because(record, questions.as_ref()),
             questions,
             timeline,
@@ -208,85 +210,10 @@ impl<'a> View<'a> {
     }
 }
 
-/// The timeline in the record itself. A fence is the time of its claim, or a little later.
-fn happenings(record: &Record) -> Vec<Happening> {
-    let mut all = Vec::new();
-    let mut add = |at: StoreTime, what, execution: Option<(&[u8; 16], u64)>, detail: String| {
-        all.push(Happening {
-            at_us: at.0,
-            what,
-            execution: execution.map(|(id, _)| hex::encode(id)),
-            fence: execution.map(|(_, fence)| fence),
-            actor: None,
-            detail,
-            sentence: None,
-        });
-    };
-    for past in record.history.iter().filter(|past| past.execution != record.execution) {
-        let execution = Some((&past.execution.0, past.fence.0));
-        let claimed = StoreTime(past.fence.0);
-        add(claimed, What::Claimed, execution, "An earlier attempt.".to_owned());
-        if past.suspected {
-            let why = "It may have run at the same time as another attempt.".to_owned();
-            add(claimed, What::Suspected, execution, why);
-        }
-    }
-    let execution = Some((&record.execution.0, record.fence.0));
-    let attempt = format!("Attempt {}.", record.attempt);
-    match &record.state {
-        State::InProgress { claimed_at, lease_until } => {
-            let by = format!("{attempt} Run by {}.", record.gateway);
-            add(*claimed_at, What::Claimed, execution, by);
-            let renewed = StoreTime(lease_until.0.saturating_sub(record.terms.lease_us));
-            if renewed > *claimed_at {
-                add(renewed, What::Renewed, execution, "The lease was renewed.".to_owned());
-            }
-        }
-        State::Completed { outcome, by } => {
-            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
-            let by = match by {
-                CompletedBy::Execution(_) => "from the service",
-                CompletedBy::Operator if record.is_said_done => {
-                    "after the service had answered \"done\""
-                }
-                CompletedBy::Operator if record.terms.on_ambiguous == OnAmbiguous::Ask => {
-                    "by the service's answer or by an operator"
-                }
-                CompletedBy::Operator => "by an operator",
-            };
-            let detail = format!("Status {}, {by}.", outcome.status);
-            add(record.changed_at, What::Completed, execution, detail);
-        }
-        State::Retryable { last_status, released, .. } => {
-            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
-            let status = status_text(*last_status);
-            let detail = if *released {
-                format!("{status} Released by an operator.")
-            } else if record.is_closed() {
-                "The service confirmed that the request did not run.".to_owned()
-            } else {
-                status
-            };
-            add(record.changed_at, What::Retryable, execution, detail);
-        }
-        State::Held { last_status, lost_lease } => {
-            add(StoreTime(record.fence.0), What::Claimed, execution, attempt);
-            let why = if *lost_lease { "Its lease was lost." } else { "Its outcome is unknown." };
-            let detail = format!("{} {why}", status_text(*last_status));
-            add(record.changed_at, What::Held, execution, detail);
-        }
-    }
-    all
-}
-
 /// For the deprecated `key_prefix`: at most half of `key`, because scripts may publish it.
 pub(super) fn key_prefix(key: &str) -> String {
     let length = key.chars().count();
     key.chars().take(if length >= 2 * PREFIX_MAX { PREFIX_MAX } else { length / 4 }).collect()
-}
-
-fn status_text(status: Option<u16>) -> String {
-    status.map_or_else(|| "No response.".to_owned(), |status| format!("Status {status}."))
 }
 
 fn response(record: &Record) -> Option<StoredResponse> {

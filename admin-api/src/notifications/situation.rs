@@ -173,7 +173,7 @@ fn needs_person(admin: &Admin, record: &Record, moment: Moment) -> bool {
     let subject = &record.subject;
     let is_stuck =
         record.needs_decision(now, resumed_at) || record.is_out_of_attempts(now, resumed_at);
-    let is_listening = record.listening.until(now).is_some();
+    let is_listening = record.listening_at(now).is_some();
     let is_asking = record.is_being_asked_about(now, resumed_at)
         && admin.settings.webhooks.asked.decides(&subject.namespace, &subject.rule);
     is_stuck && !is_listening && !is_asking

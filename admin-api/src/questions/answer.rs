@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
-use latchkey_core::http::classify::is_usually_final;
+use latchkey_core::http::classify::{OUTCOME_HEADER, UpstreamResponse, is_usually_final};
 use latchkey_core::label::is_success;
 use latchkey_core::record::Record;
 use serde::Deserialize;
@@ -182,7 +182,18 @@ fn read_done(
     } else {
         response.map_or(Ok(DoneResult { status: 200, content: None }), read_response)
     };
-    result.map_err(|why| InvalidResult { why, status })
+    let result = result.map_err(|why| InvalidResult { why, status })?;
+    if result.content.iter().flat_map(|content| &content.headers).any(says_declined) {
+        let why = "response.headers: call it declined. Give a decline a status such as 402.";
+        return Err(InvalidResult { why: why.to_owned(), status: Some(402) });
+    }
+    Ok(result)
+}
+
+fn says_declined(header: &HeaderLine) -> bool {
+    let response =
+        UpstreamResponse { outcome: Some(header.value.as_bytes()), ..Default::default() };
+    header.name == OUTCOME_HEADER && response.is_said_declined()
 }
 
 fn read_response(response: Value) -> Result<DoneResult, String> {

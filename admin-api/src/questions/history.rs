@@ -4,7 +4,7 @@
 //! ask once. If that server dies, the key is due again after [`QUESTION_US`].
 
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
-use latchkey_core::key::identity::Identity;
+use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::questions::pause_us;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
@@ -13,7 +13,6 @@ use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
 use serde::{Deserialize, Serialize};
 
 use crate::Admin;
-use crate::secrets::random::random;
 
 /// How long a server has for one question and its decision, in µs.
 pub(crate) const QUESTION_US: u64 = 30_000_000;
@@ -179,7 +178,7 @@ impl BegunQuestion<'_> {
         answer: &AnsweredQuestion,
         stopped_because: Option<&str>,
     ) -> Result<(), StoreError> {
-        let pause = with_jitter(pause_us(self.count));
+        let pause = with_jitter(pause_us(self.count), self.attempt.identity, self.count);
         let end = |stored: Option<StoredQuestions>, moment: Moment| {
             let mut stored = stored.unwrap_or_default();
             stored.add(answer.clone());
@@ -197,9 +196,12 @@ impl BegunQuestion<'_> {
     }
 }
 
-/// Up to a quarter less, so that the keys of one outage drift apart.
-fn with_jitter(pause_us: u64) -> u64 {
-    pause_us - u64::from_le_bytes(random()) % (pause_us / 4 + 1)
+/// Up to a quarter less, so that the keys of one outage drift apart. A digest is as even as a random
+/// number, and lets the simulation repeat a run.
+fn with_jitter(pause_us: u64, identity: Identity, count: u32) -> u64 {
+    let digest = framed_digest([&identity.0[..], &count.to_be_bytes()]);
+    let lot = u64::from_be_bytes(digest.first_chunk().copied().unwrap_or_default());
+    pause_us - lot % (pause_us / 4 + 1)
 }
 
 #[cfg(test)]

@@ -41,6 +41,8 @@ mod selection;
 mod upload;
 
 pub use file::reader::child::run_as_file_reader;
+#[cfg(feature = "simulated")]
+pub(crate) use file::reader::read_files_in_this_process;
 use plan::Plan;
 pub use run::columns::restore_columns;
 use run::parts::Part;

@@ -340,7 +340,7 @@ pub(super) fn fail(ticket: &Ticket, kind: FailKind) -> Fail {
         fence: Some(ticket.fence),
         fingerprint: Some(ticket.candidate.fingerprint.clone()),
         kind,
-        status: Some(503),
+        status: Some(500),
         retry_after_us: 0,
         subject: ticket.subject.clone(),
         timing: Timing::InTime,

@@ -26,7 +26,13 @@ pub(crate) struct Caller {
     timeout: Duration,
     /// Made for the first call, because most servers never need the system's certificates.
     agent: Arc<OnceLock<Agent>>,
+    #[cfg(feature = "simulated")]
+    pub(crate) network: Option<Network>,
 }
+
+/// Takes the body of a call in place of a socket, and later sends the body of a response with status 200.
+#[cfg(feature = "simulated")]
+pub type Network = Arc<dyn Fn(Vec<u8>) -> tokio::sync::oneshot::Receiver<Vec<u8>> + Send + Sync>;
 
 /// A response with any status, also a redirect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +54,13 @@ pub(crate) enum CallError {
 
 impl Caller {
     pub(crate) fn new(secrets: WebhookSecrets) -> Self {
-        Self { secrets, timeout: TIMEOUT, agent: Arc::default() }
+        Self {
+            secrets,
+            timeout: TIMEOUT,
+            agent: Arc::default(),
+            #[cfg(feature = "simulated")]
+            network: None,
+        }
     }
 
     #[cfg(test)]
@@ -66,6 +78,14 @@ impl Caller {
         body: Vec<u8>,
     ) -> Result<CallResponse, CallError> {
         let host = host_of(url);
+        #[cfg(feature = "simulated")]
+        if let Some(network) = &self.network {
+            return match tokio::time::timeout(self.timeout, network(body)).await {
+                Ok(Ok(body)) => Ok(CallResponse { status: 200, body }),
+                Ok(Err(_)) => Err(CallError::new(host, &ureq::Error::ConnectionFailed)),
+                Err(_) => Err(CallError::Timeout { host }),
+            };
+        }
         let (caller, url, id) = (self.clone(), url.to_owned(), id.to_owned());
         match tokio::task::spawn_blocking(move || caller.post_blocking(&url, &id, &body)).await {
             Ok(result) => result.map_err(|error| CallError::new(host, &error)),

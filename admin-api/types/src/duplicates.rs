@@ -17,8 +17,10 @@ pub enum DuplicateCause {
     LateResponse,
     /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
     LateDone,
-    /// The service answered "done", and another key has paid the same order or is running.
+    /// Another key has paid the same order. After the service's "done", that key may also be running.
     OrderPaidTwice,
+    /// An answer of the service contradicts what was the key's result, so a client may have heard the wrong one.
+    Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
     /// A retry ran after an operator's release.
@@ -38,6 +40,7 @@ impl DuplicateCause {
             Self::LateResponse => "An earlier attempt responded late",
             Self::LateDone => "The service said done after another decision",
             Self::OrderPaidTwice => "Another key has the same order",
+            Self::Contradiction => "The service contradicted the result",
             Self::DataLoss => "The store lost the key",
             Self::Release => "Retried after a release",
             Self::DailyLimit => "Daily limit reached: more retries are in the server's log",

@@ -321,7 +321,7 @@ pub enum AnswerWhen {
     /// After the response is stored.
     #[default]
     Stored,
-    /// While the response is being stored, which saves a round trip. If the gateway dies at that moment,
+    /// A success while it is being stored, which saves a round trip. If the gateway dies at that moment,
     /// the outcome is unknown although the client has its response.
     AtOnce,
 }

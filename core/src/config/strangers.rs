@@ -1,4 +1,4 @@
-//! Which requests of a rule count as coming from [strangers](crate::strangers).
+//! Which requests of a rule count as coming from [strangers](crate::retention::strangers).
 
 use super::{ClientName, MissingClient, Rule};
 use crate::record::{Strangers, Terms};

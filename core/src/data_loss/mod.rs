@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::record::attempts::{Attempt, Fate};
 use crate::record::counter::Counts;
 use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
 use crate::time::StoreTime;
@@ -319,6 +320,10 @@ impl Trace {
 /// Adds a [repeated](Trace::Repeated) execution to its key's record, so that all servers and its own late
 /// outcome count it once. Returns what to count.
 pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
+    if record.attempts.get(fence).is_none() {
+        let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));
+        record.attempts.put(Attempt { fate: Fate::Unknown, ..lost });
+    }
     Counts {
         suspected_duplicates: record.history.suspect(execution, fence).into(),
         ..Counts::default()

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::retry_after::RetryAfter;
+use crate::record::key_standing::KeyStanding;
 
 /// What every problem's `type` begins with. It is a name, not a page: see `docs/problems.md`.
 pub const TYPE_BASE: &str = "https://latchkey.dev/problems/";
@@ -14,6 +15,19 @@ pub const MEDIA_TYPE: &str = "application/problem+json";
 
 /// Client libraries look at these before the status: Stripe's at the second, many others at the first.
 pub const SHOULD_RETRY: [&str; 2] = ["x-should-retry", "stripe-should-retry"];
+
+/// Has the standing of the request's key.
+pub const STANDING_HEADER: &str = "idempotency-key-standing";
+
+/// Has the status of the key's result, or else of its last attempt.
+const KEY_STATUS_HEADER: &str = "idempotency-key-status";
+
+/// The headers of an error about an existing `key`.
+pub fn key_headers(key: KeyStanding) -> impl Iterator<Item = (String, Vec<u8>)> {
+    let standing = (STANDING_HEADER.to_owned(), key.standing.name().into());
+    let status = key.status.map(|status| (KEY_STATUS_HEADER.to_owned(), status.to_string().into()));
+    [standing].into_iter().chain(status)
+}
 
 /// The [`SHOULD_RETRY`] headers with this value.
 pub fn should_retry(yes: bool) -> impl Iterator<Item = (String, Vec<u8>)> {
@@ -156,6 +170,8 @@ pub struct Problem {
     pub retry_after: Option<RetryAfter>,
     /// Whether the same request with the same key may succeed later without a change.
     pub retryable: bool,
+    /// Where the key stands, if it exists.
+    pub key: Option<KeyStanding>,
 }
 
 #[derive(Serialize)]
@@ -165,6 +181,10 @@ struct Body<'a> {
     status: u16,
     detail: &'a str,
     retryable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_standing: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_status: Option<u16>,
     code: &'a str,
     message: &'a str,
     error: Error<'a>,
@@ -206,7 +226,7 @@ impl Problem {
     #[must_use]
     pub fn new(kind: Kind, status: u16, detail: impl Into<String>) -> Self {
         let retryable = kind.retryable();
-        Self { kind, status, detail: detail.into(), retry_after: None, retryable }
+        Self { kind, status, detail: detail.into(), retry_after: None, retryable, key: None }
     }
 
     /// Says that the same request may succeed later, although its kind says otherwise.
@@ -234,6 +254,8 @@ impl Problem {
                 status: self.status,
                 detail: message,
                 retryable: self.retryable,
+                key_standing: self.key.map(|key| key.standing.name()),
+                key_status: self.key.and_then(|key| key.status),
                 code,
                 message,
                 error: Error { r#type: "idempotency_error", code, message },

@@ -10,6 +10,7 @@ pub use asked_rules::{AskedRule, AskedRuleError, AskedRules};
 
 use serde::{Deserialize, Serialize};
 
+use crate::record::attempts::Attempt;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
@@ -69,6 +70,13 @@ pub fn pause_us(count: u32) -> u64 {
     FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
 }
 
+/// The pause before the retry when the service has closed `count` attempts in a row, in µs: none, 1 s, 2 s,
+/// and at most 20 s. Closed attempts have no other limit, so an outage of any length needs no person.
+#[must_use]
+pub fn pause_after_close_us(count: u32) -> u64 {
+    count.checked_sub(1).filter(|repeats| *repeats > 0).map_or(0, pause_us)
+}
+
 impl Record {
     /// `None` unless the key [needs a decision](Self::needs_decision), whatever its rule says about asking.
     #[must_use]
@@ -81,7 +89,7 @@ impl Record {
             State::Held { last_status, lost_lease } => {
                 let reason = if lost_lease {
                     Reason::GatewayLost
-                } else if self.timed_out_at.is_some() {
+                } else if self.attempts.get(self.fence).is_some_and(Attempt::has_timed_out) {
                     Reason::Timeout
                 } else if last_status.is_some() {
                     Reason::UnclearStatus
@@ -92,8 +100,7 @@ impl Record {
             }
             State::Completed { .. } | State::Retryable { .. } => return None,
         };
-        let listens_until = self.listening.calls().iter().map(|call| call.until).max();
-        let ask_from = since.max(listens_until.unwrap_or_default());
+        let ask_from = since.max(self.listens_until().unwrap_or_default());
         Some(UnknownOutcome { reason, last_status, since, ask_from })
     }
 
@@ -103,17 +110,5 @@ impl Record {
     pub fn is_being_asked_about(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         self.terms.on_ambiguous == OnAmbiguous::Ask
             && self.unknown_outcome(now, resumed_at).is_some_and(|it| now < it.give_up_at())
-    }
-
-    /// Whether the key waits for a retry because the service has closed its attempts. That ends with the
-    /// next attempt, even if that attempt is never sent.
-    #[must_use]
-    pub fn is_closed(&self) -> bool {
-        // A failed attempt always leaves a time in `not_before`.
-        let is_as_close_left_it = matches!(
-            self.state,
-            State::Retryable { last_status: None, not_before: StoreTime(0), unknown: false, .. }
-        );
-        is_as_close_left_it && self.closed > 0 && self.closed == self.sent
     }
 }

@@ -13,15 +13,16 @@
 //! A record is absent again when its retention ends. *Lost* is not a state: it means in progress
 //! after the lease has ended. The next operation finds that.
 
+pub mod attempts;
 pub mod counter;
-pub mod listening;
+pub mod key_standing;
 pub mod mark;
 pub(crate) mod success;
 
 use crate::fingerprint::{Candidate, Secret};
 use crate::key::identity::{Identity, framed_digest};
 use crate::time::StoreTime;
-use listening::Listening;
+use attempts::Attempts;
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
 /// of its messages can still arrive.
@@ -248,6 +249,11 @@ pub struct Sealed {
     /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
     /// Older gateways did not look, and older servers drop it.
     pub shows_no_work: bool,
+    /// Whether the service has sent `Idempotency-Outcome: declined`. Older servers drop it.
+    pub is_said_declined: bool,
+    /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
+    /// Older servers drop it.
+    pub yields_to_other_key: bool,
 }
 
 /// Lets a server with the gateways' secret compare a `Location` without opening the response.
@@ -315,7 +321,7 @@ pub struct Record {
     pub fence: Fence,
     /// That execution's number, from 1.
     pub attempt: u32,
-    /// How many executions may have had an effect: those that failed without one do not count.
+    /// How many executions have reached the service since the last release, apart from those that it turned away.
     pub sent: u32,
     /// Starts at 1, and rises with every transition except a renewal or a keep. Operators compare fence and
     /// revision. That pair never repeats: a new record has a higher fence, and a restored one takes
@@ -331,17 +337,13 @@ pub struct Record {
     pub state: State,
     /// `None` if the record was restored, or an older version wrote it. Then the key stays with its request.
     pub trail: Option<Trail>,
-    /// The executions that have timed out, and whose late answer may still come.
-    pub listening: Listening,
-    /// When an attempt last timed out, unless the upstream has since answered it.
-    pub timed_out_at: Option<StoreTime>,
+    /// What its attempts have done.
+    pub attempts: Attempts,
     /// An operator has asked that the key stays at least until then. 0 if nobody has.
     pub kept_until: StoreTime,
     /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
-    /// They still count towards `attempts_max`.
+    /// They do not count towards `attempts_max`.
     pub closed: u32,
-    /// Whether the service has answered a question with "done", and not with a failure such as 402.
-    pub is_said_done: bool,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.
@@ -506,7 +508,7 @@ impl Record {
     /// Whether the key has no result, and no further attempt may begin.
     #[must_use]
     pub fn has_used_all_attempts(&self) -> bool {
-        self.unresolved() && self.sent >= self.terms.attempts_max
+        self.unresolved() && self.sent.saturating_sub(self.closed) >= self.terms.attempts_max
     }
 
     /// The requests that had the key until the client followed their redirects, oldest first.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use crate::operation::{Claimed, Event, FilterEvent, OperatorEvent, OperatorReply, Reply};
 use crate::record::{Fence, Record, State};
-use crate::strangers::Leftover;
+use crate::retention::strangers::Leftover;
 use crate::time::StoreTime;
 
 /// An entry stays much longer than a key. So each day, strangers get this fraction of their limit for keys.
@@ -23,8 +23,10 @@ pub enum Cause {
     LateResponse,
     /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
     LateDone,
-    /// The service answered "done", and another key has paid the same order or is running.
+    /// Another key has paid the same order. After the service's "done", that key may also be running.
     OrderPaidTwice,
+    /// An answer of the service contradicts what was the key's result. It is not counted, because nothing ran twice.
+    Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
     /// A retry ran after an operator's release. It is not counted, because the operator has said that it is safe.
@@ -70,7 +72,7 @@ impl Finding {
             };
         }
         if step.counts.suspected_duplicates == 0 {
-            return None;
+            return Self::of_contradiction(event, record);
         }
         let (cause, fence) = match event {
             Event::Operator {
@@ -84,6 +86,18 @@ impl Finding {
             Event::Filter { .. } | Event::Operator { .. } => (Cause::UnknownOutcome, record.fence),
         };
         Some(Self { cause, fence, at: now })
+    }
+
+    /// Each copy of a report makes the same finding, so a server that crashes before the entry does not lose it.
+    fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
+        let Event::Filter { event, .. } = event else { return None };
+        let fence = match event {
+            FilterEvent::Complete { ticket, .. } => ticket.fence,
+            FilterEvent::Fail(fail) => fail.fence.unwrap_or(record.fence),
+            FilterEvent::Claim(_) | FilterEvent::Renew(_) => return None,
+        };
+        let attempt = record.attempts.get(fence).filter(|attempt| attempt.contradicts_result)?;
+        Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
     /// The finding for the attempt that followed the last suspected one.

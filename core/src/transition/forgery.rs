@@ -23,7 +23,7 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     }
 }
 
-/// A late success proves which delivery was real. That delivery gets the key back from a forgery
+/// A success proves which delivery was real. That delivery gets the key back from a forgery
 /// that has taken the key.
 pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
     if record.unresolved() && record.terms.allows_forged_events() {

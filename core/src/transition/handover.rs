@@ -8,6 +8,7 @@
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{Claim, Verdict};
+use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
 
 /// The largest redirect that a record keeps, since every renewal writes it again.
@@ -29,6 +30,19 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     if let State::Completed { outcome: redirect, .. } = &record.state {
         let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
         handed_over.trail.as_mut()?.hops.push(hop);
+        // The redirect has only led to this request, so it is no success, however many attempts got it.
+        let (fate, status, call) = (Fate::NoEffect, Some(redirect.status), Call::Ended);
+        if record.attempts.get(record.fence).is_none() {
+            handed_over.attempts.put(Attempt {
+                fate,
+                status,
+                call,
+                ..record.attempt_with(record.fence, env)
+            });
+        }
+        for redirected in record.attempts.iter().filter(|attempt| attempt.status == status) {
+            handed_over.attempts.put(Attempt { fate, ..*redirected });
+        }
         // A handler can do its work before it redirects.
         handed_over.note_effect();
         handed_over.state = State::Retryable {

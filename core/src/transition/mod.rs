@@ -8,36 +8,38 @@
 //! |---|---|
 //! | `claim` | Whether a request may run. |
 //! | `report` | What an execution's renewal, outcome or failure does to its key. |
-//! | `late` | The same for an answer that comes after the timeout. |
+//! | `answer` | What a report says about its own attempt. [`crate::standing`] has the rule for that. |
 //! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
 //! # What is proven, and how
 //!
-//! The exhaustive model in `tests/model` removes each variant of `Safeguard` in turn, and shows
-//! what then goes wrong. Its header lists what its world leaves out.
+//! The exhaustive model in `tests/model` removes a variant of `Safeguard`, and shows what then goes
+//! wrong. Its header lists what its world leaves out. The repository's `tests/simulation` does the same for
+//! the variants that need times, labels or the list of duplicates.
 //!
-//! These rules protect money too, but **the model never reaches them**. Only tests of single cases
-//! check them, here and in the crates `state` and `plugin`:
+//! These rules protect money too, but **the model never reaches them**. Tests of single cases check them,
+//! here and in the crates `state` and `plugin`:
 //!
 //! * A request that **waited** for a failed execution does not start the next one.
 //! * A re-execution under a [budget](crate::budget) is **paid** before it is claimed.
 //! * After a **loss of data**, a claim that heeds the loss does not run.
 //! * A retry does not run before the upstream's **`Retry-After`**.
-//! * The rejection of a **closed** attempt is not the key's result.
-//! * A **"done"** that comes after an operator's decision holds the key again, or counts as a duplicate.
+//! * **`Idempotency-Outcome: declined`** makes a failure a plain decline.
+//! * A record that an **older server** has written gets its attempts back.
+//! * A **"done"** counts as a duplicate if another key has paid the order.
 //! * A **forged event** does not keep the real event out.
 //! * A request that ran while its rule only **observed** counts as the key's first attempt. The service
 //!   is not asked about it.
 //!
 //! No transition checks an operation's `void_after`. The store does.
 
+mod answer;
 mod claim;
 pub mod duplicates;
 mod forgery;
 mod handover;
-mod late;
 pub mod names;
 mod operator;
 mod report;
@@ -47,9 +49,8 @@ pub mod swap;
 mod tests;
 
 use crate::key::identity::Identity;
-use crate::operation::{Event, FilterEvent, Reply, Timing, Verdict};
+use crate::operation::{Event, FilterEvent, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
-use crate::record::listening::Listening;
 use crate::record::mark::Mark;
 use crate::record::{Record, State};
 use crate::time::StoreTime;
@@ -71,14 +72,27 @@ pub struct Env {
     /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
     /// under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
-    /// The safeguard that the model removes.
-    #[cfg(test)]
-    pub(crate) without: Option<Safeguard>,
+    /// What the other keys of its order mean for the next attempt of a key that was held.
+    pub other_keys: OtherKeysVerdict,
+    /// The safeguard that the model or the simulation removes. A server never sets it.
+    pub without: Option<Safeguard>,
 }
 
-/// A rule that keeps the transitions safe. The model removes each to show that it is needed.
+/// What the other keys of its order mean for a key that was held. See [`crate::label::recheck`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OtherKeysVerdict {
+    /// The key may run.
+    #[default]
+    Run,
+    /// Another key may be paying the order, so the key waits.
+    Wait,
+    /// Another key has paid the order, or nobody will find out. The key goes back to a person.
+    Hold,
+}
+
+/// A rule that keeps the transitions safe. The model or the simulation removes each to show that it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Safeguard {
+pub enum Safeguard {
     /// A claim with a different fingerprint is a mismatch, unless the key is free or the claim
     /// follows the key's redirect.
     MismatchFirst,
@@ -104,8 +118,22 @@ pub(crate) enum Safeguard {
     LateSuccessKept,
     /// A late answer, which comes after the timeout, decides the key as if it had come in time.
     LateAnswerDecides,
-    /// A late success also counts while a later attempt runs.
-    LateSuccessOvertakes,
+    /// A success also counts while a later attempt runs, and after a failure was stored.
+    SuccessOutranks,
+    /// Only the latest attempt's failure can become the key's result.
+    FailureOfLatestOnly,
+    /// An unknown attempt stays unknown when the next one begins, so that one's refusal is no plain decline.
+    UnknownIsRemembered,
+    /// An attempt whose end nobody has seen may still run.
+    UnseenEndMayRun,
+    /// An answer that contradicts the key's result is recorded.
+    ContradictionsKept,
+    /// An attempt that the service has closed does not count towards the limit.
+    ClosedAttemptsAreFree,
+    /// While a gateway listens for a late answer, a retry is a duplicate of a running request.
+    OpenCallBlocksRetries,
+    /// A key that was held looks at its order's other keys before it runs again.
+    OtherKeysCount,
     /// If a key is held only because its lease was lost, its owner can return.
     OwnerReturns,
     /// Only a record at rest can be deleted, so that a fence never falls.
@@ -155,11 +183,7 @@ fn apply_filter_event(record: Option<Record>, event: &FilterEvent, env: &Env) ->
     match event {
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
-        FilterEvent::Complete { ticket, outcome } if ticket.is_late => {
-            late::complete(record, ticket, outcome, env)
-        }
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
-        FilterEvent::Fail(fail) if fail.timing == Timing::Late => late::fail(record, fail, env),
         FilterEvent::Fail(fail) => report::fail(record, fail, env),
     }
 }
@@ -183,10 +207,20 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
             age_us: env.now.since(*claimed_at),
             lease_left_us: lease_left_us(record, env),
         },
-        State::Completed { outcome, .. } => Verdict::Completed(outcome.clone()),
-        State::Retryable { not_before, .. } => {
-            Verdict::RetryLater { after_us: not_before.since(env.now) }
-        }
+        State::Completed { outcome, .. } => match record.known_success() {
+            // The service has said "done" after a failure was stored. That failure is no longer replayed.
+            Some(success) if !outcome.is_success() => {
+                Verdict::Observed { status: success.said_done.unwrap_or(200) }
+            }
+            Some(_) | None => Verdict::Completed(outcome.clone()),
+        },
+        State::Retryable { not_before, .. } => match record.open_call_until(env.now) {
+            Some(until) => Verdict::InProgress {
+                age_us: env.now.since(StoreTime(record.fence.0)),
+                lease_left_us: until.since(env.now),
+            },
+            None => Verdict::RetryLater { after_us: not_before.since(env.now) },
+        },
         State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
             Verdict::Asking { last_status: *last_status }
         }
@@ -220,26 +254,11 @@ impl Env {
     /// At `now`, in a store that last resumed at `resumed_at` (0 if never).
     #[must_use]
     pub fn new(now: StoreTime, resumed_at: StoreTime) -> Self {
-        Self {
-            now,
-            resumed_at,
-            is_clock_in_doubt: false,
-            has_loss: false,
-            void_mark: None,
-            #[cfg(test)]
-            without: None,
-        }
+        Self { now, resumed_at, ..Self::default() }
     }
 
-    #[cfg(test)]
     fn holds(&self, safeguard: Safeguard) -> bool {
         self.without != Some(safeguard)
-    }
-
-    #[cfg(not(test))]
-    #[expect(clippy::unused_self, reason = "only tests can remove a safeguard")]
-    const fn holds(&self, _: Safeguard) -> bool {
-        true
     }
 }
 
@@ -267,12 +286,18 @@ impl Step {
 impl Record {
     /// Enters `state`: every transition but a renewal goes through here.
     fn enter(&mut self, state: State, env: &Env) {
+        self.note_unreported_attempt(env);
+        let is_held = matches!(state, State::Held { .. });
+        self.attempts.was_held |= is_held || self.needs_decision(env.now, env.resumed_at);
+        self.enter_as_is(state, env);
+    }
+
+    /// The same without a note about the attempt that was in progress.
+    fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, .. } = state {
             self.protect_result(by);
             // The key decrypts the outcome, and is no longer needed.
             self.subject.key = String::new();
-            self.listening = Listening::default();
-            self.timed_out_at = None;
         }
         self.state = state;
         self.revision = self.revision.saturating_add(1);

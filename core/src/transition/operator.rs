@@ -3,8 +3,9 @@
 
 use super::{Env, Safeguard, Step, lease_left_us, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
+use crate::questions::pause_after_close_us;
+use crate::record::attempts::{ClearedBy, Fate};
 use crate::record::counter::Counter;
-use crate::record::success::is_success;
 use crate::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, State};
 use crate::time::StoreTime;
 
@@ -13,7 +14,9 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         return Step::unchanged(None, Reply::Operator(OperatorReply::NotFound));
     };
     match event {
-        OperatorEvent::Release { force } => release(record, seen, *force, env),
+        OperatorEvent::Release { force, accepts_other_keys } => {
+            release(record, seen, *force, *accepts_other_keys, env)
+        }
         OperatorEvent::Resolve { outcome, force } => resolve(record, seen, outcome, *force, env),
         OperatorEvent::Forget => forget(record, seen, env),
         OperatorEvent::ForgetError { location } => {
@@ -25,14 +28,20 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
         OperatorEvent::Close => close(record, seen, env),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
-        OperatorEvent::NoteDone { execution, is_order_paid_twice } => {
-            note_done(record, *execution, seen.fence, *is_order_paid_twice, env)
+        OperatorEvent::NoteDone { execution, status, is_order_paid_twice } => {
+            note_done(record, *execution, seen.fence, *status, *is_order_paid_twice, env)
         }
     }
 }
 
 /// Lets the next retry run. The key gets all its attempts back.
-fn release(mut record: Record, seen: Seen, force: bool, env: &Env) -> Step {
+fn release(
+    mut record: Record,
+    seen: Seen,
+    force: bool,
+    accepts_other_keys: bool,
+    env: &Env,
+) -> Step {
     let is_as_seen = is_as_seen(&record, seen, env);
     let (last_status, unknown) = match &record.state {
         State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
@@ -47,6 +56,16 @@ fn release(mut record: Record, seen: Seen, force: bool, env: &Env) -> Step {
         State::Retryable { last_status, unknown, .. } => (*last_status, *unknown),
         State::Held { last_status, .. } => (*last_status, true),
     };
+    // If the retry would run anyway, no doubt has told the operator of an attempt that may still run.
+    let was_blocked = !record.lets_retry_run(env.now);
+    record.note_unreported_attempt(env);
+    record.attempts.clear(ClearedBy::Operator, |attempt| {
+        was_blocked || attempt.may_run_until().is_none_or(|until| until <= env.now)
+    });
+    record.attempts.was_held |= was_blocked;
+    if accepts_other_keys {
+        record.attempts.other_keys_accepted_at = env.now;
+    }
     record.sent = 0;
     record.closed = 0;
     let not_before = StoreTime(0);
@@ -54,8 +73,8 @@ fn release(mut record: Record, seen: Seen, force: bool, env: &Env) -> Step {
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
 }
 
-/// Lets the next retry run, as if the attempts so far had never reached the service. But they stay counted,
-/// so a payment that always fails runs out of attempts.
+/// Lets the next retry run, as if the attempts so far had never reached the service. Growing pauses limit a
+/// payment that always fails.
 fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     let is_as_seen = is_as_seen(&record, seen, env);
     match &record.state {
@@ -67,11 +86,18 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
         State::Retryable { .. } => return unchanged(record, OperatorReply::WrongState),
         State::InProgress { .. } | State::Held { .. } => {}
     }
-    record.closed = record.sent;
-    record.timed_out_at = None;
+    record.note_unreported_attempt(env);
+    record.attempts.clear(ClearedBy::Service, |attempt| attempt.fate != Fate::Succeeded);
+    if env.holds(Safeguard::ClosedAttemptsAreFree) {
+        record.closed = record.sent;
+    }
     // The service knows the key with this request, so the key is not free for another request.
     record.note_effect();
-    let not_before = StoreTime(0);
+    // Older servers know a closed key by the time 0.
+    let not_before = match pause_after_close_us(record.closed) {
+        0 => StoreTime(0),
+        pause_us => env.now.plus(pause_us),
+    };
     let retryable =
         State::Retryable { last_status: None, not_before, unknown: false, released: false };
     record.enter(retryable, env);
@@ -86,6 +112,7 @@ fn note_done(
     mut record: Record,
     execution: ExecutionId,
     fence: Fence,
+    status: u16,
     is_order_paid_twice: bool,
     env: &Env,
 ) -> Step {
@@ -95,17 +122,22 @@ fn note_done(
         return unchanged(record, OperatorReply::Changed);
     }
     // An operator who has decided after the first "done" knew of it, so a second one undoes nothing.
-    let is_news = !record.is_said_done;
+    let is_news = !record.is_said_done();
     // A client that has heard "failed" pays again with a new key.
     let has_failed =
-        matches!(&record.state, State::Completed { outcome, .. } if !is_success(outcome.status));
+        matches!(&record.state, State::Completed { outcome, .. } if !outcome.is_success());
     let is_duplicate = is_order_paid_twice || (is_news && (has_failed || !is_latest_attempt));
     let is_newly_suspected = is_duplicate && record.history.suspect(execution, fence);
     if !is_news && !is_newly_suspected {
         return unchanged(record, OperatorReply::NotedDone);
     }
 
-    record.is_said_done = true;
+    if is_news {
+        let mut attempt = record.attempt_with(fence, env);
+        (attempt.fate, attempt.cleared_by) = (Fate::Succeeded, None);
+        (attempt.said_done, attempt.at) = (Some(status), env.now);
+        record.attempts.put(attempt);
+    }
     record.note_effect();
     if is_news && let State::Retryable { last_status, .. } = record.state {
         record.sent = record.sent.max(1);
@@ -144,6 +176,10 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
             return unchanged(record, OperatorReply::Live);
         }
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
+    }
+    if !outcome.is_success() {
+        record.note_unreported_attempt(env);
+        record.attempts.clear(ClearedBy::Operator, |_| true);
     }
     let outcome = outcome.clone();
     record.enter(State::Completed { outcome, by: CompletedBy::Operator }, env);

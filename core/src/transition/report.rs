@@ -1,12 +1,17 @@
 //! Renew, Complete and Fail: what an execution reports.
+//!
+//! A report is first noted for its attempt, also if it comes after a timeout or a lost lease. Then a success
+//! completes the key, whichever attempt has it. A failure changes the key's state only for the latest attempt:
+//! "declined" for attempt 1 says nothing about attempt 2, but "paid" is true in any case.
 
-use super::{Env, Safeguard, Step, verdict};
+use super::answer::Answer;
+use super::{Env, Safeguard, Step, forgery, verdict};
 use crate::fingerprint::Fingerprint;
 use crate::http::classify::status::may_hide_success;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
+use crate::record::attempts::{Attempt, Attempts, Call, Fate};
 use crate::record::counter::Counter;
-use crate::record::listening::{Listening, OpenCall};
-use crate::record::{CompletedBy, ExecutionId, Fence, History, Record, Sealed, State};
+use crate::record::{CompletedBy, ExecutionId, Fence, History, Past, Record, Sealed, State};
 use crate::time::StoreTime;
 
 /// The execution is still running, and extends its lease.
@@ -28,6 +33,10 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
         State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
+            // The attempt is running again, unless the service has answered for it meanwhile.
+            if record.attempt_with(record.fence, env).said_done.is_none() {
+                record.attempts.remove(record.fence);
+            }
             record
                 .enter(State::InProgress { claimed_at: env.now, lease_until: renewed_until }, env);
         }
@@ -54,6 +63,10 @@ pub(super) fn complete(
         return Step::changed(Some(record), Reply::Reported).counting(Counter::Restored);
     };
 
+    let answer = Answer::of_result(outcome);
+    if answer.fate == Fate::Succeeded {
+        forgery::give_back(&mut record, ticket);
+    }
     let fingerprint = &ticket.candidate.fingerprint;
     let is_followed_redirect =
         record.hops().iter().any(|hop| hop.outcome.is_same_response(outcome));
@@ -73,49 +86,70 @@ pub(super) fn complete(
         return Step::unchanged(Some(record), Reply::Reported);
     }
 
-    if is_rejection_of_closed_attempt(&record, ticket, outcome) {
-        return fenced(record, Some(fingerprint), env);
+    let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
+    let is_running = matches!(record.state, State::InProgress { .. });
+    if is_owner && is_running && record.attempts == Attempts::default() {
+        // The usual case: the key's only attempt ends, and its state says all there is to know.
+        record.enter_as_is(completed(), env);
+        return Step::changed(Some(record), Reply::Reported);
     }
 
-    // An outcome from an execution that has lost the key means that the request may have run twice.
-    let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
-    let is_newly_suspected = !is_owner && record.history.suspect(ticket.execution, ticket.fence);
-    let mut step = if accepts_outcome(&record.state, is_owner, ticket, env) {
+    // If an execution that has lost the key may have succeeded, the request may have run twice. But the
+    // service has promised that a closed attempt does nothing, and now only rejects it.
+    let is_rejected_as_closed =
+        answer.fate != Fate::Succeeded && record.attempt_with(ticket.fence, env).is_closed();
+    let may_be_duplicate = !is_owner && answer.fate.may_be_success() && !is_rejected_as_closed;
+    let is_newly_suspected =
+        may_be_duplicate && record.history.suspect(ticket.execution, ticket.fence);
+    let is_success = answer.fate == Fate::Succeeded;
+    let is_ignored = is_success && !takes_success(&record, is_owner, env);
+    let is_news = !is_ignored && record.note_answer(ticket.fence, answer, env);
+
+    let is_result = if is_success {
+        !is_ignored && !record.has_stored_success()
+    } else {
+        let is_latest = is_owner || (!is_running && !env.holds(Safeguard::FailureOfLatestOnly));
+        is_latest && record.unresolved() && !is_rejected_as_closed
+    };
+    let mut step = if !is_result {
+        fenced(record, Some(fingerprint), env)
+    } else if !is_success && record.known_success().is_some() {
+        let counts_as_hold = hold_for_known_success(&mut record, Some(outcome.status), env);
+        let mut step = fenced(record, Some(fingerprint), env);
+        step.counts.add(Counter::Holds, counts_as_hold.into());
+        Step { changed: counts_as_hold, ..step }
+    } else {
         record.enter(completed(), env);
         Step::changed(Some(record), Reply::Reported)
-    } else {
-        fenced(record, Some(fingerprint), env)
     };
-    if is_newly_suspected {
-        step.changed = true;
-        step.counts.add(Counter::SuspectedDuplicates, 1);
-    }
+    step.changed |= is_news || is_newly_suspected;
+    step.counts.add(Counter::SuspectedDuplicates, is_newly_suspected.into());
     step
 }
 
-/// The service has closed attempt 1, and rejects it with 409 when it arrives after all. That is not the
-/// result of the key: attempt 2 may run, or may have paid already.
-const fn is_rejection_of_closed_attempt(
-    record: &Record,
-    ticket: &Ticket,
-    outcome: &Sealed,
-) -> bool {
-    // An attempt that begins after a close has a higher `sent` than all closed ones.
-    let is_closed = record.closed > 0 && ticket.sent <= record.closed;
-    is_closed && outcome.status >= 400
-}
-
-/// Whether a key in `state` takes the outcome of the execution with `ticket` as its result.
-fn accepts_outcome(state: &State, is_owner: bool, ticket: &Ticket, env: &Env) -> bool {
-    match state {
-        State::Completed { .. } => false,
-        State::InProgress { .. } => {
-            is_owner || (ticket.is_late && env.holds(Safeguard::LateSuccessOvertakes))
-        }
+/// Always true, unless a test has removed a safeguard.
+fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
+    match record.state {
+        State::Completed { .. } => env.holds(Safeguard::SuccessOutranks),
+        State::InProgress { .. } => is_owner || env.holds(Safeguard::SuccessOutranks),
         State::Retryable { .. } | State::Held { .. } => {
             is_owner || env.holds(Safeguard::LateSuccessKept)
         }
     }
+}
+
+/// Only the service has told of the success, so there is no response to replay. The key waits for one, from the
+/// next answer or from a person. Returns false if it was held already.
+pub(super) fn hold_for_known_success(
+    record: &mut Record,
+    last_status: Option<u16>,
+    env: &Env,
+) -> bool {
+    let is_held = matches!(record.state, State::Held { .. });
+    if !is_held {
+        record.enter(State::Held { last_status, lost_lease: false }, env);
+    }
+    !is_held
 }
 
 /// The execution of a streamed response reports its status first, and later the whole response.
@@ -126,100 +160,118 @@ fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
         && outcome.text.len() > stored.text.len()
 }
 
-/// The execution has ended without a final outcome.
+/// The execution has ended without a final outcome, or has timed out and still listens.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
-    let Some(record) = record else { return Step::unchanged(None, Reply::Gone) };
+    let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
     // An execution without a fence never got the reply to its claim, so it cannot have sent anything.
-    let is_plausible = fail.fence.is_some() || fail.kind == FailKind::NeverSent;
-    if !is_plausible || !owns(&record, fail.execution, fail.fence) {
+    if fail.fence.is_none() && fail.kind != FailKind::NeverSent {
         return fenced(record, fail.fingerprint.as_ref(), env);
     }
-    match &record.state {
-        State::InProgress { .. } => end_attempt(record, fail, env),
-        State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
-            match fail.kind {
-                FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => {
-                    end_attempt(record, fail, env)
-                }
-                FailKind::Ambiguous => still_held(record, fail, env),
-            }
-        }
-        // The attempt has ended already, by an earlier copy of this report or by an operator.
-        State::Held { .. } | State::Retryable { .. } => {
-            Step::unchanged(Some(record), Reply::Reported)
-        }
-        State::Completed { .. } => fenced(record, fail.fingerprint.as_ref(), env),
+    let answer = Answer::of_failure(fail, env);
+    if !owns(&record, fail.execution, fail.fence) {
+        let is_news = note_earlier_failure(&mut record, fail, answer, env);
+        return Step { changed: is_news, ..fenced(record, fail.fingerprint.as_ref(), env) };
     }
-}
 
-/// The owner of a lost lease is back, but does not know the outcome either.
-fn still_held(mut record: Record, fail: &Fail, env: &Env) -> Step {
-    let Some(call) = open_call(&record, fail, env) else {
-        return Step::unchanged(Some(record), Reply::Reported);
+    let has_result = matches!(record.state, State::Completed { by, .. } if by == CompletedBy::Execution(fail.execution));
+    let is_news = !has_result && record.note_answer(record.fence, answer, env);
+    let is_ambiguous = fail.kind == FailKind::Ambiguous;
+    let is_late = fail.timing == Timing::Late && env.holds(Safeguard::LateAnswerDecides);
+    let is_awaited = match record.state {
+        State::InProgress { .. } => return end_attempt(record, fail, env),
+        State::Completed { .. } => {
+            return Step { changed: is_news, ..fenced(record, fail.fingerprint.as_ref(), env) };
+        }
+        State::Held { lost_lease, .. } => {
+            is_late || (lost_lease && env.holds(Safeguard::OwnerReturns))
+        }
+        // After a release, an operator has decided the key.
+        State::Retryable { unknown, released, .. } => is_late && unknown && !released,
     };
-    record.listening.begin(call);
-    record.timed_out_at = Some(env.now);
-    record.enter(State::Held { last_status: None, lost_lease: false }, env);
-    Step::changed(Some(record), Reply::Reported)
+    if is_news && is_awaited {
+        if !is_ambiguous {
+            return end_attempt(record, fail, env);
+        }
+        stay_unknown(&mut record, fail, env);
+    }
+    Step { changed: is_news, ..Step::unchanged(Some(record), Reply::Reported) }
 }
 
-/// The call on which the gateway still listens, if `fail` reports a timeout.
-fn open_call(record: &Record, fail: &Fail, env: &Env) -> Option<OpenCall> {
-    let Timing::TimedOut { listens_us } = fail.timing else { return None };
-    Some(OpenCall { fence: record.fence, until: env.now.plus(listens_us) })
+/// Notes the failure of an attempt that is no longer the latest. Returns whether the record has changed.
+fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &Env) -> bool {
+    let is_reporter = |past: &&Past| {
+        past.execution == fail.execution && fail.fence.is_none_or(|fence| fence == past.fence)
+    };
+    let Some(&Past { fence, suspected, .. }) = record.history.iter().find(is_reporter) else {
+        return false;
+    };
+    let Some(&before) = record.attempts.get(fence) else { return false };
+    let is_news = record.note_answer(fence, answer, env);
+    // An attempt from before a release is not suspected, and no longer counts in `sent`.
+    if is_news
+        && suspected
+        && answer.fate == Fate::NoEffect
+        && before.counted_fate() == Fate::MayRun
+    {
+        // It has cost the key an attempt while nobody knew that it did nothing.
+        record.sent = record.sent.saturating_sub(1).max(record.closed);
+    }
+    is_news
 }
 
-/// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has.
-pub(super) const fn is_timeout(fail: &Fail) -> bool {
-    // Cloudflare's 524 means the same as 504.
-    matches!(fail.timing, Timing::TimedOut { .. } | Timing::HungUp)
-        || matches!(fail.status, Some(504 | 524))
+/// The latest attempt's outcome was unknown, and still is. Operators see what its gateway has reported now.
+fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
+    let is_listening =
+        matches!(record.attempts.get(record.fence), Some(Attempt { call: Call::Open { .. }, .. }));
+    if fail.status.is_none() && !is_listening {
+        return;
+    }
+    let state = match record.state {
+        State::Retryable { not_before, unknown, released, .. } => {
+            State::Retryable { last_status: fail.status, not_before, unknown, released }
+        }
+        State::Held { .. } | State::InProgress { .. } | State::Completed { .. } => {
+            State::Held { last_status: fail.status, lost_lease: false }
+        }
+    };
+    record.enter(state, env);
 }
 
 /// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held.
-pub(super) fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
-    if let Some(call) = open_call(&record, fail, env) {
-        record.listening.begin(call);
-    }
-    if is_timeout(fail) {
-        record.timed_out_at = Some(env.now);
-    }
+fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let last_status = fail.status;
-    let unknown = match fail.kind {
-        // Neither has had an effect, so it costs the client no attempt.
-        FailKind::NeverSent | FailKind::Retryable => {
-            record.sent = record.sent.saturating_sub(1);
-            // A rule may risk a retry after a 503, but that is no proof.
-            if last_status.is_some_and(may_hide_success) {
-                record.note_effect();
-            }
-            false
-        }
-        // The upstream wants the retry, but has not said that another request may take the key.
-        FailKind::SendAgain => {
-            record.sent = record.sent.saturating_sub(1);
+    let unknown = fail.kind == FailKind::Ambiguous;
+    if !unknown {
+        // It costs the client no attempt.
+        record.sent = record.sent.saturating_sub(1);
+        // Neither a 503 nor the wish for a retry says that another request may take the key.
+        if fail.kind == FailKind::SendAgain || last_status.is_some_and(may_hide_success) {
             record.note_effect();
-            false
         }
-        FailKind::Ambiguous if record.holds_on_ambiguous() => {
-            record.enter(State::Held { last_status, lost_lease: false }, env);
-            return Step::changed(Some(record), Reply::Reported).counting(Counter::Holds);
-        }
-        FailKind::Ambiguous => true,
-    };
+    }
+    if record.known_success().is_some() {
+        let counts_as_hold = hold_for_known_success(&mut record, last_status, env);
+        let mut step = Step { changed: true, ..fenced(record, fail.fingerprint.as_ref(), env) };
+        step.counts.add(Counter::Holds, counts_as_hold.into());
+        return step;
+    }
+    if unknown && record.holds_on_ambiguous() {
+        record.enter(State::Held { last_status, lost_lease: false }, env);
+        return Step::changed(Some(record), Reply::Reported).counting(Counter::Holds);
+    }
     let not_before = env.now.plus(fail.retry_after_us);
     record.enter(State::Retryable { last_status, not_before, unknown, released: false }, env);
     Step::changed(Some(record), Reply::Reported)
 }
 
 /// Whether `execution` made the key's latest claim. If the execution knows its fence, that must match too.
-pub(super) fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
+fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }
 
 /// The reply to an execution that no longer owns the key. It compares fingerprints like a claim, so
 /// that a response only goes to its own request.
-pub(super) fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step {
+fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step {
     let verdict = match fingerprint {
         Some(fingerprint) if *fingerprint == record.candidate.fingerprint => verdict(&record, env),
         Some(fingerprint) => record.redirect_of(fingerprint).unwrap_or(Verdict::Mismatch),
@@ -231,6 +283,11 @@ pub(super) fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &En
 /// Restores a record that the store has lost, from its execution's ticket. The revision comes from the clock, so an
 /// operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
+    // Under a rule that holds, the earlier attempts were closed. Otherwise their outcomes are unknown.
+    let mut attempts = Attempts::default();
+    if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
+        attempts.put(Attempt::unreported(Fence(ticket.fence.0.saturating_sub(1)), 0, env.now));
+    }
     Record {
         subject: ticket.subject.clone(),
         candidate: ticket.candidate.clone(),
@@ -246,10 +303,8 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         history: History::default(),
         state,
         trail: None,
-        listening: Listening::default(),
-        timed_out_at: None,
+        attempts,
         kept_until: StoreTime(0),
         closed: 0,
-        is_said_done: false,
     }
 }

@@ -90,7 +90,7 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
         return Some(Obstacle::NoRejection);
     }
     // A payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
-    if record.may_have_acted() || !outcome.shows_no_work {
+    if record.may_have_acted() || record.may_have_succeeded() || !outcome.shows_no_work {
         return Some(Obstacle::MayHaveActed);
     }
     if !needs_location(outcome.status) {

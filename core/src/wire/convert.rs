@@ -18,7 +18,7 @@ use crate::operation::{
 use crate::record::{
     LocationDigest, OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms,
 };
-use crate::strangers::KEYS_MAX_LIMIT;
+use crate::retention::strangers::KEYS_MAX_LIMIT;
 use crate::time::StoreTime;
 
 // === operations ===
@@ -145,7 +145,9 @@ const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
 fn encode_fail(fail: Fail) -> wire::Fail {
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
-        FailKind::Retryable | FailKind::SendAgain => wire::FailKind::Retryable,
+        FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable => {
+            wire::FailKind::Retryable
+        }
         FailKind::Ambiguous => wire::FailKind::Ambiguous,
     };
     let listens_us = match fail.timing {
@@ -170,6 +172,7 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         is_late: fail.timing == Timing::Late,
         send_again_status,
         has_hung_up: fail.timing == Timing::HungUp,
+        is_unavailable: fail.kind == FailKind::Unavailable,
     }
 }
 
@@ -178,6 +181,7 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         wire::FailKind::Unspecified => return Err(WireError::OutOfRange("kind")),
         wire::FailKind::NeverSent => FailKind::NeverSent,
         wire::FailKind::Retryable if fail.send_again_status != 0 => FailKind::SendAgain,
+        wire::FailKind::Retryable if fail.is_unavailable => FailKind::Unavailable,
         wire::FailKind::Retryable => FailKind::Retryable,
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
@@ -344,7 +348,18 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
 }
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
-    let Sealed { status, version, secret, salt, text, redirect, location, shows_no_work } = sealed;
+    let Sealed {
+        status,
+        version,
+        secret,
+        salt,
+        text,
+        redirect,
+        location,
+        shows_no_work,
+        is_said_declined,
+        yields_to_other_key,
+    } = sealed;
     let redirect = redirect.map(|it| [it.from, it.to].concat()).unwrap_or_default();
     let location = location.map(|digest| digest.0.to_vec()).unwrap_or_default();
     wire::Sealed {
@@ -356,6 +371,8 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         redirect,
         location,
         shows_no_work,
+        is_said_declined,
+        yields_to_other_key,
     }
 }
 
@@ -378,6 +395,8 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
             Some(Box::new(LocationDigest(fixed(&sealed.location, "location")?)))
         },
         shows_no_work: sealed.shows_no_work,
+        is_said_declined: sealed.is_said_declined,
+        yields_to_other_key: sealed.yields_to_other_key,
     })
 }
 
@@ -438,6 +457,8 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             lease_left_us: claimed.lease_left_us,
             candidate: Some(encode_candidate(claimed.candidate)),
             terms: Some(encode_terms(claimed.terms)),
+            earlier_may_have_succeeded: (claimed.attempt > 1)
+                .then_some(claimed.earlier_may_have_succeeded),
         }),
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
             wire::result::Kind::Unreadable(wire::Unreadable {
@@ -466,7 +487,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             why: "the state endpoint only accepts operations of filters".to_owned(),
         }),
     };
-    wire::Result { kind: Some(kind) }
+    wire::Result { kind: Some(kind), ..wire::Result::default() }
 }
 
 /// A message as what the filter reads.
@@ -479,6 +500,11 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             fence: fence(claimed.fence)?.ok_or(WireError::Missing("fence"))?,
             attempt: claimed.attempt,
             sent: claimed.sent,
+            // An older server also counts closed attempts in `sent`, but only a rule that holds has any.
+            earlier_may_have_succeeded: claimed.earlier_may_have_succeeded.unwrap_or_else(|| {
+                let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
+                claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)
+            }),
             repeated: false,
             lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,
             candidate: decode_candidate(claimed.candidate)?,

@@ -3,15 +3,21 @@
 //! [`state_v1`] and [`record_v1`] are generated from `proto/state.proto` and `proto/record.proto`,
 //! and a test compares them. This module converts them to the core's types and checks them.
 
+mod attempts;
 mod budgets;
 mod checks;
 mod convert;
 mod first_format;
+mod key_standing;
 pub mod seal;
 mod stored;
 pub mod stream;
 
-#[expect(missing_docs, reason = "generated from proto/record.proto, which has the comments")]
+#[expect(
+    missing_docs,
+    clippy::doc_markdown,
+    reason = "generated from proto/record.proto, which has the comments"
+)]
 #[rustfmt::skip]
 pub mod record_v1;
 #[expect(
@@ -24,11 +30,13 @@ pub mod state_v1;
 
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
 pub use first_format::FirstRecord;
+pub use key_standing::with_key_standing;
 pub use prost::Message;
 pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
 
 pub use crate::bounds::{CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;
+use crate::record::key_standing::KeyStanding;
 
 /// Where filters call. It changes with the messages, so that an older server does not ignore a part of them.
 pub const BATCH_PATH: &str = "/state/v2/batch";
@@ -71,13 +79,15 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
     RawReply::decode(body).map_err(|error| WireError::Undecodable(error.to_string()))
 }
 
-/// Reads a result of a reply.
+/// Reads a result of a reply, and where its key stands if the server says so.
 ///
 /// # Errors
 /// If it is invalid. The operation's result is unknown then.
-pub fn read_result(result: &[u8]) -> Result<OperationResult, WireError> {
-    let result = state_v1::Result::decode(result);
-    decode_result(result.map_err(|error| WireError::Undecodable(error.to_string()))?)
+pub fn read_result(result: &[u8]) -> Result<(OperationResult, Option<KeyStanding>), WireError> {
+    let result = state_v1::Result::decode(result)
+        .map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let key = key_standing::decode_key_standing(&result);
+    Ok((decode_result(result)?, key))
 }
 
 /// Why a message is invalid.

@@ -29,10 +29,11 @@ pub struct Record {
     /// Older servers drop it. Without it, the key never passes to a different request.
     #[prost(message, optional, tag = "17")]
     pub trail: ::core::option::Option<Trail>,
-    /// The calls on which gateways listen for a late answer. Older servers drop them.
+    /// This field, `timed_out_at_us` and `is_said_done` repeat a part of `attempts` for older servers.
+    /// The calls on which gateways listen for a late answer.
     #[prost(message, repeated, tag = "18")]
     pub listening: ::prost::alloc::vec::Vec<OpenCall>,
-    /// When an attempt last timed out without a later answer, or 0. Older servers drop it.
+    /// When an attempt last timed out without a later answer, or 0.
     #[prost(uint64, tag = "19")]
     pub timed_out_at_us: u64,
     /// Until when an operator keeps the key. Older servers drop it, and honour the raised terms.
@@ -41,9 +42,12 @@ pub struct Record {
     /// How many of the sent attempts the service has closed. Older servers drop it, and then count them as unknown.
     #[prost(uint32, tag = "22")]
     pub closed: u32,
-    /// Whether the service has answered that an attempt has succeeded. Older servers drop it.
+    /// Whether the service has answered that an attempt has succeeded.
     #[prost(bool, tag = "23")]
     pub is_said_done: bool,
+    /// Older servers drop it. It is then derived from the other fields, as it is for a key's only attempt.
+    #[prost(message, optional, tag = "24")]
+    pub attempts: ::core::option::Option<Attempts>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }
@@ -60,6 +64,41 @@ pub mod record {
         #[prost(message, tag = "15")]
         Held(super::Held),
     }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Attempts {
+    #[prost(message, repeated, tag = "1")]
+    pub list: ::prost::alloc::vec::Vec<Attempt>,
+    #[prost(bool, tag = "2")]
+    pub was_held: bool,
+    #[prost(uint64, tag = "3")]
+    pub other_keys_accepted_at_us: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Attempt {
+    #[prost(uint64, tag = "1")]
+    pub fence: u64,
+    #[prost(uint32, tag = "2")]
+    pub number: u32,
+    #[prost(enumeration = "Fate", tag = "3")]
+    pub fate: i32,
+    #[prost(uint32, tag = "4")]
+    pub status: u32,
+    #[prost(enumeration = "Call", tag = "5")]
+    pub call: i32,
+    /// With an open call: when the gateway hangs up.
+    #[prost(uint64, tag = "6")]
+    pub listens_until_us: u64,
+    #[prost(uint64, tag = "7")]
+    pub at_us: u64,
+    #[prost(bool, tag = "8")]
+    pub is_cleared_by_operator: bool,
+    #[prost(bool, tag = "9")]
+    pub is_closed: bool,
+    #[prost(uint32, tag = "10")]
+    pub said_done: u32,
+    #[prost(bool, tag = "11")]
+    pub contradicts_result: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenCall {
@@ -141,4 +180,72 @@ pub struct Mark {
     pub fingerprint: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint32, tag = "5")]
     pub status: u32,
+}
+/// A value of a newer version reads as the first one, which claims the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Fate {
+    MayRun = 0,
+    NoEffect = 1,
+    Declined = 2,
+    Unknown = 3,
+    Succeeded = 4,
+}
+impl Fate {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::MayRun => "FATE_MAY_RUN",
+            Self::NoEffect => "FATE_NO_EFFECT",
+            Self::Declined => "FATE_DECLINED",
+            Self::Unknown => "FATE_UNKNOWN",
+            Self::Succeeded => "FATE_SUCCEEDED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FATE_MAY_RUN" => Some(Self::MayRun),
+            "FATE_NO_EFFECT" => Some(Self::NoEffect),
+            "FATE_DECLINED" => Some(Self::Declined),
+            "FATE_UNKNOWN" => Some(Self::Unknown),
+            "FATE_SUCCEEDED" => Some(Self::Succeeded),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Call {
+    Unreported = 0,
+    Open = 1,
+    HungUp = 2,
+    Ended = 3,
+}
+impl Call {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unreported => "CALL_UNREPORTED",
+            Self::Open => "CALL_OPEN",
+            Self::HungUp => "CALL_HUNG_UP",
+            Self::Ended => "CALL_ENDED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CALL_UNREPORTED" => Some(Self::Unreported),
+            "CALL_OPEN" => Some(Self::Open),
+            "CALL_HUNG_UP" => Some(Self::HungUp),
+            "CALL_ENDED" => Some(Self::Ended),
+            _ => None,
+        }
+    }
 }

@@ -247,6 +247,9 @@ pub struct Fail {
     /// The execution has timed out, and the gateway does not listen. Older servers ignore it.
     #[prost(bool, tag = "11")]
     pub has_hung_up: bool,
+    /// With the kind retryable: only the rule takes this 503 for harmless. Older servers ignore it.
+    #[prost(bool, tag = "12")]
+    pub is_unavailable: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fingerprint {
@@ -382,6 +385,12 @@ pub struct Sealed {
     /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
     #[prost(bool, tag = "8")]
     pub shows_no_work: bool,
+    /// The service has sent `Idempotency-Outcome: declined`.
+    #[prost(bool, tag = "9")]
+    pub is_said_declined: bool,
+    /// An operator has recorded this failure while another key of the order had paid, or may have.
+    #[prost(bool, tag = "10")]
+    pub yields_to_other_key: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -424,6 +433,12 @@ pub struct Tombstone {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
+    /// With a verdict: where the key stands. Older servers do not say.
+    #[prost(enumeration = "Standing", tag = "14")]
+    pub standing: i32,
+    /// The status of the key's result, or else of its last attempt. 0 if there is none.
+    #[prost(uint32, tag = "15")]
+    pub key_status: u32,
     #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub kind: ::core::option::Option<result::Kind>,
 }
@@ -476,6 +491,9 @@ pub struct Claimed {
     pub candidate: ::core::option::Option<Candidate>,
     #[prost(message, optional, tag = "6")]
     pub terms: ::core::option::Option<Terms>,
+    /// Whether an earlier attempt may have succeeded. Absent for a first attempt, and from older servers.
+    #[prost(bool, optional, tag = "7")]
+    pub earlier_may_have_succeeded: ::core::option::Option<bool>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Renewed {
@@ -650,6 +668,44 @@ impl OnAmbiguous {
             "ON_AMBIGUOUS_UNSPECIFIED" => Some(Self::Unspecified),
             "ON_AMBIGUOUS_REEXECUTE" => Some(Self::Reexecute),
             "ON_AMBIGUOUS_HOLD" => Some(Self::Hold),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Standing {
+    Unspecified = 0,
+    Running = 1,
+    Unknown = 2,
+    WaitsForRetry = 3,
+    Succeeded = 4,
+    Declined = 5,
+}
+impl Standing {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STANDING_UNSPECIFIED",
+            Self::Running => "STANDING_RUNNING",
+            Self::Unknown => "STANDING_UNKNOWN",
+            Self::WaitsForRetry => "STANDING_WAITS_FOR_RETRY",
+            Self::Succeeded => "STANDING_SUCCEEDED",
+            Self::Declined => "STANDING_DECLINED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STANDING_UNSPECIFIED" => Some(Self::Unspecified),
+            "STANDING_RUNNING" => Some(Self::Running),
+            "STANDING_UNKNOWN" => Some(Self::Unknown),
+            "STANDING_WAITS_FOR_RETRY" => Some(Self::WaitsForRetry),
+            "STANDING_SUCCEEDED" => Some(Self::Succeeded),
+            "STANDING_DECLINED" => Some(Self::Declined),
             _ => None,
         }
     }

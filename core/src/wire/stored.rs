@@ -2,6 +2,7 @@
 
 use prost::Message;
 
+use super::attempts::{OlderFields, decode_attempts, encode_attempts};
 use super::checks::{execution, fixed, optional_status};
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
@@ -9,7 +10,7 @@ use super::convert::{
 };
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
-use crate::record::listening::OpenCall;
+use crate::record::attempts::Attempts;
 use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Trail};
 use crate::time::StoreTime;
@@ -57,8 +58,8 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         fence: past.fence.0,
         suspected: past.suspected,
     };
-    let open_call =
-        |call: &OpenCall| wire::OpenCall { fence: call.fence.0, until_us: call.until.0 };
+    let OlderFields { listening, timed_out_at_us, is_said_done } = OlderFields::of(&record);
+    let attempts = encode_attempts(&record);
     let message = wire::Record {
         subject: Some(encode_subject(record.subject)),
         candidate: Some(encode_candidate(record.candidate)),
@@ -74,11 +75,12 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         state: Some(encode_state(record.state)),
         gateway: record.gateway,
         trail: record.trail.map(encode_trail),
-        listening: record.listening.calls().iter().map(open_call).collect(),
-        timed_out_at_us: record.timed_out_at.map_or(0, |at| at.0),
+        listening,
+        timed_out_at_us,
         kept_until_us: record.kept_until.0,
         closed: record.closed,
-        is_said_done: record.is_said_done,
+        is_said_done,
+        attempts,
     };
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
@@ -113,11 +115,12 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
             suspected: past.suspected,
         })
     };
-    let open_call = |call: wire::OpenCall| OpenCall {
-        fence: Fence(call.fence),
-        until: StoreTime(call.until_us),
+    let older = OlderFields {
+        listening: record.listening,
+        timed_out_at_us: record.timed_out_at_us,
+        is_said_done: record.is_said_done,
     };
-    Ok(Record {
+    let mut checked = Record {
         subject: decode_subject(record.subject)?,
         candidate: decode_candidate(record.candidate)?,
         terms: decode_terms(record.terms)?,
@@ -134,12 +137,15 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         ),
         state: decode_state(record.state.ok_or(WireError::Missing("state"))?)?,
         trail: record.trail.map(decode_trail).transpose()?,
-        listening: record.listening.into_iter().map(open_call).collect(),
-        timed_out_at: Some(StoreTime(record.timed_out_at_us)).filter(|at| at.0 > 0),
+        attempts: Attempts::default(),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
-        is_said_done: record.is_said_done,
-    })
+    };
+    checked.attempts = match &record.attempts {
+        Some(stored) => decode_attempts(stored)?,
+        None => older.attempts_of(&checked),
+    };
+    Ok(checked)
 }
 
 /// Records of older versions have the gateway in their state.

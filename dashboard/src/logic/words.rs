@@ -193,7 +193,7 @@ pub const fn happened(what: What) -> (&'static str, Tone) {
     let tone = match what {
         What::Claimed => Tone::Busy,
         What::Renewed | What::Retryable | What::Operator => Tone::Calm,
-        What::Suspected | What::Held => Tone::Warn,
+        What::Suspected | What::Contradicted | What::Held => Tone::Warn,
         What::Completed => Tone::Good,
     };
     (what.label(), tone)

@@ -85,6 +85,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_store_lost_total counter
     # TYPE latchkey_store_loss_open gauge
     # TYPE latchkey_store_clock_jumps_total counter
+    # TYPE latchkey_orders_paid_twice_total counter
     # TYPE latchkey_connections gauge
     # TYPE latchkey_gateway_workers gauge
     # TYPE latchkey_gateway_executions_in_flight gauge
@@ -127,6 +128,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     latchkey_store_lost_total 0
     latchkey_store_loss_open 0
     latchkey_store_clock_jumps_total 0
+    latchkey_orders_paid_twice_total 0
     latchkey_connections 0
     latchkey_gateway_workers 0
     latchkey_gateway_executions_in_flight 0

@@ -23,7 +23,7 @@ fn open_keys_are_listed_with_control_characters_escaped() {
     let listed = world.run(&["keys", "list", "--state", "held"]).ok();
     let row = listed.out.lines().nth(1).unwrap();
     assert!(row.starts_with(&identity("order-0000-0001")[..12]), "{row}");
-    for told in ["Needs decision", "Status 502", "1/3", "payments", "\\u{1b}[2J", "order-0000-0001"]
+    for told in ["Needs decision", "Status 500", "1/3", "payments", "\\u{1b}[2J", "order-0000-0001"]
     {
         assert!(row.contains(told), "{told}: {row}");
     }
@@ -59,7 +59,7 @@ fn a_key_is_shown_by_any_of_its_names() {
     let world = World::start();
     world.hold("order-17");
     let shown = world.run(&["keys", "show", &identity("order-17")]).ok().out;
-    for told in [&identity("order-17"), "order-17", "Needs decision: ", "Timeline", "Status 502."] {
+    for told in [&identity("order-17"), "order-17", "Needs decision: ", "Timeline", "Status 500."] {
         assert!(shown.contains(told), "{told}: {shown}");
     }
     for name in ["order-17", "ORDER-1", &identity("order-17")[..12], "request-of-order-17"] {

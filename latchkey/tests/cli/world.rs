@@ -66,10 +66,10 @@ impl World {
 
     /// A key whose outcome is unknown, and held.
     pub(crate) fn hold(&self, key: &str) {
-        self.hold_after(key, 502);
+        self.hold_after(key, 500);
     }
 
-    /// The same after this status. After a 504, the service may still be working, which is a doubt.
+    /// The same after this status. After any other than 500, the service may still be working, which is a doubt.
     pub(crate) fn hold_after(&self, key: &str, status: u16) {
         let ticket = self.claim(key);
         let fail = Fail {

@@ -171,7 +171,7 @@ impl Engine {
         let mut results = reply.results.into_iter();
         for id in batch.executions {
             match results.next().map(|result| read_result(&result)) {
-                Some(Ok(result)) => self.operation_answered(id, result, now_us, out),
+                Some(Ok((result, key))) => self.operation_answered(id, result, key, now_us, out),
                 Some(Err(_)) | None => self.retry_unanswered(id, now_us),
             }
             self.drop_if_over(id);

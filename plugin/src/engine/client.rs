@@ -1,9 +1,11 @@
 //! How an execution answers its client. The answer takes the stream, so no client is answered twice.
 
 use latchkey_core::config::Rule;
+use latchkey_core::http::hint::Hint;
 use latchkey_core::key;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
+use latchkey_core::record::key_standing::Standing;
 
 use super::Command;
 use super::execution::{Execution, FreshResponse, Report, Stage};
@@ -42,7 +44,7 @@ impl Execution {
         if self.stream.is_some() {
             out.push(Command::Count(metric));
         }
-        self.answer_client(answer, out);
+        self.answer_client(answer.about(self.key_standing, &rule.responses), out);
         self.stage = Stage::Gone;
     }
 
@@ -101,6 +103,9 @@ impl Execution {
             out.push(Command::Count(Metric::Unstored));
         }
         let Some(fresh) = answer.take() else { return };
+        let is_refusal = self.key_standing.is_some_and(|key| key.standing != Standing::Succeeded);
+        let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
+        let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);
         match fresh {
             FreshResponse::FromFilter { mut answer, is_body_in_outcome } => {
                 if is_body_in_outcome && let Report::Complete(Outcome::Response(response)) = report
@@ -112,13 +117,15 @@ impl Execution {
                         response.body.clone()
                     };
                 }
-                let answer = if unstored { answer.unstored() } else { answer };
+                let answer =
+                    if unstored { answer.unstored().with_hint(unstored_hint) } else { answer };
                 self.answer_client(answer, out);
             }
-            FreshResponse::PausedInEnvoy { should_retry } => {
+            FreshResponse::PausedInEnvoy { hint } => {
                 if let Some(stream) = self.stream.take() {
                     let expose = self.cross_origin;
-                    out.push(Command::Release { stream, unstored, expose, should_retry });
+                    let hint = unstored_hint.or(hint);
+                    out.push(Command::Release { stream, unstored, expose, hint });
                 }
             }
         }

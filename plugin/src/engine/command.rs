@@ -1,5 +1,6 @@
 //! What an engine asks the filter to do.
 
+use latchkey_core::http::hint::Hint;
 use latchkey_core::request::key_echo::KeyEcho;
 
 use crate::metric::Metric;
@@ -57,8 +58,8 @@ pub enum Command {
         unstored: bool,
         /// Whether scripts of other origins may read our fields.
         expose: bool,
-        /// What to tell client libraries about a retry. `None` leaves that to the upstream.
-        should_retry: Option<bool>,
+        /// Where the client stands. `None` leaves that to the upstream.
+        hint: Option<Hint>,
     },
     /// Let a stream's request pass unguarded.
     Pass {

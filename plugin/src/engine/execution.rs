@@ -3,8 +3,10 @@
 //! Other files of the engine add what an execution does at each stage.
 
 use latchkey_core::fingerprint::Fingerprint;
+use latchkey_core::http::hint::Hint;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::{Outcome, Redirect};
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::redirect::Delivery;
@@ -37,6 +39,12 @@ pub(super) struct Execution {
     pub(super) redirected: bool,
     /// See [`has_sign_of_work`](latchkey_core::http::classify::UpstreamResponse::has_sign_of_work).
     pub(super) has_sign_of_work: bool,
+    /// Whether its response has `Idempotency-Outcome: declined`.
+    pub(super) is_said_declined: bool,
+    /// Whether an earlier attempt of its key may have succeeded, as the state has said with the claim.
+    pub(super) earlier_may_have_succeeded: bool,
+    /// Where its key stands, by the state's last verdict or by its own response.
+    pub(super) key_standing: Option<KeyStanding>,
     pub(super) delivery: Delivery,
     /// Where its outcome sends the client.
     pub(super) redirect: Option<Box<Redirect>>,
@@ -133,8 +141,8 @@ pub(super) enum FreshResponse {
     FromFilter { answer: HttpResponse, is_body_in_outcome: bool },
     /// The upstream's response, which is paused in Envoy until the engine releases it.
     PausedInEnvoy {
-        /// What to tell client libraries about a retry. `None` leaves that to the upstream.
-        should_retry: Option<bool>,
+        /// Where the client stands. `None` leaves that to the upstream.
+        hint: Option<Hint>,
     },
 }
 
@@ -233,6 +241,9 @@ impl Execution {
             adopt_by_us: None,
             redirected: false,
             has_sign_of_work: false,
+            is_said_declined: false,
+            earlier_may_have_succeeded: false,
+            key_standing: None,
             delivery,
             redirect: None,
             key_echo: None,
@@ -291,6 +302,7 @@ impl Execution {
     pub(super) fn granted(&mut self, claimed: Claimed, sent_us: u64) {
         self.claim_may_have_landed = true;
         self.set_lease(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
+        self.earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
         self.ticket = Some(self.claim.ticket(claimed));
     }
 
@@ -327,6 +339,12 @@ impl Execution {
             self.ticket = None;
         }
         has_claim
+    }
+
+    /// Whether the upstream has its request, and the call is still open.
+    pub(super) const fn has_open_call(&self) -> bool {
+        matches!(self.stage, Stage::Executing)
+            || matches!(self.listening, Listening::AfterTimeout { .. })
     }
 
     /// Whether its claim surely holds.

@@ -145,7 +145,7 @@ impl CallResult {
     }
 
     /// The parts that tell what an answer means.
-    pub(super) fn classified(&self) -> UpstreamResponse<'_> {
+    pub(crate) fn classified(&self) -> UpstreamResponse<'_> {
         match self {
             Self::NotDispatched => UpstreamResponse::default(),
             Self::Ended { status, headers, body } => {

@@ -124,9 +124,9 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.note_sign_of_work(&answer, true);
+        execution.note_what_a_tombstone_hides(&answer, true);
         // Only the state gets this answer. The client has got the timeout instead.
-        let report = execution.interpret(rule, answer, arrival).report;
+        let report = execution.interpret(rule, answer, arrival).0.report;
         if !report.is_unknown() {
             out.push(Command::Count(Metric::LateAnswers));
         }

@@ -76,6 +76,7 @@ impl Execution {
         let outcome = Sealed {
             redirect: self.redirect.clone(),
             shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
+            is_said_declined: self.is_said_declined,
             ..sealed
         };
         Some(FilterEvent::Complete { ticket, outcome })

@@ -4,6 +4,7 @@ use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
+use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::wire::OperationResult;
 
 use super::client::Stored;
@@ -18,6 +19,7 @@ impl Engine {
         &mut self,
         id: u64,
         answer: OperationResult,
+        key: Option<KeyStanding>,
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
@@ -40,6 +42,9 @@ impl Engine {
             return self.retry_void(id, now_us);
         }
         execution.operation = OperationState::Idle;
+        if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
+            execution.key_standing = key;
+        }
         if !matches!(reply, Reply::Unpaid(_)) {
             execution.is_unpaid = false;
         }
@@ -127,10 +132,26 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
+        // An operator's release starts the count again, and may well be in spite of an open call.
+        let may_meet_open_call = claimed.sent > 1 || claimed.earlier_may_have_succeeded;
+        let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
         let Some(execution) = self.executions.get_mut(&id) else { return };
+        let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.granted(claimed, sent_us);
         execution.tries = 0;
         match execution.stage {
+            // The state does not know of that call, because this gateway has lost its lease.
+            Stage::Claiming { .. } | Stage::Waiting { .. } if meets_open_call => {
+                execution.key_standing =
+                    Some(KeyStanding { standing: Standing::Running, status: None });
+                execution.answer_with_verdict(
+                    Verdict::InProgress { age_us: 0, lease_left_us: 0 },
+                    rule,
+                    out,
+                );
+                execution.abandon();
+                self.remove_waiter(id, now_us);
+            }
             Stage::Claiming { .. } => self.send(id, now_us, out),
             Stage::Waiting { .. } => {
                 // If the grant came too late, the execution still leads the waiters, and claims again.
@@ -143,6 +164,13 @@ impl Engine {
             Stage::Abandoning => {}
             Stage::Executing | Stage::Reporting { .. } | Stage::Listening | Stage::Gone => {}
         }
+    }
+
+    /// Whether another execution of the same key still waits for the upstream. Only retries ask this.
+    fn has_other_open_call(&self, id: u64) -> bool {
+        let identity = self.executions.get(&id).map(|execution| execution.identity);
+        let mut others = self.executions.iter().filter(|(other_id, _)| **other_id != id);
+        others.any(|(_, other)| Some(other.identity) == identity && other.has_open_call())
     }
 
     /// Changes the claim as the state has asked, for the next call. The client's patience limits how often.

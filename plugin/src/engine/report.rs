@@ -3,8 +3,11 @@
 use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
+use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{FailKind, Ticket};
+use latchkey_core::record::attempts::Fate;
+use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
 use latchkey_core::time::StoreTime;
 
@@ -36,6 +39,15 @@ pub(super) struct Ending {
     response: FreshResponse,
 }
 
+/// What a response means for its execution.
+#[derive(Clone, Copy)]
+struct Classified {
+    origin: Origin,
+    meaning: Meaning,
+    key: KeyStanding,
+    hint: Option<Hint>,
+}
+
 impl Engine {
     /// The call to the upstream has ended, and execution `id` begins to report.
     pub(super) fn upstream_answered(
@@ -53,7 +65,7 @@ impl Engine {
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.note_sign_of_work(&answer, is_whole);
+        execution.note_what_a_tombstone_hides(&answer, is_whole);
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
         // If a renewal is under way, the report goes out after its reply.
@@ -99,29 +111,36 @@ impl Execution {
         answer_by_us: u64,
         out: &mut Vec<Command>,
     ) {
-        let Ending { report, response } = self.interpret(rule, answer, arrival);
+        let (Ending { report, response }, key) = self.interpret(rule, answer, arrival);
+        self.key_standing = Some(key);
         if report.is_unknown() {
             out.push(Command::Count(Metric::Ambiguous));
         }
-        let completes = matches!(report, Report::Complete(_));
+        let is_success = key.standing == Standing::Succeeded;
         self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
         self.tries = 0;
         if !arrival.has_room {
             // The client gets the body at once, and the state stores only a tombstone.
             self.answer_with_fresh_response(Stored::NotInTime, out);
-        } else if arrival.may_answer_early && completes && self.redirect.is_none() {
-            // Only for final outcomes: waiting duplicates still need the response of a failure.
+        } else if arrival.may_answer_early && is_success && self.redirect.is_none() {
+            // Only for successes: after a refusal, a client pays with a new key, so this key must not run again.
             // A client follows a redirect at once, and would find its key in progress.
             self.answer_with_fresh_response(Stored::Later, out);
         }
     }
 
-    /// What the state and the client get for the upstream's `answer`.
-    pub(super) fn interpret(&self, rule: &Rule, answer: CallResult, arrival: Arrival) -> Ending {
+    /// What the state and the client get for the upstream's `answer`, and where the key then stands.
+    pub(super) fn interpret(
+        &self,
+        rule: &Rule,
+        answer: CallResult,
+        arrival: Arrival,
+    ) -> (Ending, KeyStanding) {
         // The record's policy counts, which may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
-        let (origin, meaning) = self.classify(rule, &answer, arrival, on_ambiguous);
+        let Classified { origin, meaning, key, hint } =
+            self.classify(rule, &answer, arrival, on_ambiguous);
         let (status, mut headers, body) = match answer {
             CallResult::NotDispatched => (None, Vec::new(), Vec::new()),
             CallResult::Ended { status, headers, body } => (status, headers, body),
@@ -155,16 +174,18 @@ impl Execution {
             ending.record_status(meant);
         }
 
-        let completes = matches!(ending.report, Report::Complete(_));
-        let holds_key = ending.report.is_unknown() && on_ambiguous.holds();
-        if holds_key && on_ambiguous == OnAmbiguous::Ask {
-            // Only a retry gets the service's answer, and most clients would take a 500 for the result.
-            ending.response = ending.response.with_should_retry(true);
-        } else if (completes || holds_key) && status.is_some_and(responses::libraries_retry) {
-            // Client libraries retry some statuses by themselves. That is useless if no retry can run.
-            ending.response = ending.response.with_should_retry(false);
-        }
-        ending
+        ending.response = match ending.response {
+            FreshResponse::FromFilter { answer, is_body_in_outcome } => {
+                let answer = if answer.is_problem {
+                    answer.about(Some(key), &rule.responses)
+                } else {
+                    answer.with_hint(hint)
+                };
+                FreshResponse::FromFilter { answer, is_body_in_outcome }
+            }
+            FreshResponse::PausedInEnvoy { .. } => FreshResponse::PausedInEnvoy { hint },
+        };
+        (ending, key)
     }
 
     /// Who has sent `answer`, and what it means for the key.
@@ -174,13 +195,34 @@ impl Execution {
         answer: &CallResult,
         arrival: Arrival,
         on_ambiguous: OnAmbiguous,
-    ) -> (Origin, Meaning) {
+    ) -> Classified {
         let response = self.upstream_response(answer, arrival.is_whole);
         let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
         let origin =
             if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
         let meaning_by_rule = meaning(origin, &response, on_ambiguous, &rule.statuses);
-        (origin, self.claim.terms.meaning(meaning_by_rule, response.status))
+        let meaning = self.claim.terms.meaning(meaning_by_rule, response.status);
+
+        let status = match origin {
+            Origin::Upstream(status) | Origin::Filter(status) => Some(status),
+            Origin::NeverSent | Origin::Unknown => None,
+        };
+        let earlier = self.earlier_may_have_succeeded;
+        let standing = match (meaning, status) {
+            (Meaning::Final, Some(status)) => {
+                Standing::with_result(status, response.is_said_declined(), earlier)
+            }
+            (Meaning::Final, None) => Standing::Unknown,
+            (Meaning::Failed(kind), _) => {
+                Standing::without_result(earlier || Fate::of_failure(kind, status).may_be_success())
+            }
+        };
+        let key = KeyStanding { standing, status };
+        let hint = match meaning {
+            Meaning::Final => Hint::for_result(key),
+            Meaning::Failed(kind) => Hint::for_failure(&response, kind, on_ambiguous, standing),
+        };
+        Classified { origin, meaning, key, hint }
     }
 
     /// What tells the meaning of `answer` for this execution.
@@ -193,13 +235,17 @@ impl Execution {
         let mut response =
             answer.classified_for(&self.delivery, self.has_payment).with_ending(ending);
         response.redirected |= self.redirected;
-        response.follows_unknown = self.ticket().is_some_and(Ticket::follows_unknown);
+        // A ticket does not count a 503, behind which the service may still be working too.
+        response.follows_unknown =
+            self.earlier_may_have_succeeded || self.ticket().is_some_and(Ticket::follows_unknown);
         response
     }
 
-    /// A tombstone no longer shows what came before its status, so the execution remembers that.
-    pub(super) fn note_sign_of_work(&mut self, answer: &CallResult, is_whole: bool) {
-        self.has_sign_of_work |= self.upstream_response(answer, is_whole).has_sign_of_work();
+    /// A tombstone has only the status, so the execution remembers what else `answer` says.
+    pub(super) fn note_what_a_tombstone_hides(&mut self, answer: &CallResult, is_whole: bool) {
+        let response = self.upstream_response(answer, is_whole);
+        self.has_sign_of_work |= response.has_sign_of_work();
+        self.is_said_declined = response.is_said_declined();
     }
 
     /// How long a client should wait before the next attempt.
@@ -230,7 +276,7 @@ impl Ending {
         let body_to_store = (arrival.is_whole && arrival.has_room).then_some(&mut body);
         let outcome = responses::outcome(status, headers, body_to_store, &rule.store);
         let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { should_retry: None },
+            Execute::Attached => FreshResponse::PausedInEnvoy { hint: None },
             Execute::Detached { .. } => {
                 let is_body_in_outcome = matches!(outcome, Outcome::Response(_));
                 let answer = HttpResponse::fresh(status, headers, body, &rule.responses);
@@ -250,7 +296,7 @@ impl Ending {
         arrival: Arrival,
     ) -> Self {
         let response = match rule.execute {
-            Execute::Attached => FreshResponse::PausedInEnvoy { should_retry: None },
+            Execute::Attached => FreshResponse::PausedInEnvoy { hint: None },
             Execute::Detached { .. } => {
                 from_filter(HttpResponse::fresh(status, headers, body, &rule.responses))
             }
@@ -258,7 +304,10 @@ impl Ending {
         let (status, retry_after_us) = match kind {
             // A route of Envoy can redirect too, and the client needs no budget to follow it.
             FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
-            FailKind::Retryable | FailKind::SendAgain | FailKind::Ambiguous => {
+            FailKind::Retryable
+            | FailKind::SendAgain
+            | FailKind::Unavailable
+            | FailKind::Ambiguous => {
                 let max_s = rule.retry.retry_after_max_s;
                 (Some(status), responses::retry_after_us(status, headers, max_s, arrival.at))
             }
@@ -297,17 +346,6 @@ impl Ending {
         Self {
             report: Report::Fail { kind, status: None, retry_after_us: 0, has_timed_out },
             response: from_filter(HttpResponse::problem(&problem, &rule.responses)),
-        }
-    }
-}
-
-impl FreshResponse {
-    fn with_should_retry(self, yes: bool) -> Self {
-        match self {
-            Self::FromFilter { answer, is_body_in_outcome } => {
-                Self::FromFilter { answer: answer.with_should_retry(yes), is_body_in_outcome }
-            }
-            Self::PausedInEnvoy { .. } => Self::PausedInEnvoy { should_retry: Some(yes) },
         }
     }
 }

@@ -61,12 +61,7 @@ impl Engine {
         self.paused_ends.retain(|&PausedEnd { execution, stream, release_by_us }| {
             let waits = self.executions.contains_key(&execution) && now_us < release_by_us;
             if !waits {
-                out.push(Command::Release {
-                    stream,
-                    unstored: false,
-                    expose: false,
-                    should_retry: None,
-                });
+                out.push(Command::Release { stream, unstored: false, expose: false, hint: None });
             }
             waits
         });
@@ -86,7 +81,7 @@ impl Engine {
         let execution = self.executions.get(&id)?;
         let rule = self.config.rules.get(execution.rule)?;
         let arrival = self.arrival(id, &answer, true, now_us)?;
-        let report = execution.interpret(rule, answer, arrival).report;
+        let report = execution.interpret(rule, answer, arrival).0.report;
         matches!(report, Report::Complete(Outcome::Response(_))).then_some(report)
     }
 }

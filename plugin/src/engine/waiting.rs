@@ -27,6 +27,7 @@ use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Verdict;
+use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome};
 
 use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
@@ -226,15 +227,18 @@ impl Engine {
                 && let Some(rule) = self.config.rules.get(execution.rule)
             {
                 let awaited = self.waits.by_key.get(&execution.identity).map(|wait| wait.awaited);
-                let verdict = match awaited {
-                    Some(Awaited::Answer) => Verdict::Asking { last_status: None },
+                let (verdict, standing) = match awaited {
+                    Some(Awaited::Answer) => {
+                        (Verdict::Asking { last_status: None }, Standing::Unknown)
+                    }
                     Some(Awaited::Execution) | None => {
-                        Verdict::InProgress { age_us: 0, lease_left_us: 0 }
+                        (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
                     }
                 };
+                let key = Some(KeyStanding { standing, status: None });
                 let (answer, metric) = HttpResponse::verdict(verdict, rule);
                 out.push(Command::Count(metric));
-                execution.answer_client(answer, out);
+                execution.answer_client(answer.about(key, &rule.responses), out);
             }
             self.waiter_gone(id, now_us);
         }
@@ -270,6 +274,7 @@ impl Engine {
         let Some(execution) = self.executions.get(&leader) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         let (answer, metric) = HttpResponse::verdict(verdict, rule);
+        let answer = answer.about(execution.key_standing, &rule.responses);
         self.answer_waiters(leader, answer, metric, now_us, out);
     }
 
@@ -348,7 +353,9 @@ impl Execution {
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
         match (report, answer) {
             (Report::Complete(outcome), _) => {
-                Some(HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule))
+                let (answer, metric) =
+                    HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule);
+                Some((answer.about(self.key_standing, &rule.responses), metric))
             }
             (Report::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
             (Report::Fail { .. }, _) if asks && report.is_unknown() => None,

@@ -2,11 +2,15 @@
 
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{NoStore, ResponseRule, Rule, StoreRule};
-use latchkey_core::http::problem::{ErrorFormat, Kind, Problem, SHOULD_RETRY, should_retry};
+use latchkey_core::http::hint::{Hint, libraries_retry};
+use latchkey_core::http::problem::{
+    ErrorFormat, Kind, Problem, SHOULD_RETRY, STANDING_HEADER, key_headers, should_retry,
+};
 use latchkey_core::http::retry_after::{Backoff, RetryAfter, upstream_us};
 use latchkey_core::http::rpc::{ErrorResponse, Protocol};
 use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::operation::Verdict;
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::cors;
@@ -147,17 +151,37 @@ impl HttpResponse {
         }
     }
 
-    /// Tells client libraries not to retry.
-    #[must_use]
-    pub fn without_retry(self) -> Self {
-        self.with_should_retry(false)
+    /// Tells client libraries not to retry, whatever the upstream has advised.
+    fn without_retry(mut self) -> Self {
+        self.headers.retain(|(name, _)| !SHOULD_RETRY.contains(&name.as_str()));
+        self.headers.extend(should_retry(false));
+        self
     }
 
-    /// Tells client libraries whether to retry, whatever the upstream has advised.
+    /// Tells the client where it stands, whatever the upstream has advised.
     #[must_use]
-    pub fn with_should_retry(mut self, yes: bool) -> Self {
-        self.headers.retain(|(name, _)| !SHOULD_RETRY.contains(&name.as_str()));
-        self.headers.extend(should_retry(yes));
+    pub fn with_hint(mut self, hint: Option<Hint>) -> Self {
+        if let Some(hint) = hint {
+            self.headers.retain(|(name, _)| {
+                !SHOULD_RETRY.contains(&name.as_str()) && name != STANDING_HEADER
+            });
+            self.headers.extend(hint.headers());
+        }
+        self
+    }
+
+    /// An error about an existing `key` gets its standing and status. A replay gets a hint if it needs one.
+    #[must_use]
+    pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
+        let Some(key) = key else { return self };
+        if !self.is_problem {
+            return self.with_hint(Hint::for_result(key));
+        }
+        self.headers.extend(key_headers(key));
+        if let Some(problem) = &mut self.problem {
+            problem.key = Some(key);
+            self.body = problem.body(rule.errors);
+        }
         self
     }
 
@@ -295,12 +319,6 @@ impl HttpResponse {
         answer.outcome = REPLAYED;
         answer
     }
-}
-
-/// Whether client libraries retry a final answer with this status if nothing tells them not to.
-#[must_use]
-pub const fn libraries_retry(status: u16) -> bool {
-    matches!(status, 408 | 409 | 429 | 500..)
 }
 
 /// The outcome of an upstream's final answer. Without a body, or where that must not or cannot be

@@ -18,6 +18,7 @@ use std::time::Duration;
 use latchkey_core::budget::{AccountId, Entry, Limits, Posted, Posting};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Operation, Reply, Verdict};
+use latchkey_core::record::key_standing::KeyStanding;
 
 use crate::tables::dropped::Dropped;
 use crate::{Applied, Driver, Incident, StoreError};
@@ -184,7 +185,7 @@ impl Budgets {
 
     /// Pays for the `unpaid` claims, repeats them, and puts their replies into `results`.
     async fn pay(&self, unpaid: Vec<Placed>, applied: &mut Applied) {
-        let Applied { results, incidents, .. } = applied;
+        let Applied { results, standings, incidents, .. } = applied;
         let mut payers = BTreeMap::new();
         let mut others = Vec::new();
         for (at, priced) in unpaid {
@@ -209,7 +210,7 @@ impl Budgets {
         for (at, why) in denied.into_values() {
             place(at, why);
         }
-        let answers = self.claim_again(&granted, &others, incidents).await;
+        let answers = self.claim_again(&granted, &others, standings, incidents).await;
         let mut refunds = Vec::new();
         for (at, answered) in answers {
             if let Some((_, priced)) = granted.iter().find(|(payer, _)| *payer == at)
@@ -273,6 +274,7 @@ impl Budgets {
         &self,
         granted: &[Placed],
         others: &[Placed],
+        standings: &mut [Option<KeyStanding>],
         incidents: &mut Vec<Incident>,
     ) -> Vec<(usize, StoreReply)> {
         let paid = granted.iter().map(|(_, priced)| priced.paid());
@@ -287,6 +289,9 @@ impl Budgets {
         let results = match applied {
             Ok(applied) => {
                 incidents.extend(applied.incidents);
+                for (at, standing) in places.clone().zip(applied.standings) {
+                    standings[at] = standing;
+                }
                 applied.results
             }
             Err(error) => vec![Err(error); count],

@@ -1,6 +1,8 @@
 //! Applies a batch of operations. Every payment comes through here.
 
+use futures_util::future::join_all;
 use latchkey_core::operation::{Detour, Operation, Reply};
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::Home;
 
@@ -20,6 +22,8 @@ pub struct Applied {
     pub now: StoreTime,
     /// One for each operation, in their order.
     pub results: Vec<Result<Reply, StoreError>>,
+    /// For each result with a verdict: where its key stands.
+    pub standings: Vec<Option<KeyStanding>>,
     /// What went wrong with requests meanwhile.
     pub incidents: Vec<Incident>,
 }
@@ -40,7 +44,12 @@ impl Driver {
     pub async fn apply(&self, operations: Vec<Operation>) -> Result<Applied, StoreError> {
         if operations.is_empty() {
             let now = self.ping().await?;
-            return Ok(Applied { now, results: Vec::new(), incidents: Vec::new() });
+            return Ok(Applied {
+                now,
+                results: Vec::new(),
+                standings: Vec::new(),
+                incidents: Vec::new(),
+            });
         }
         // The steps below replace each of these results.
         let mut results = vec![Err(busy()); operations.len()];
@@ -70,12 +79,13 @@ impl Driver {
 
         // 6. Each reply goes to the place of its operation.
         let store_time = turns.iter().filter_map(Turn::store_time).min().or(homes.store_time);
+        let mut standings = vec![None; results.len()];
         let mut incidents = Vec::new();
         for turn in turns {
-            turn.hand_over(&mut results, &mut incidents, &self.bookkeeping);
+            turn.hand_over(&mut results, &mut standings, &mut incidents, &self.bookkeeping);
         }
         match store_time {
-            Some(now) => Ok(Applied { now, results, incidents }),
+            Some(now) => Ok(Applied { now, results, standings, incidents }),
             None => Err(results.into_iter().find_map(Result::err).unwrap_or_else(busy)),
         }
     }
@@ -142,6 +152,10 @@ impl Driver {
                     self.proven.doubt();
                 }
                 turn.take_answer(answer, self);
+            }
+            if turns.iter().any(Turn::needs_other_keys) {
+                let needing = turns.iter_mut().filter(|turn| turn.needs_other_keys());
+                join_all(needing.map(|turn| turn.read_other_keys(&self.bookkeeping.orders))).await;
             }
         }
     }

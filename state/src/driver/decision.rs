@@ -3,6 +3,7 @@
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::counter::Counts;
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::mark::Mark;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
@@ -64,6 +65,8 @@ pub(super) struct Decision {
     pub(super) counts: Counts,
     /// One for each operation.
     pub(super) replies: Vec<Reply>,
+    /// For each operation with a verdict: where the key stands.
+    pub(super) standings: Vec<Option<KeyStanding>>,
     pub(super) incidents: Vec<Incident>,
     pub(super) news: KeyNews,
 }
@@ -78,11 +81,13 @@ impl Question<'_> {
         let mut has_changed = false;
         let mut counts = Counts::default();
         let mut replies = Vec::with_capacity(self.operations.len());
+        let mut standings = Vec::with_capacity(self.operations.len());
         let mut incidents = Vec::new();
         let mut news = KeyNews::default();
         for batch_operation in self.operations {
             if batch_operation.is_void(self.store_time) {
                 replies.push(Reply::Void);
+                standings.push(None);
                 continue;
             }
             let operation = &batch_operation.operation;
@@ -101,6 +106,13 @@ impl Question<'_> {
             {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));
             }
+            let has_verdict =
+                matches!(step.reply, Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::Unpaid(_));
+            standings.push(match &step.record {
+                _ if !has_verdict => None,
+                Some(record) => Some(KeyStanding::of(record)),
+                None => mark.and_then(KeyStanding::of_mark),
+            });
             record = step.record;
             has_changed |= step.changed;
             counts.add_all(&step.counts);
@@ -108,9 +120,12 @@ impl Question<'_> {
         }
 
         if let Some(record) = &record {
-            // A renewal is no news for the label. A repeated claim may be, although it changes nothing:
-            // its first try can have failed to write the note.
-            if progress_before != Some(Progress::of(record)) || grants_claim(&replies) {
+            // A renewal is no news for the label. A repeated claim or report may be, although it changes
+            // nothing: its first try can have failed to write the note.
+            if progress_before != Some(Progress::of(record))
+                || grants_claim(&replies)
+                || replies.contains(&Reply::Reported)
+            {
                 news.label = LabelNote::of(self.name, record);
             }
             let names = || KeyNames::of(self.name, record, self.clients_key(stored_key.as_deref()));
@@ -127,7 +142,7 @@ impl Question<'_> {
                 };
             }
         }
-        Decision { record, has_changed, counts, replies, incidents, news }
+        Decision { record, has_changed, counts, replies, standings, incidents, news }
     }
 
     /// The key as the client has sent it. Empty if neither the stored record nor an operation has it.
@@ -168,6 +183,11 @@ impl Progress {
 
 pub(super) fn grants_claim(replies: &[Reply]) -> bool {
     replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)))
+}
+
+/// Whether a claim begins an attempt, and is not only granted again.
+pub(super) fn begins_attempt(replies: &[Reply]) -> bool {
+    replies.iter().any(|reply| matches!(reply, Reply::Claimed(claimed) if !claimed.repeated))
 }
 
 const fn is_replay(reply: &Reply) -> bool {

@@ -42,6 +42,7 @@ use std::time::Duration;
 
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::Safeguard;
 
 use crate::bookkeeping::Bookkeeping;
 use crate::clocks::Moment;
@@ -71,6 +72,8 @@ pub struct Driver {
     stamps: Stamps,
     bookkeeping: Bookkeeping,
     proven: space::Proven,
+    /// `None`, except in a test that shows why the safeguard is needed.
+    without: Option<Safeguard>,
 }
 
 impl Driver {
@@ -88,7 +91,15 @@ impl Driver {
             recent: Recent::default(),
             stamps: Stamps::default(),
             proven: space::Proven::default(),
+            without: None,
         }
+    }
+
+    /// The same driver, whose transitions lack a safeguard.
+    #[cfg(feature = "faulty")]
+    #[must_use]
+    pub fn without(self, safeguard: Option<Safeguard>) -> Self {
+        Self { without: safeguard, ..self }
     }
 
     /// Asks every part of the store for its clock. A server that had no answer for [`SILENCE_US`](crate::clocks::SILENCE_US)

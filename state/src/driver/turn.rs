@@ -7,13 +7,16 @@
 //!   A replay changes nothing, so the turn needs no second round.
 
 use latchkey_core::budget::Budget;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::label::recheck::{self, OrderKey};
 use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::operation::{Event, FilterEvent, Reply};
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::mark::{Mark, Stored};
-use latchkey_core::record::{Record, State};
+use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::Env;
 use latchkey_core::transition::swap::{self, Certainty, Next};
+use latchkey_core::transition::{Env, OtherKeysVerdict};
 use latchkey_core::wire::encode_record;
 
 use super::Driver;
@@ -27,6 +30,7 @@ use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
+use crate::labels::orders::Orders;
 use crate::tables::side_data::busy;
 use crate::{Addition, Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
@@ -37,17 +41,28 @@ pub(super) struct Turn<'o> {
     operations: &'o [BatchOperation],
     /// Whether the store has lost data that the key's claims must heed.
     pub(super) has_loss: bool,
+    other_keys: OtherKeys,
     /// What the next decision starts from.
     basis: Basis,
     /// The change that waits for the store's answer. `None` if the turn only asks for the record.
     sent: Option<SentChange>,
     /// The store's clock in its last answer.
     store_time: Option<StoreTime>,
-    /// These three are from the latest decision. They count only when the turn has succeeded.
+    /// These four are from the latest decision. They count only when the turn has succeeded.
     replies: Vec<Reply>,
+    standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
     news: KeyNews,
     status: Status,
+}
+
+/// What a turn knows about the other keys of its key's order.
+enum OtherKeys {
+    /// Only a key that was held needs them, before it runs again.
+    NotNeeded,
+    Needed(Box<Subject>),
+    /// `None` if they are unreadable.
+    Read(Option<Vec<OrderKey>>),
 }
 
 enum Status {
@@ -99,10 +114,12 @@ impl<'o> Turn<'o> {
             name,
             operations,
             has_loss: false,
+            other_keys: OtherKeys::NotNeeded,
             basis: Basis::guess(name, &first.event, &driver.owned),
             sent: None,
             store_time: None,
             replies: Vec::new(),
+            standings: Vec::new(),
             incidents: Vec::new(),
             news: KeyNews::default(),
             status: Status::Unfinished,
@@ -130,9 +147,18 @@ impl<'o> Turn<'o> {
             return Some(ask_for_record);
         }
 
-        let Decision { record, has_changed, counts, replies, incidents, news } =
-            self.decide(content, moment);
+        let Decision { record, has_changed, counts, replies, standings, incidents, news } =
+            self.decide(content, moment, driver);
+        if let (OtherKeys::NotNeeded, Some(record)) = (&self.other_keys, &record)
+            && record.looks_at_other_keys()
+            && decision::begins_attempt(&replies)
+        {
+            // This decision is void. The next one knows the other keys.
+            self.other_keys = OtherKeys::Needed(Box::new(record.subject.clone()));
+            return Some(ask_for_record);
+        }
         self.replies = replies;
+        self.standings = standings;
         self.incidents = incidents;
         self.news = news;
 
@@ -161,9 +187,28 @@ impl<'o> Turn<'o> {
         }
     }
 
-    fn decide(&self, content: Content, moment: Moment) -> Decision {
+    /// Reads the other keys of the key's order, if the next decision needs them.
+    pub(super) async fn read_other_keys(&mut self, orders: &Orders) {
+        let OtherKeys::Needed(subject) = &self.other_keys else { return };
+        match Box::pin(orders.other_keys(Identity(self.name.0), subject)).await {
+            Ok(keys) => self.other_keys = OtherKeys::Read(Some(keys)),
+            Err(StoreError::Unreadable(_)) => self.other_keys = OtherKeys::Read(None),
+            Err(error) => self.fail(error),
+        }
+    }
+
+    pub(super) const fn needs_other_keys(&self) -> bool {
+        matches!(self.other_keys, OtherKeys::Needed(_)) && !self.is_finished()
+    }
+
+    fn decide(&self, content: Content, moment: Moment, driver: &Driver) -> Decision {
         let void_mark = self.operations.iter().find_map(|operation| operation.void_mark);
-        let env = Env { has_loss: self.has_loss, void_mark, ..moment.into() };
+        let other_keys = match (&self.other_keys, content.record()) {
+            (OtherKeys::Read(keys), Some(record)) => recheck::verdict(record, keys.as_deref()),
+            (OtherKeys::NotNeeded | OtherKeys::Needed(_), _) | (_, None) => OtherKeysVerdict::Run,
+        };
+        let (has_loss, without) = (self.has_loss, driver.without);
+        let env = Env { has_loss, void_mark, other_keys, without, ..moment.into() };
         let question = Question {
             name: self.name,
             operations: self.operations,
@@ -264,6 +309,7 @@ impl<'o> Turn<'o> {
     pub(super) fn hand_over(
         self,
         results: &mut [Result<Reply, StoreError>],
+        standings: &mut [Option<KeyStanding>],
         incidents: &mut Vec<Incident>,
         bookkeeping: &Bookkeeping,
     ) {
@@ -277,12 +323,16 @@ impl<'o> Turn<'o> {
                 for (operation, reply) in self.operations.iter().zip(self.replies) {
                     results[operation.place] = Ok(reply);
                 }
+                for (operation, standing) in self.operations.iter().zip(self.standings) {
+                    standings[operation.place] = standing;
+                }
                 return;
             }
             Status::Failed(error) => error,
             // Another server has changed the record in every round.
             Status::Unfinished => busy(),
         };
+        bookkeeping.after_write_is_unconfirmed(&self.news);
         for operation in self.operations {
             results[operation.place] = Err(error.clone());
         }

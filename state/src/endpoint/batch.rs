@@ -9,7 +9,7 @@ use latchkey_core::wire::state_v1::{
     Alone, BatchReply, Failed, Gateway, Operation as OperationMessage, Result as ResultMessage,
     Unreadable, result,
 };
-use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply};
+use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply, with_key_standing};
 
 use super::tokens::Access;
 use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, ResultKind};
@@ -126,6 +126,7 @@ impl Pending {
         let room = if count > 1 { REPLY_BYTES_MAX } else { usize::MAX };
         let mut used = 0;
         let mut applied_results = applied.results.into_iter();
+        let mut standings = applied.standings.into_iter();
         let mut results = Vec::with_capacity(count);
         let mut notes = Vec::with_capacity(count);
         for (at, pending) in self.0.into_iter().enumerate() {
@@ -142,7 +143,13 @@ impl Pending {
                         it.text = Vec::new();
                     }
                     let reply = result.as_ref().and_then(|result| result.as_ref().ok());
-                    (kind, reply.map(|reply| Note::new(counted, reply)), encode_result(result))
+                    let note = reply.map(|reply| Note::new(counted, reply));
+                    let (result_kind, message) = encode_result(result);
+                    (
+                        kind,
+                        note,
+                        (result_kind, with_key_standing(message, standings.next().flatten())),
+                    )
                 }
                 Err(error) => {
                     (OperationKind::Invalid, None, failed(format!("not an operation: {error}")))
@@ -183,5 +190,5 @@ fn failed(why: String) -> (ResultKind, ResultMessage) {
 }
 
 fn message_of(kind: result::Kind) -> ResultMessage {
-    ResultMessage { kind: Some(kind) }
+    ResultMessage { kind: Some(kind), ..ResultMessage::default() }
 }

@@ -79,7 +79,7 @@ impl Endpoint {
         }
         // Gateways need a lower bound of the store's clock, and the store read its clock before `at`.
         let now = store_time.plus(age.as_micros() as u64);
-        Some(Applied { now, results: Vec::new(), incidents: Vec::new() })
+        Some(Applied { now, results: Vec::new(), standings: Vec::new(), incidents: Vec::new() })
     }
 
     /// Fails if the last ping has failed, and the store still does not answer.

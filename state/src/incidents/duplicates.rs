@@ -127,8 +127,12 @@ impl Duplicate {
     }
 
     fn name(&self) -> Name {
-        let digest =
+        let mut digest =
             Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
+        // One attempt can be both a second run of its key and a second payment of its order.
+        if self.cause == Cause::OrderPaidTwice {
+            digest.update(b"order");
+        }
         let mut name = self.list().before(self.at_us);
         name.0[9..ID_BYTES].copy_from_slice(&digest.finalize()[9..ID_BYTES]);
         name.0[ID_BYTES..].fill(0);
@@ -184,6 +188,15 @@ impl Duplicates {
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
         let duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
+        for Duplicate { rule, request_id, .. } in
+            duplicates.iter().filter(|it| it.cause == Cause::Contradiction)
+        {
+            error!(
+                rule,
+                request_id,
+                "the service has contradicted a key's result. See `latchkey duplicates`"
+            );
+        }
         // The caller can be cancelled during the write, so the entries are remembered first.
         self.remember(&duplicates);
         if let Err(error) = self.write(duplicates).await {
@@ -202,6 +215,12 @@ impl Duplicates {
     /// # Errors
     /// If the store cannot be reached. Some of the entries may have been written.
     pub async fn write(&self, duplicates: Vec<Duplicate>) -> Result<(), StoreError> {
+        self.write_new(duplicates).await.map(drop)
+    }
+
+    /// The same. Returns how many entries did not exist yet.
+    pub(crate) async fn write_new(&self, duplicates: Vec<Duplicate>) -> Result<u64, StoreError> {
+        let mut added = 0;
         let mut by_name = BTreeMap::new();
         for duplicate in duplicates {
             by_name.entry(duplicate.name()).or_insert(duplicate);
@@ -214,6 +233,7 @@ impl Duplicates {
             let answers = self.table().add_all(chunk).await;
             let mut result = Ok(());
             for (name, answer) in names.into_iter().zip(answers) {
+                added += u64::from(matches!(answer, Ok(None)));
                 match answer {
                     Ok(_) | Err(StoreError::Unreadable(_)) => {
                         self.unwritten().remove(&name);
@@ -223,7 +243,7 @@ impl Duplicates {
             }
             result?;
         }
-        Ok(())
+        Ok(added)
     }
 
     /// Up to `limit` entries of `list` after the place `after`, the latest first. Only the last page is short.

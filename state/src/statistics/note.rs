@@ -183,7 +183,7 @@ fn failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
         // Without a fence, the gateway gave up its claim before it tried the upstream.
         FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
-        FailKind::Retryable | FailKind::SendAgain | FailKind::Ambiguous => {
+        FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable | FailKind::Ambiguous => {
             upstream_error(fail.status)
         }
     }

@@ -133,6 +133,7 @@ fn claimed(attempt: u32, repeated: bool) -> Reply {
         fence: Fence(1),
         attempt,
         sent: attempt,
+        earlier_may_have_succeeded: false,
         repeated,
         lease_left_us: LEASE_US - 1,
         candidate,

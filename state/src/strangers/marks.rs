@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::record::{Record, State};
-use latchkey_core::strangers::REFUSED_KEPT_US;
+use latchkey_core::retention::strangers::REFUSED_KEPT_US;
 use latchkey_core::time::StoreTime;
 
 use super::queue::Item;

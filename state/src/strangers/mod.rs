@@ -1,4 +1,4 @@
-//! Keeps each rule's [leftovers](latchkey_core::strangers) within its limit.
+//! Keeps each rule's [leftovers](latchkey_core::retention::strangers) within its limit.
 //!
 //! A server notes each leftover that it writes, and adds its notes to a [`queue`] in the store every
 //! second. All servers share the queues, and a restart keeps them. If a queue is too long, any server
@@ -22,7 +22,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::Record;
-use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US};
+use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
 

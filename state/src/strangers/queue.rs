@@ -5,7 +5,7 @@
 
 use latchkey_core::key::identity::framed_digest;
 use latchkey_core::record::Subject;
-use latchkey_core::strangers::Leftover;
+use latchkey_core::retention::strangers::Leftover;
 use latchkey_core::time::StoreTime;
 use prost::Message as _;
 

@@ -3,7 +3,7 @@
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Verdict,
 };
-use latchkey_core::record::listening::Listening;
+use latchkey_core::record::attempts::Attempts;
 use latchkey_core::record::{Fence, HISTORY_MAX, History, OnAmbiguous, Record, State, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
@@ -38,11 +38,9 @@ async fn an_absent_key_is_claimed_and_recorded() {
         changed_at: now,
         history: History::default(),
         state: State::InProgress { claimed_at: now, lease_until: now.plus(LEASE_US) },
-        listening: Listening::default(),
-        timed_out_at: None,
+        attempts: Attempts::default(),
         kept_until: StoreTime::default(),
         closed: 0,
-        is_said_done: false,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }
@@ -258,7 +256,7 @@ async fn stricter_terms_hold_what_was_left_to_be_executed_again() {
     assert_eq!(record.state, State::Held { last_status: Some(503), lost_lease: false });
     assert_eq!(world.counts().await.holds, 1);
 
-    world.operate(2, OperatorEvent::Release { force: false }).await;
+    world.operate(2, OperatorEvent::Release { force: false, accepts_other_keys: false }).await;
     world.win_as(2, claim_under(2, OnAmbiguous::Hold)).await;
 }
 
@@ -308,5 +306,5 @@ async fn late_operations_do_nothing() {
     }
     let on_time = Event::Filter { void_after: world.now(), event: FilterEvent::Claim(claim(1)) };
     assert!(matches!(world.attempt(1, on_time).await.unwrap(), Reply::Claimed(_)));
-    world.operate(2, OperatorEvent::Release { force: true }).await;
+    world.operate(2, OperatorEvent::Release { force: true, accepts_other_keys: false }).await;
 }

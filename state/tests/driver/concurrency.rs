@@ -42,16 +42,12 @@ async fn a_take_over_never_overwrites_a_completion() {
         both.spawn(one(world.driver(), completing));
         both.spawn(one(world.driver(), claiming(identity(key), claim(2))));
         let replies = both.join_all().await;
-        let settled = replies.contains(&Reply::Reported);
+        let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
         let claimed = replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)));
-        assert!(settled != claimed, "one of the two: {replies:?}");
-        if settled {
-            let replay = Reply::NotClaimed(Verdict::Completed(response(1)));
-            assert!(replies.contains(&replay), "{replies:?}");
-            assert_eq!(world.claim(key, 3).await, replay);
-        } else {
-            taken_over += 1;
-        }
+        assert!(replies.contains(&Reply::Reported), "a success always counts: {replies:?}");
+        assert!(claimed || replies.contains(&replay), "{replies:?}");
+        assert_eq!(world.claim(key, 3).await, replay);
+        taken_over += u64::from(claimed);
     }
     assert_eq!(world.counts().await.take_overs, taken_over);
 }

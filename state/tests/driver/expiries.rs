@@ -91,7 +91,7 @@ async fn a_released_key_leaves_no_note_even_if_a_server_remembers_it_as_running(
         identity: identity(1),
         event: Event::Operator {
             seen: world.seen(1).await,
-            event: OperatorEvent::Release { force: true },
+            event: OperatorEvent::Release { force: true, accepts_other_keys: false },
         },
     };
     world.another().await.apply(vec![release]).await.unwrap();
@@ -115,5 +115,5 @@ async fn a_kept_key_keeps_the_history_of_its_label() {
     world.driver().apply(vec![Operation { identity: identity(1), event }]).await.unwrap();
     let history =
         world.driver().bookkeeping().labels.histories(&[&ticket.subject]).await.remove(0).unwrap();
-    assert!(history.expires_at() >= world.now().plus(for_us));
+    assert!(history.keys[0].until_us >= world.now().plus(for_us).0);
 }

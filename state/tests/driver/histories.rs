@@ -395,7 +395,12 @@ impl Play {
                 }))
             }
             Act::Release { force, view } => {
-                self.operator(key, view, OperatorEvent::Release { force }).await
+                self.operator(
+                    key,
+                    view,
+                    OperatorEvent::Release { force, accepts_other_keys: false },
+                )
+                .await
             }
             Act::Resolve { force, view } => {
                 let event = OperatorEvent::Resolve { outcome: response(99), force };

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
+use latchkey_core::label::{KEYS_MAX, OrderHistory, Standing};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Subject};
 use latchkey_state::faulty::Fault;
@@ -21,7 +21,7 @@ fn labelled(execution: u8) -> Claim {
 }
 
 /// What another server reads.
-async fn history(world: &World) -> LabelHistory {
+async fn history(world: &World) -> OrderHistory {
     world.another().await.bookkeeping().labels.histories(&[&order()]).await.remove(0).unwrap()
 }
 
@@ -58,7 +58,7 @@ async fn a_claim_that_is_not_granted_leaves_no_history() {
     let reply = world.claim_as(1, labelled(2)).await;
     assert!(matches!(reply, Reply::NotClaimed(_)), "{reply:?}");
     world.driver().bookkeeping().labels.flush().await.unwrap();
-    assert_eq!(history(&world).await, LabelHistory::default());
+    assert_eq!(history(&world).await, OrderHistory::default());
 }
 
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn payments_that_share_a_label_all_run_when_several_servers_race() {
     }
     let history = history(&world).await;
     assert_eq!(history.keys.len(), KEYS_MAX);
-    assert!(history.overflows_until_us.is_some());
+    assert!(history.lacks_own_keys);
 }
 
 #[tokio::test]

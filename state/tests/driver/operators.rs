@@ -5,7 +5,7 @@ use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, State};
 
 use crate::support::{LEASE_US, SECOND_US, World, claim, claim_under, in_progress, response};
 
-const RELEASE: OperatorEvent = OperatorEvent::Release { force: false };
+const RELEASE: OperatorEvent = OperatorEvent::Release { force: false, accepts_other_keys: false };
 
 fn resolve(force: bool) -> OperatorEvent {
     OperatorEvent::Resolve { outcome: response(9), force }
@@ -42,7 +42,7 @@ async fn only_a_forced_release_ends_a_running_execution() {
     assert_eq!(world.operate(1, resolve(false)).await, OperatorReply::Live);
     let running = Reply::NotClaimed(in_progress(SECOND_US, LEASE_US - SECOND_US));
     assert_eq!(world.claim(1, 2).await, running);
-    let force = OperatorEvent::Release { force: true };
+    let force = OperatorEvent::Release { force: true, accepts_other_keys: false };
     assert_eq!(world.operate(1, force).await, OperatorReply::Released);
     assert_eq!(world.win(1, 2).await.attempt, 2);
 }

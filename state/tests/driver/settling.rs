@@ -3,7 +3,7 @@
 use latchkey_core::operation::{
     Fail, FailKind, FilterEvent, OperatorEvent, Reply, Ticket, Verdict,
 };
-use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, State, Subject};
+use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, Sealed, State, Subject};
 
 use crate::support::{
     LEASE_US, SECOND_US, World, candidate, claim, claim_under, execution, fail, in_progress,
@@ -168,11 +168,23 @@ async fn a_fenced_completion_gets_what_counts_now() {
     world.pass(LEASE_US).await;
     let second = world.win(1, 2).await;
     let running = Reply::Fenced(in_progress(0, LEASE_US));
-    assert_eq!(world.complete(1, &first, response(1)).await, running);
-    assert_eq!(world.complete(1, &first, response(1)).await, running);
+    let decline = || Sealed { status: 402, ..response(1) };
+    assert_eq!(world.complete(1, &first, decline()).await, running);
+    assert_eq!(world.complete(1, &first, decline()).await, running);
     assert_eq!(world.complete(1, &second, response(2)).await, Reply::Reported);
     let done = Reply::Fenced(Verdict::Completed(response(2)));
-    assert_eq!(world.complete(1, &first, response(1)).await, done);
+    assert_eq!(world.complete(1, &first, decline()).await, done);
+}
+
+#[tokio::test]
+async fn an_earlier_success_is_the_result_while_a_later_attempt_runs() {
+    let world = World::start().await;
+    let first = world.win(1, 1).await;
+    world.pass(LEASE_US).await;
+    let second = world.win(1, 2).await;
+    assert_eq!(world.complete(1, &first, response(1)).await, Reply::Reported);
+    let done = Reply::Fenced(Verdict::Completed(response(1)));
+    assert_eq!(world.complete(1, &second, response(2)).await, done);
     assert_eq!(world.counts().await.suspected_duplicates, 1);
 }
 

@@ -3,13 +3,13 @@
 use std::ops::Range;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::label::{KEYS_MAX, LabelHistory, Standing};
+use latchkey_core::label::{KEYS_MAX, OrderHistory, Standing};
 use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
 };
 use latchkey_core::record::{OnAmbiguous, Strangers, Subject, Terms};
+use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_core::seal::Sealed;
-use latchkey_core::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_state::Collection;
 use latchkey_state::faulty::Fault;
 
@@ -86,7 +86,7 @@ fn entries(world: &World, collection: Collection) -> usize {
     world.store.store.entry_count(collection)
 }
 
-async fn history(world: &World, label: &str) -> LabelHistory {
+async fn history(world: &World, label: &str) -> OrderHistory {
     let subject = Subject { label: label.to_owned(), ..subject() };
     world.driver().bookkeeping().labels.histories(&[&subject]).await.remove(0).unwrap()
 }
@@ -127,7 +127,7 @@ async fn confirmed_running_and_decided_events_stay() {
         run(&world, 0, event(0, 2), 201).await;
         world.win_as(1, event(1, 2)).await;
         world.operate(2, OperatorEvent::Resolve { outcome: response(2), force: false }).await;
-        world.operate(3, OperatorEvent::Release { force: false }).await;
+        world.operate(3, OperatorEvent::Release { force: false, accepts_other_keys: false }).await;
         forge(&world, 10..20, status).await;
         trim(&world).await;
         assert_eq!(stored(&world, 0..20).await, [0, 1, 2, 3, 17, 18, 19]);
@@ -224,17 +224,20 @@ async fn forgeries_that_overflow_a_label_leave_only_its_real_keys() {
         for key in (first..).take(KEYS_MAX + 2) {
             run(&world, key, labelled(event(key, 1), label), 500).await;
         }
-        assert!(history(&world, label).await.overflows_until_us.is_some());
+        assert!(history(&world, label).await.lacks_own_keys);
     }
     run(&world, 1, labelled(request(1, 1, None), "paid meanwhile"), 201).await;
     forge(&world, 100..100 + LIMIT, 500).await;
     trim(&world).await;
     let paid = history(&world, "paid").await;
     let standings: Vec<_> = paid.keys.iter().map(|key| key.standing).collect();
-    assert_eq!((standings, paid.overflows_until_us), (vec![Standing::Succeeded], None));
-    assert_eq!(history(&world, "made up").await, LabelHistory::default());
+    assert_eq!((standings, paid.lacks_own_keys), (vec![Standing::Succeeded], false));
+    assert_eq!(history(&world, "made up").await, OrderHistory::default());
     let incomplete = history(&world, "paid meanwhile").await;
-    assert!(incomplete.overflows_until_us.is_some(), "it has left out a payment");
+    assert!(
+        incomplete.keys.iter().any(|key| key.standing == Standing::Succeeded),
+        "it has lost a payment"
+    );
 }
 
 #[tokio::test]

@@ -69,7 +69,7 @@ async fn refuses_everything(kind: Damage) {
         in_time(FilterEvent::Renew(ticket.clone())),
         in_time(complete),
         in_time(FilterEvent::Fail(fail(&ticket, FailKind::Retryable))),
-        operator(seen, OperatorEvent::Release { force: true }),
+        operator(seen, OperatorEvent::Release { force: true, accepts_other_keys: false }),
         operator(seen, resolve),
         operator(seen, OperatorEvent::Forget),
     ] {

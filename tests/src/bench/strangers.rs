@@ -7,7 +7,7 @@ use anyhow::{Context as _, ensure};
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use futures_util::future::try_join_all;
-use latchkey_core::strangers::KEYS_MAX_DEFAULT;
+use latchkey_core::retention::strangers::KEYS_MAX_DEFAULT;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};

@@ -155,7 +155,7 @@ async fn the_stuck_keys_of_a_bad_night_are_released_by_client_and_cause() {
         let anna = visit.sign_in(act, "operator", &format!("/in-flight?limit={page}")).await?;
         anna.lists(page).await?;
         let started = std::time::Instant::now();
-        anna.choose("form.filters select[aria-label='Cause']", "no_response").await?;
+        anna.choose("form.filters select[aria-label='Cause']", "error_status").await?;
         anna.choose("form.filters select[aria-label='Client']", "client-7").await?;
         anna.until(
             "the client's keys are listed",

@@ -3,7 +3,8 @@
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};
 use latchkey_core::label::{KEYS_MAX, Standing};
-use latchkey_core::record::{Record, State};
+use latchkey_core::record::Record;
+use latchkey_core::record::attempts::{Attempt, Call};
 use latchkey_core::time::StoreTime;
 
 use crate::time_text;
@@ -17,14 +18,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
     let order = &record.subject.label;
     let (kind, fact, other) = match doubt {
         doubt::Doubt::StillWorking { until } => {
-            let cause = match record.state {
-                State::InProgress { .. } | State::Held { lost_lease: true, .. } => {
-                    "The gateway was lost during the request"
-                }
-                State::Held { .. } | State::Retryable { .. } | State::Completed { .. } => {
-                    "The request timed out"
-                }
-            };
+            let cause = why_it_may_run(record, *until);
             let fact = format!(
                 "{cause}. The service may still be working on it until {}, even if its records show nothing yet.",
                 time(*until)
@@ -86,16 +80,42 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         doubt::Doubt::CannotCheck(Gap::Unreadable) => {
             (DoubtKind::CannotCheck, OTHER_KEYS_UNREADABLE.to_owned(), None)
         }
-        doubt::Doubt::CannotCheck(Gap::TooManyKeys) => {
+        doubt::Doubt::CannotCheck(Gap::OtherClients) => {
+            let fact = format!(
+                "Latchkey cannot check whether the line is about another client's order, because more than \
+                 {KEYS_MAX} keys have its label. Match by the upstream key, or name the column with the client: \
+                 --client '{{column}}'."
+            );
+            (DoubtKind::CannotCheck, fact, None)
+        }
+        doubt::Doubt::CannotCheck(gap @ (Gap::TooManyKeys | Gap::TooManyPayments(_))) => {
+            let successes = match gap {
+                Gap::TooManyPayments(count) => format!(" At least {count} of them have succeeded."),
+                Gap::TooManyKeys | Gap::OtherClients | Gap::Unreadable => String::new(),
+            };
             let fact = format!(
                 "Latchkey cannot check whether another key has paid this order, because more than \
-                 {KEYS_MAX} keys have its name. If labels repeat on purpose, set `label_repeats` in the rule."
+                 {KEYS_MAX} keys have its name.{successes} If labels repeat on purpose, set `label_repeats` in the rule."
             );
             (DoubtKind::CannotCheck, fact, None)
         }
     };
     let other_key = other.and_then(|other| other.identity).map(|identity| identity.to_hex());
     Doubt { kind, fact, other_key }
+}
+
+/// What happened to the attempt that may run `until` then.
+fn why_it_may_run(record: &Record, until: StoreTime) -> String {
+    match record.attempts.iter().find(|attempt| attempt.may_run_until() == Some(until)) {
+        None | Some(Attempt { call: Call::Unreported, .. }) => {
+            "The gateway was lost during the request".to_owned()
+        }
+        Some(attempt) if attempt.has_timed_out() => "The request timed out".to_owned(),
+        Some(Attempt { status: Some(status), .. }) => {
+            format!("The request got status {status}, which does not show that the work has ended")
+        }
+        Some(_) => "The connection ended without a response".to_owned(),
+    }
 }
 
 /// How to show that a line is about the key with this `record`, and not about `other`.

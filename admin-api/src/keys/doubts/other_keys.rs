@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use latchkey_core::doubt::{Gap, NamedBy, OtherKey, OtherKeys};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
+use latchkey_core::label::{KEYS_MAX, LabelledKey, OrderHistory, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
@@ -49,7 +49,7 @@ type Records = BTreeMap<Identity, Option<OtherRecord>>;
 struct OtherRecord {
     subject: Subject,
     standing: Standing,
-    changed_at: StoreTime,
+    since: StoreTime,
 }
 
 /// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a gap.
@@ -61,7 +61,7 @@ pub(crate) async fn other_keys(
 ) -> Vec<OtherKeys> {
     let needs_search = |record: &Record| {
         let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
-        (record.unresolved() || search == Search::BeforeRerun) && has_name
+        (!record.has_stored_success() || search == Search::BeforeRerun) && has_name
     };
     let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
@@ -174,7 +174,7 @@ async fn read_records(admin: &Admin, identities: BTreeSet<Identity>, search: Sea
                 Search::Whole(_) | Search::LabelHistories => Standing::of(&record),
                 Search::BeforeRerun => Standing::before_rerun(&record),
             },
-            changed_at: record.changed_at,
+            since: record.standing_since(),
             subject: record.subject,
         });
         records.insert(identity, other);
@@ -197,13 +197,21 @@ struct Gatherer<'a> {
 
 impl Gatherer<'_> {
     /// Returns whether the history covers the key in question.
-    fn add_history(&mut self, history: &Result<LabelHistory, StoreError>) -> bool {
+    fn add_history(&mut self, history: &Result<OrderHistory, StoreError>) -> bool {
         let Ok(history) = history else {
             self.others.gap = Some(Gap::Unreadable);
             return false;
         };
-        if history.overflows_until_us.is_some() {
+        if history.successes_left_out > 0 {
+            let named = history.keys.iter().filter(|key| {
+                key.standing == Standing::Succeeded && key.client == self.record.subject.client
+            });
+            self.others.gap =
+                Some(Gap::TooManyPayments(history.successes_left_out + named.count() as u64));
+        } else if history.lacks_own_keys {
             self.others.gap = Some(Gap::TooManyKeys);
+        } else if history.lacks_other_clients {
+            self.others.gap = Some(Gap::OtherClients);
         }
         let mut is_in_history = false;
         for key in &history.keys {
@@ -244,8 +252,8 @@ impl Gatherer<'_> {
                 found.successes.iter().for_each(|success| self.add_success(success));
             }
         }
-        if is_needed {
-            self.others.gap = self.others.gap.or(gap);
+        if is_needed && matches!(self.others.gap, None | Some(Gap::OtherClients)) {
+            self.others.gap = gap.or(self.others.gap);
         }
     }
 
@@ -273,7 +281,7 @@ impl Gatherer<'_> {
             is_same_client: other.subject.client == own.client,
             is_same_rule: other.subject.rule == own.rule,
             standing: other.standing,
-            at: other.changed_at,
+            at: other.since,
             identity: Some(identity),
         });
     }

@@ -8,7 +8,7 @@ use latchkey_api::keys::doubts::Doubt;
 use latchkey_api::keys::operations::{Proposal, SeenKey};
 use latchkey_api::keys::retention::DAY_US;
 use latchkey_api::problem::Code;
-use latchkey_core::doubt::{Case, NamedBy, OtherKeys};
+use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record};
@@ -137,9 +137,9 @@ pub(crate) async fn prepare_with(
     change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
     change.key = Some(audited_key(&record));
     change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
-    let event = match what {
+    let mut event = match what {
         What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
-        What::Release { .. } => OperatorEvent::Release { force },
+        What::Release { .. } => OperatorEvent::Release { force, accepts_other_keys: false },
         What::Forget { grounds: Grounds::StoredError { location } } => {
             OperatorEvent::ForgetError { location: *location }
         }
@@ -151,18 +151,22 @@ pub(crate) async fn prepare_with(
             OperatorEvent::Resolve { outcome, force }
         }
     };
-    let event =
-        Event::Operator { seen: Seen { fence: Fence(seen.fence), revision: seen.revision }, event };
+    let if_as_seen = |event: &OperatorEvent| {
+        let seen = Seen { fence: Fence(seen.fence), revision: seen.revision };
+        Box::new(Event::Operator { seen, event: event.clone() })
+    };
     let Some(grounds) = what.grounds() else {
         // To keep a key raises no doubt, and must not replace the proposal that waits for the key.
-        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
+        return Ok(Change { step: Step::Apply(if_as_seen(&event)), ..change });
     };
     // Doubts matter only if the change would be made. Otherwise the operator needs to hear why not.
-    let unchanged = reply_if_unchanged(admin, record.clone(), &event);
+    let unchanged = reply_if_unchanged(admin, record.clone(), &if_as_seen(&event));
     if unchanged.is_none() {
         let is_answer = matches!(grounds, Grounds::Answer);
         // Other keys cannot speak against a service's "done". Only a person who approves it must see them.
         let needs_others = !is_answer || what.outcome().is_none() || record.terms.second_person;
+        // A stored error that is to run again has passed a stricter search already.
+        let needs_others = needs_others && !matches!(grounds, Grounds::StoredError { .. });
         let others = match others {
             Some(others) => others,
             None if !needs_others => OtherKeys::default(),
@@ -191,13 +195,16 @@ pub(crate) async fn prepare_with(
             return Ok(Change { step, ..change });
         }
         change.despite = weighed.overridden;
+        if !is_answer && is_order_taken(&record, &others) {
+            note_taken_order(&mut event);
+        }
     }
     if let Some(reply @ Reply::Operator(OperatorReply::Live | OperatorReply::TooSoon)) = unchanged {
         // These two pass with time alone, so the store could make a change whose doubts nobody has checked.
         return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
     }
     if !record.terms.second_person {
-        return Ok(Change { step: Step::Apply(Box::new(event)), ..change });
+        return Ok(Change { step: Step::Apply(if_as_seen(&event)), ..change });
     }
     let Found { stored_id, waiting: first } = proposal::find(admin, identity, &record).await?;
     // A service neither approves nor replaces what a person has proposed.
@@ -219,7 +226,11 @@ pub(crate) async fn prepare_with(
             let step = Step::Doubted { doubts: weighed.standing, detail };
             return Ok(Change { step, ..change });
         }
-        change.despite.extend(weighed.overridden);
+        for doubt in weighed.overridden {
+            if !change.despite.contains(&doubt) {
+                change.despite.push(doubt);
+            }
+        }
         is_rerun = true;
     }
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
@@ -241,11 +252,20 @@ pub(crate) async fn prepare_with(
         }
         (Some(first), None) if proposal::begin_approval(admin, identity, &first).await? => {
             change.proposed_by = Some(first.actor);
-            Step::Apply(Box::new(event))
+            Step::Apply(if_as_seen(&event))
         }
         (_, None) => propose(own, outcome::PROPOSED),
     };
     Ok(change)
+}
+
+/// Another key has paid the order, or may have. The operator has seen that, or no doubt has objected to it.
+fn note_taken_order(event: &mut OperatorEvent) {
+    if let OperatorEvent::Release { accepts_other_keys, .. } = event {
+        *accepts_other_keys = true;
+    } else if let OperatorEvent::Resolve { outcome, .. } = event {
+        outcome.yields_to_other_key = !outcome.is_success();
+    }
 }
 
 /// An answer overrides no doubt, but it ends some. A person still meets those, and can approve only a

@@ -7,10 +7,12 @@ use latchkey_api::problem::Code;
 use latchkey_core::label::{Standing, is_success};
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
 use latchkey_core::record::{Outcome, Record};
+use latchkey_core::transition::duplicates::{Cause, Finding};
 use latchkey_state::StoreError;
+use latchkey_state::duplicates::Duplicate;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 use tokio::time::Instant;
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::find::AskedKey;
 use super::success;
@@ -52,7 +54,8 @@ pub(super) async fn done(
     if key.attempt.is_trial || !may_be_success(&result) {
         return resolve(admin, key, question_id, result).await;
     }
-    match success::note(admin, &key.attempt).await {
+    let status = result.as_ref().map_or(200, |result| result.status);
+    match success::note(admin, &key.attempt, status).await {
         Ok(None) => resolve(admin, key, question_id, result).await,
         Ok(Some(warning)) => resolve(admin, key, question_id, result).await.with_warning(warning),
         Err(error) => {
@@ -172,11 +175,21 @@ async fn too_late(
 ) -> Result<&'static str, StoreError> {
     let identity = key.attempt.identity;
     let is_paid_by_service = what.outcome().is_some_and(|outcome| is_success(outcome.status()));
-    let is_paid_by_person = admin.driver.get(identity).await?.is_some_and(|record| {
-        record.fence == key.attempt.record.fence && Standing::of(&record) == Standing::Succeeded
+    let paid_by_person = admin.driver.get(identity).await?.filter(|record| {
+        record.fence == key.attempt.record.fence && Standing::of(record) == Standing::Succeeded
     });
-    if is_paid_by_person && !is_paid_by_service {
-        error!(identity = %identity.to_hex(), "a key was resolved as paid, but its service says that it was not paid");
+    if let Some(record) = paid_by_person.filter(|_| !is_paid_by_service) {
+        let finding = Finding {
+            cause: Cause::Contradiction,
+            fence: record.fence,
+            at: admin.driver.moment().now,
+        };
+        admin
+            .driver
+            .bookkeeping()
+            .duplicates
+            .note(vec![Duplicate::new(identity, &record, finding)])
+            .await;
         return Ok(
             "This answer contradicts the key's result. Retries hear of a success that may not have happened.",
         );

@@ -24,15 +24,16 @@ const PAID_TWICE: &str =
 pub(super) async fn note(
     admin: &Admin,
     attempt: &Attempt<'_>,
+    status: u16,
 ) -> Result<Option<&'static str>, StoreError> {
-    if apply(admin, attempt, false).await? {
+    if apply(admin, attempt, status, false).await? {
         return Ok(Some(DECIDED_OTHERWISE));
     }
     // Two keys of one order can get their answers at once. Each writes before it looks, so one sees the other.
     let keys = [(attempt.identity, attempt.record)];
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
     let is_paid_twice = others.iter().any(|others| has_other_key_paid(attempt.record, others));
-    if is_paid_twice && apply(admin, attempt, true).await? {
+    if is_paid_twice && apply(admin, attempt, status, true).await? {
         return Ok(Some(PAID_TWICE));
     }
     Ok(None)
@@ -42,11 +43,13 @@ pub(super) async fn note(
 async fn apply(
     admin: &Admin,
     attempt: &Attempt<'_>,
+    status: u16,
     is_order_paid_twice: bool,
 ) -> Result<bool, StoreError> {
     let record = attempt.record;
     let seen = Seen { fence: record.fence, revision: record.revision };
-    let event = OperatorEvent::NoteDone { execution: record.execution, is_order_paid_twice };
+    let event =
+        OperatorEvent::NoteDone { execution: record.execution, status, is_order_paid_twice };
     let operation =
         Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
     let mut applied = admin.driver.apply(vec![operation]).await?;

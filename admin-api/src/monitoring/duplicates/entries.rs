@@ -71,6 +71,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::LateResponse => DuplicateCause::LateResponse,
             Cause::LateDone => DuplicateCause::LateDone,
             Cause::OrderPaidTwice => DuplicateCause::OrderPaidTwice,
+            Cause::Contradiction => DuplicateCause::Contradiction,
             Cause::DataLoss => DuplicateCause::DataLoss,
             Cause::Release => DuplicateCause::Release,
             Cause::DailyLimit => DuplicateCause::DailyLimit,

@@ -13,24 +13,24 @@ use crate::Rights;
 use crate::tests::world::{LEASE_US, SECOND_US, World, claim, fail, identity, outcome};
 
 /// The claim of the key `name` for order 1001.
-fn for_order(name: &str) -> Claim {
+pub(super) fn for_order(name: &str) -> Claim {
     let mut claim = claim(name, OnAmbiguous::Hold, 1);
     "1001".clone_into(&mut claim.subject.label);
     claim
 }
 
-async fn run(world: &World, claim: Claim) -> Ticket {
+pub(super) async fn run(world: &World, claim: Claim) -> Ticket {
     let reply = world.filter(&claim.subject.key, FilterEvent::Claim(claim.clone())).await;
     let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
     claim.ticket(claimed)
 }
 
-async fn hold(world: &World, claim: Claim) {
+pub(super) async fn hold(world: &World, claim: Claim) {
     let ticket = run(world, claim).await;
     world.filter(&ticket.subject.key, FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous))).await;
 }
 
-async fn finish(world: &World, claim: Claim, status: u16) {
+pub(super) async fn finish(world: &World, claim: Claim, status: u16) {
     let ticket = run(world, claim).await;
     let name = ticket.subject.key.clone();
     let mut outcome = outcome(&name);
@@ -39,7 +39,7 @@ async fn finish(world: &World, claim: Claim, status: u16) {
 }
 
 /// The key `first` is held, and the customer has paid with the key `second`.
-async fn paid_with_another_key() -> World {
+pub(super) async fn paid_with_another_key() -> World {
     let world = World::start().await;
     hold(&world, for_order("first")).await;
     finish(&world, for_order("second"), 201).await;
@@ -52,22 +52,22 @@ async fn flush(world: &World) {
     world.driver.bookkeeping().search.flush().await.unwrap();
 }
 
-async fn pass(world: &World, seconds: u64) {
+pub(super) async fn pass(world: &World, seconds: u64) {
     for _ in 0..seconds {
         world.clock.advance(SECOND_US);
         world.driver.ping().await.unwrap();
     }
 }
 
-async fn page(world: &World) -> Value {
+pub(super) async fn page(world: &World) -> Value {
     world.get(&format!("/keys/{}", identity("first").to_hex())).await
 }
 
-fn kinds(doubts: &Value) -> Vec<&str> {
+pub(super) fn kinds(doubts: &Value) -> Vec<&str> {
     doubts.as_array().into_iter().flatten().map(|doubt| doubt["kind"].as_str().unwrap()).collect()
 }
 
-async fn change(world: &World, action: &str, mut body: Value) -> Value {
+pub(super) async fn change(world: &World, action: &str, mut body: Value) -> Value {
     (body["seen"], body["reason"]) = (world.seen("first").await, json!("a test"));
     world.post(&format!("/keys/{}/{action}", identity("first").to_hex()), &body).await.json()
 }

@@ -6,6 +6,7 @@ pub(crate) mod deprecated;
 pub(crate) mod doubts;
 pub(crate) mod failures;
 pub(crate) mod operations;
+mod orders;
 pub(crate) mod proposals;
 pub(crate) mod reading;
 pub(crate) mod retention;

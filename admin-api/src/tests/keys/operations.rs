@@ -64,9 +64,9 @@ async fn releasing_a_running_execution_needs_force() {
 }
 
 #[tokio::test]
-async fn a_late_success_of_a_released_key_is_kept_until_it_is_claimed_again() {
+async fn a_late_success_of_a_released_key_is_kept_and_counted_if_the_key_ran_again() {
     let world = World::start().await;
-    for (name, claimed_again) in [("kept", false), ("refused", true)] {
+    for (name, claimed_again) in [("kept", false), ("ran-again", true)] {
         let late = world.claim(name, OnAmbiguous::Reexecute).await;
         let body = json!({ "seen": world.seen(name).await, "reason": "it hangs", "force": true });
         assert_eq!(act(&world, name, "release", &body).await.0, 200);
@@ -82,14 +82,9 @@ async fn a_late_success_of_a_released_key_is_kept_until_it_is_claimed_again() {
             .filter(name, FilterEvent::Complete { ticket: late, outcome: outcome(name) })
             .await;
         let after = world.driver.counts().await.unwrap().suspected_duplicates;
-        if claimed_again {
-            assert!(matches!(reply, Reply::Fenced(_)), "{reply:?}");
-            assert!(after > 0, "{before} to {after}");
-        } else {
-            assert_eq!(reply, Reply::Reported);
-            let key = world.get(&format!("/keys/{}", identity(name).to_hex())).await;
-            assert_eq!(key["state"], "completed");
-        }
+        assert_eq!((reply, after - before), (Reply::Reported, claimed_again.into()));
+        let key = world.get(&format!("/keys/{}", identity(name).to_hex())).await;
+        assert_eq!(key["state"], "completed");
     }
 }
 

@@ -276,7 +276,7 @@ async fn a_key_shows_its_history_and_what_is_stored() {
         details,
         [
             "Attempt 1.",
-            "Status 503. Released by an operator.",
+            "Status 500. Released by an operator.",
             "release: released. not in the ledger"
         ]
     );

@@ -34,7 +34,10 @@ pub(crate) async fn run_twice(world: &World, name: &str) {
 async fn release(world: &World, name: &str) {
     let record = world.driver.get(identity(name)).await.unwrap().unwrap();
     let seen = Seen { fence: record.fence, revision: record.revision };
-    let event = Event::Operator { seen, event: OperatorEvent::Release { force: false } };
+    let event = Event::Operator {
+        seen,
+        event: OperatorEvent::Release { force: false, accepts_other_keys: false },
+    };
     world.driver.apply(vec![Operation { identity: identity(name), event }]).await.unwrap();
 }
 

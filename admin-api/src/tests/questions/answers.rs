@@ -39,7 +39,7 @@ async fn a_question_describes_the_attempt_and_still_working_decides_nothing() {
         "data": {
             "key": derived_key("a"), "fence": ticket.fence.0, "attempt": 1, "label": "label-of-a",
             "client": "acme", "rule": "payments", "namespace": "prod", "request": "POST /payments",
-            "request_id": "request-of-a", "reason": "unclear_status", "last_status": 503,
+            "request_id": "request-of-a", "reason": "unclear_status", "last_status": 500,
             "first_attempt_at": "2027-01-15T08:00:00Z", "last_attempt_at": "2027-01-15T08:00:00Z",
             "unknown_since": "2027-01-15T08:00:00Z",
         },
@@ -86,9 +86,20 @@ async fn done_stores_the_response_in_the_name_of_the_service() {
 }
 
 #[tokio::test]
-async fn not_done_lets_a_retry_run_until_the_attempts_are_used_up() {
+async fn done_with_a_200_that_says_declined_is_no_success() {
+    let response = json!({ "status": 200, "headers": { "Idempotency-Outcome": "declined" } });
+    let (world, mut asker, _service) =
+        start(json!({ "answer": "done", "response": response })).await;
+    hold(&world, "a").await;
+    ask(&mut asker).await;
+    assert!(why_left_to_person(&world, "a").await.contains("such as 402"));
+    assert!(record(&world, "a").await.known_success().is_none());
+}
+
+#[tokio::test]
+async fn not_done_lets_a_retry_run_more_often_than_the_limit_for_unknown_attempts() {
     let (world, mut asker, service) = start(says("not_done")).await;
-    for execution in 1..=3 {
+    for execution in 1..=4 {
         let ticket = run(&world, claim("a", OnAmbiguous::Ask, execution)).await;
         world.filter("a", FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous))).await;
         ask(&mut asker).await;
@@ -96,10 +107,10 @@ async fn not_done_lets_a_retry_run_until_the_attempts_are_used_up() {
         assert_eq!(world.audit().await.pop().unwrap().action, Action::Release);
         pass(&world, 5).await;
     }
-    assert!(record(&world, "a").await.has_used_all_attempts());
+    assert!(!record(&world, "a").await.has_used_all_attempts());
     ask(&mut asker).await;
-    assert_eq!(service.count(), 3);
-    assert_eq!(questions(&world, "a").await.answers.len(), 3);
+    assert_eq!(service.count(), 4);
+    assert_eq!(questions(&world, "a").await.answers.len(), 4);
 }
 
 #[tokio::test]

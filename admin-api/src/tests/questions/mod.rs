@@ -139,7 +139,7 @@ async fn run(world: &World, claim: Claim) -> Ticket {
     claim.ticket(claimed)
 }
 
-/// Runs `claim`, and ends it with a 503.
+/// Runs `claim`, and ends it with a 500.
 async fn hold_claim(world: &World, claim: Claim) -> Ticket {
     let ticket = run(world, claim).await;
     world.filter(&ticket.subject.key, FilterEvent::Fail(fail(&ticket, FailKind::Ambiguous))).await;

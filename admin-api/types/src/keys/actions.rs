@@ -69,8 +69,8 @@ impl KeyAction {
                 "This key has its final result. To let the request run again, delete the key.",
             ),
             (Self::Resolve, KeyState::InProgress) => Effect::DoesByForce(
-                "Every retry gets the result that you enter. The result of the running request is \
-                 rejected when it finishes.",
+                "Every retry gets the result that you enter. The running request changes that result \
+                 only if you enter a failure and it succeeds.",
             ),
             (Self::Resolve, KeyState::Lost | KeyState::Held) => Effect::Does(RETRIES_GET_RESULT),
             (Self::Resolve, KeyState::Exhausted | KeyState::Retryable) => Effect::Does(

@@ -21,6 +21,10 @@ pub struct KeyDetail {
     /// What the rule does if the outcome is unknown: `hold`, `ask` or `reexecute`. Once a server has stopped
     /// asking about the key, `ask` becomes `hold`.
     pub on_ambiguous: String,
+    /// What the key has done for its order, by all of its attempts: `running`, `unknown`, `waits_for_retry`,
+    /// `succeeded` or `declined`. A completed key can be `unknown`, if its refusal may be that of a duplicate.
+    #[serde(default)]
+    pub standing: String,
     /// What the service has answered about the key, also after a decision. None if no server has asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub questions: Option<KeyQuestions>,
@@ -70,7 +74,7 @@ pub struct Happening {
     pub actor: Option<String>,
     /// Details, for example the gateway, the status, or the operator's reason and its result.
     pub detail: String,
-    /// The same for people, if `detail` has the API's codes.
+    /// The same for people, if `detail` has the API's codes or says less.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence: Option<String>,
 }
@@ -93,6 +97,8 @@ pub enum What {
     Held,
     /// The final result was stored.
     Completed,
+    /// An answer of the service contradicts what was the key's result.
+    Contradicted,
     /// An operator changed the key, or tried to.
     Operator,
 }
@@ -116,6 +122,7 @@ impl What {
             Self::Retryable => "Waiting for retry",
             Self::Held => "Needs decision",
             Self::Completed => "Completed",
+            Self::Contradicted => "Result contradicted",
             Self::Operator => "Operator",
         }
     }

@@ -95,7 +95,7 @@ pub struct KeySummary {
     pub attempt: u32,
     /// Executions that may have reached the service since the last release.
     pub sent: u32,
-    /// The maximum of `sent`. Further retries are rejected.
+    /// The maximum of `sent`, not counting attempts that the service has closed. Further retries are rejected.
     pub attempts_max: u32,
     /// The gateway that runs the request, or was the last to do so.
     pub gateway: String,

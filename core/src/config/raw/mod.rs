@@ -152,8 +152,8 @@ pub(super) struct Limits {
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 100)))]
     pub(super) client_percent: u32,
     /// How many calls can stay open for a late answer, 0 to 65,536. This limit is for all workers of an
-    /// Envoy together. Further calls end at their timeout. Keep it well below the circuit breakers of your
-    /// service's cluster.
+    /// Envoy together. Further calls end at their timeout. Allow at most half of the calls that the circuit
+    /// breakers of your service's cluster allow, so that new payments have room.
     #[cfg_attr(feature = "schema", schemars(range(min = 0, max = EXECUTIONS_MAX)))]
     pub(super) listening_max: u32,
 }

@@ -101,7 +101,7 @@ pub(in crate::config) struct Rule {
     /// many refused keys, this many failed keys and this many held keys. Use 1 to 100,000. The default is
     /// 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::strangers::KEYS_MAX_LIMIT)))]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = crate::retention::strangers::KEYS_MAX_LIMIT)))]
     pub(in crate::config) stranger_keys_max: Option<u32>,
     /// What a retry must have in common with the first request. By default, that is the method, host, path,
     /// query, content type, content encoding and body.
@@ -470,8 +470,9 @@ pub(in crate::config) struct Execute {
     /// ```
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = EXECUTE_TIMEOUT_MAX_MS)))]
     pub(in crate::config) timeout_ms: Option<u32>,
-    /// How long the gateway keeps listening for a late answer after the timeout, up to an hour. The default
-    /// is 300,000 ms. With 0, the gateway hangs up at the timeout.
+    /// How long the gateway keeps listening for a late answer after the timeout, up to an hour. With 0, the
+    /// gateway hangs up at the timeout. The default is 300,000 ms. If `on_ambiguous` is `reexecute` and the
+    /// rule is not for events, the default is 0.
     #[cfg_attr(feature = "schema", schemars(range(max = LISTEN_MAX_MS)))]
     pub(in crate::config) listen_ms: Option<u32>,
 }

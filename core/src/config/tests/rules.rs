@@ -108,6 +108,39 @@ fn execution_is_detached_unless_it_is_said_to_be_attached() {
     assert_eq!(execute(json!({"mode": "attached"})), Execute::Attached);
 }
 
+/// How long the only rule listens, with these fields.
+fn listen_ms(on_ambiguous: &str, fields: &Value) -> u32 {
+    let mut config = example();
+    config["rules"][0]["on_ambiguous"] = json!(on_ambiguous);
+    for (name, value) in fields.as_object().unwrap() {
+        config["rules"][0][name] = value.clone();
+    }
+    match read(&config).unwrap().rules.remove(0).execute {
+        Execute::Detached { listen_ms, .. } => listen_ms,
+        Execute::Attached => 0,
+    }
+}
+
+#[test]
+fn a_rule_that_reexecutes_listens_only_if_it_says_so() {
+    for fields in [json!({}), json!({"profile": "acp"}), json!({"execute": {"direct": true}})] {
+        assert_eq!(listen_ms("reexecute", &fields), 0, "{fields}");
+        assert_eq!(listen_ms("hold", &fields), 300_000, "{fields}");
+        assert_eq!(listen_ms("ask", &fields), 300_000, "{fields}");
+    }
+    assert_eq!(listen_ms("reexecute", &json!({"execute": {"listen_ms": 5_000}})), 5_000);
+}
+
+#[test]
+fn a_rule_for_events_listens_unless_it_turns_listening_off() {
+    let own_sender = json!({"profile": "events", "key": {"header": "x-event-id"}});
+    for mut fields in [json!({"source": "sns"}), own_sender] {
+        assert_eq!(listen_ms("reexecute", &fields), 300_000, "{fields}");
+        fields["execute"] = json!({"listen_ms": 0});
+        assert_eq!(listen_ms("reexecute", &fields), 0, "{fields}");
+    }
+}
+
 #[test]
 fn a_duplicate_is_rejected_at_once_or_waits() {
     let on_conflict = |value| {

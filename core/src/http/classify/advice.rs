@@ -39,7 +39,7 @@ impl Advice {
     }
 
     /// Whether the service says that a retry is useless.
-    pub(super) fn forbids_retry(self) -> bool {
+    pub(crate) fn forbids_retry(self) -> bool {
         self.should_retry == Some(false)
     }
 

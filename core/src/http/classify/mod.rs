@@ -27,7 +27,7 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
-/// With this header, an upstream says what its response means: `final`, `retryable` or `ambiguous`.
+/// With this header, an upstream says what its response means: `final`, `declined`, `retryable` or `ambiguous`.
 pub const OUTCOME_HEADER: &str = "idempotency-outcome";
 
 /// Envoy's router adds it only to responses that came from its upstream.
@@ -81,6 +81,19 @@ impl UpstreamResponse<'_> {
     #[must_use]
     pub fn with_ending(self, ending: Option<Ending>) -> Self {
         Self { status: ending.map(Ending::status).or(self.status), ending, ..self }
+    }
+
+    /// Whether the service says that it has declined the request, whatever the status is.
+    #[must_use]
+    pub fn is_said_declined(&self) -> bool {
+        // After a redirect, the hop that says so is not the one that got the request.
+        !self.redirected && self.says("declined")
+    }
+
+    /// Whether [`OUTCOME_HEADER`] is `word`, in any case.
+    #[must_use]
+    pub fn says(&self, word: &str) -> bool {
+        self.outcome.is_some_and(|it| it.trim_ascii().eq_ignore_ascii_case(word.as_bytes()))
     }
 
     /// Whether the service may have done its work before this response, whatever the status says.
@@ -229,11 +242,12 @@ pub fn meaning(
         Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
         Origin::Upstream(status) | Origin::Filter(status) => status,
     };
-    match response.outcome.map(<[u8]>::trim_ascii) {
-        Some(b"final") => return Meaning::Final,
-        Some(b"retryable") => return Meaning::Failed(FailKind::Retryable),
-        Some(b"ambiguous") => return Meaning::Failed(FailKind::Ambiguous),
-        Some(_) | None => {}
+    if response.says("final") || response.says("declined") {
+        return Meaning::Final;
+    } else if response.says("retryable") {
+        return Meaning::Failed(FailKind::Retryable);
+    } else if response.says("ambiguous") {
+        return Meaning::Failed(FailKind::Ambiguous);
     }
     // After a payment or an earlier hop, the upstream may have done its work before this response.
     let may_follow_work = response.follows_payment || response.redirected;
@@ -461,7 +475,7 @@ mod tests {
             }
         }
         assert_eq!(means(503, OnAmbiguous::Hold), Meaning::Failed(Ambiguous));
-        assert_eq!(means(503, OnAmbiguous::Reexecute), Meaning::Failed(Retryable));
+        assert_eq!(means(503, OnAmbiguous::Reexecute), Meaning::Failed(FailKind::Unavailable));
     }
 
     #[test]
@@ -473,6 +487,11 @@ mod tests {
         let retryable = Meaning::Failed(FailKind::Retryable);
         assert_eq!(means(Origin::Upstream(200), b" retryable "), retryable);
         assert_eq!(means(Origin::Upstream(200), b"nonsense"), Meaning::Final);
+        assert_eq!(
+            means(Origin::Upstream(200), b"Ambiguous"),
+            Meaning::Failed(FailKind::Ambiguous)
+        );
+        assert!(saying(Some(b"DECLINED")).is_said_declined());
         assert_eq!(means(Origin::Unknown, b"final"), Meaning::Failed(FailKind::Ambiguous));
     }
 

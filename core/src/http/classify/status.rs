@@ -42,7 +42,7 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
         501 | 505 | 510 => FINAL,
         // HTTP: "not now". But Fastly sends it if the service is too slow, so only rules that may
         // run twice believe it.
-        503 if on_ambiguous == OnAmbiguous::Reexecute => NOT_DONE,
+        503 if on_ambiguous == OnAmbiguous::Reexecute => Meaning::Failed(FailKind::Unavailable),
         // HTTP: a failure in the middle of the work. AWS, Akamai and gRPC send 504 for timeouts.
         500 | 502..=504 | 506..=508 => UNKNOWN,
         // No valid response in time: Cloudflare (520, 522, 524), other proxies (598).
@@ -72,4 +72,10 @@ pub(crate) const fn may_follow_work(status: u16) -> bool {
     // * 409, 423: the same operation exists already, or is still running (the draft, §2.7).
     // * 424: a part of the work has run (RFC 4918 §11.4).
     matches!(status, 406 | 409 | 423 | 424)
+}
+
+/// Whether `status` sends the client elsewhere, and does not say what was done. A 302 may lead to the receipt or
+/// to a login, and a 307 may come before or after the work.
+pub(crate) const fn only_redirects(status: u16) -> bool {
+    matches!(status, 300..=302 | 304..400)
 }

@@ -2,11 +2,16 @@
 
 use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
+use crate::record::attempts::{Attempts, ClearedBy};
 use crate::record::counter::{Counter, Counts};
-use crate::record::listening::Listening;
-use crate::record::{Fence, History, Record, State, Terms, Trail};
+use crate::record::{Fence, History, OnAmbiguous, Record, State, Terms, Trail};
 use crate::time::StoreTime;
-use crate::transition::{Env, Safeguard, Step, duplicates, lease_left_us};
+use crate::transition::{
+    Env, OtherKeysVerdict, Safeguard, Step, duplicates, lease_left_us, verdict,
+};
+
+/// How long a client waits while another key may be paying its order, in µs.
+const OTHER_KEY_PAUSE_US: u64 = 2_000_000;
 
 /// How the attempt before a claim has ended.
 #[derive(Clone, Copy, Debug)]
@@ -39,11 +44,9 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         history: History::default(),
         state: in_progress(&claim.terms, env),
         trail: (!claim.is_of_older_filter()).then(Trail::default),
-        listening: Listening::default(),
-        timed_out_at: None,
+        attempts: Attempts::default(),
         kept_until: StoreTime(0),
         closed: 0,
-        is_said_done: false,
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)
@@ -80,6 +83,26 @@ pub(super) fn take_over(record: Record, claim: &Claim, env: &Env) -> Step {
 
 /// Starts the key's next attempt, if there may be one.
 pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &Env) -> Step {
+    let other_keys = if record.looks_at_other_keys() && env.holds(Safeguard::OtherKeysCount) {
+        env.other_keys
+    } else {
+        OtherKeysVerdict::Run
+    };
+    if other_keys == OtherKeysVerdict::Hold {
+        // The service cannot know of the other key, so no question would help.
+        record.terms.on_ambiguous = OnAmbiguous::Hold;
+    }
+    if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {
+        return super::hold(
+            record,
+            State::Held { last_status: last.status, lost_lease: false },
+            env,
+        );
+    }
+    if other_keys == OtherKeysVerdict::Wait {
+        let wait = Verdict::RetryLater { after_us: OTHER_KEY_PAUSE_US };
+        return Step::unchanged(Some(record), Reply::NotClaimed(wait));
+    }
     if let Some(reply) = obstacle_to_next(&record, claim, last, env) {
         return Step::unchanged(Some(record), reply);
     }
@@ -93,16 +116,23 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
     if last.may_have_succeeded || record.may_have_acted() || claim.is_of_older_filter() {
         record.note_effect();
     }
+    record.note_unreported_attempt(env);
+    if !env.holds(Safeguard::UnknownIsRemembered) {
+        record.attempts.clear(ClearedBy::Operator, |_| true);
+    }
     change_owner(&mut record, claim, env);
     take_durations(&mut record, &claim.terms);
     let state = in_progress(&record.terms, env);
-    record.enter(state, env);
+    record.enter_as_is(state, env);
     let reply = Reply::Claimed(claimed(&record, env));
     Step { record: Some(record), changed: true, reply, counts }
 }
 
 /// The reply to the claim if the next attempt may not start.
 fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env) -> Option<Reply> {
+    if record.open_call_until(env.now).is_some() && env.holds(Safeguard::OpenCallBlocksRetries) {
+        return Some(Reply::NotClaimed(verdict(record, env)));
+    }
     if record.has_used_all_attempts() && env.holds(Safeguard::AttemptsLimited) {
         return Some(Reply::NotClaimed(Verdict::Exhausted { last_status: last.status }));
     }
@@ -177,6 +207,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
         fence: record.fence,
         attempt: record.attempt,
         sent: record.sent,
+        earlier_may_have_succeeded: record.may_have_succeeded(),
         repeated: false,
         lease_left_us: record.lease_left_us(env.now),
         candidate: record.candidate.clone(),

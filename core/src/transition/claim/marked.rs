@@ -3,6 +3,7 @@
 use super::{attempt, decide};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Reply, Verdict};
+use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::mark::MarkKind;
 use crate::record::{ExecutionId, OnAmbiguous, State};
 use crate::transition::{Env, Step};
@@ -54,6 +55,8 @@ fn retry_after_unknown_result(claim: &Claim, env: &Env) -> Step {
     if record.terms.on_ambiguous == OnAmbiguous::Ask {
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
+    let observed = Attempt::unreported(record.fence, record.attempt, env.now);
+    record.attempts.put(Attempt { fate: Fate::Unknown, call: Call::Ended, ..observed });
     record.state =
         State::Retryable { last_status: None, not_before: env.now, unknown: true, released: false };
     Step { changed: true, ..decide(record, claim, env) }

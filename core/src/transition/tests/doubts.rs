@@ -1,16 +1,15 @@
 //! What speaks against a decision, for records that real transitions have made.
 
 use super::fixture::{
-    HOLD, REEXECUTE, SECOND, Store, completed, failure, held, held_by_lost_lease, live, lost,
-    retryable,
+    HOLD, REEXECUTE, SECOND, Store, completed, failure, held_by_lost_lease, live, lost, retryable,
 };
 use crate::doubt::{
-    Case, Decision, Doubt, Evidence, Gap, NamedBy, OtherKey, OtherKeys, SERVICE_WORKS_US,
-    TimeRange, doubts,
+    Case, Decision, Doubt, Evidence, Gap, NamedBy, OtherKey, OtherKeys, TimeRange, doubts,
 };
 use crate::key::identity::Identity;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use crate::operation::{Fail, FailKind, FilterEvent, Timing};
+use crate::record::attempts::SERVICE_WORKS_US;
 use crate::time::StoreTime;
 
 const PAID: Decision = Decision::Resolve { status: 201 };
@@ -88,11 +87,18 @@ fn held_after(timing: Timing, status: Option<u16>) -> Store {
     store
 }
 
+/// Held after a 500, so the service no longer works on it.
+fn held() -> Store {
+    held_after(Timing::InTime, Some(500))
+}
+
 #[test]
 fn a_service_that_nobody_saw_finish_may_work_for_five_more_minutes() {
     let stores = [
         held_after(Timing::HungUp, None),
-        held_after(Timing::TimedOut { listens_us: SECOND }, None),
+        held_after(Timing::TimedOut { listens_us: 0 }, None),
+        held_after(Timing::InTime, None),
+        held_after(Timing::InTime, Some(502)),
         held_after(Timing::InTime, Some(504)),
         held_after(Timing::InTime, Some(524)),
         lost(HOLD).0,
@@ -128,7 +134,7 @@ fn a_service_that_has_answered_is_no_doubt() {
 
 #[test]
 fn another_key_of_the_order_counts_by_what_it_has_done() {
-    let (store, _) = held();
+    let store = held();
     let table: [(Standing, &[&str], &[&str]); 5] = [
         (Standing::Succeeded, &["other succeeded"], &["other succeeded"]),
         (Standing::Running, &["other open"], &["other open"]),
@@ -146,7 +152,7 @@ fn another_key_of_the_order_counts_by_what_it_has_done() {
 
 #[test]
 fn another_clients_order_with_the_same_number_counts_only_against_a_line() {
-    let (store, _) = held();
+    let store = held();
     let others = only(OtherKey { is_same_client: false, ..sibling(&store, Standing::Succeeded) });
     assert!(against(&store, Decision::Release, None, &others).is_empty());
     assert_eq!(against(&store, PAID, Some(UNDATED), &others), ["line fits other"]);
@@ -156,7 +162,7 @@ fn another_clients_order_with_the_same_number_counts_only_against_a_line() {
 
 #[test]
 fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_instalment() {
-    let (mut store, _) = held();
+    let mut store = held();
     store.record.as_mut().unwrap().terms.label_repeats = true;
     let now = store.env.now.0;
     let last_month = StoreTime(now - 720 * HOUR);
@@ -172,7 +178,7 @@ fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_ins
 
 #[test]
 fn a_line_with_the_upstreams_key_may_always_resolve() {
-    let (store, _) = held();
+    let store = held();
     let keys = vec![sibling(&store, Standing::Succeeded)];
     let others = OtherKeys { keys, gap: Some(Gap::Unreadable) };
     let evidence = Evidence { names_key_by: NamedBy::UpstreamKey, ..line_between(0, 0) };
@@ -182,7 +188,7 @@ fn a_line_with_the_upstreams_key_may_always_resolve() {
 
 #[test]
 fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
-    let (mut store, _) = held();
+    let mut store = held();
     let began = store.the_record().fence.0;
     store.pass(HOUR);
     let table: [(Evidence, &[&str]); 7] = [
@@ -205,19 +211,19 @@ fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
 
 #[test]
 fn a_line_about_the_first_attempt_does_not_release_the_second() {
-    let (mut store, _) = held();
+    let mut store = held();
     let about_first = line_between(store.env.now.0, store.env.now.0);
     store.pass(HOUR);
     store.release(false);
     let ticket = store.claimed(2, HOLD);
-    store.fail(&ticket, FailKind::Ambiguous);
+    store.unknown(&ticket, Timing::InTime, Some(500));
     let found = against(&store, Decision::Release, Some(about_first), &OtherKeys::default());
     assert_eq!(found, ["too old"]);
 }
 
 #[test]
 fn a_payment_from_before_the_key_does_not_resolve_it() {
-    let (store, _) = held();
+    let store = held();
     let yesterday = store.env.now.0 - 24 * HOUR;
     for evidence in [line_between(yesterday, yesterday), exported_at(yesterday)] {
         assert_eq!(against(&store, PAID, Some(evidence), &OtherKeys::default()), ["too old"]);
@@ -226,7 +232,7 @@ fn a_payment_from_before_the_key_does_not_resolve_it() {
 
 #[test]
 fn keys_that_cannot_be_checked_are_a_doubt() {
-    let (store, _) = held();
+    let store = held();
     for gap in [Gap::Unreadable, Gap::TooManyKeys] {
         let others = OtherKeys { keys: Vec::new(), gap: Some(gap) };
         assert_eq!(against(&store, Decision::Release, None, &others), ["cannot check"]);

@@ -7,6 +7,7 @@ use crate::operation::{
     Ticket, Timing, Verdict,
 };
 use crate::record::counter::Counts;
+use crate::record::key_standing::Standing;
 use crate::record::{ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 use crate::transition;
@@ -146,6 +147,10 @@ pub(super) fn unheard(number: u8) -> Fail {
     }
 }
 
+pub(super) const fn release(force: bool) -> OperatorEvent {
+    OperatorEvent::Release { force, accepts_other_keys: false }
+}
+
 // === impl Store ===
 
 impl Store {
@@ -210,6 +215,26 @@ impl Store {
         self.filter(FilterEvent::Fail(failure(ticket, kind)))
     }
 
+    /// The execution brings a final response with `status`.
+    pub(super) fn answer(&mut self, ticket: &Ticket, status: u16) -> Reply {
+        let outcome = Sealed { status, ..outcome(ticket.execution.0[0]) };
+        self.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome })
+    }
+
+    /// The execution reports an unknown outcome.
+    pub(super) fn unknown(
+        &mut self,
+        ticket: &Ticket,
+        timing: Timing,
+        status: Option<u16>,
+    ) -> Reply {
+        self.filter(FilterEvent::Fail(Fail {
+            timing,
+            status,
+            ..failure(ticket, FailKind::Ambiguous)
+        }))
+    }
+
     pub(super) fn seen(&self) -> Seen {
         let record = self.record.as_ref().expect("there is a record to look at");
         Seen { fence: record.fence, revision: record.revision }
@@ -233,11 +258,32 @@ impl Store {
 
     /// The operator acts on what there is right now.
     pub(super) fn release(&mut self, force: bool) -> OperatorReply {
-        self.operator(self.seen(), OperatorEvent::Release { force })
+        self.operator(self.seen(), release(force))
     }
 
     pub(super) fn resolve(&mut self, force: bool) -> OperatorReply {
         self.operator(self.seen(), OperatorEvent::Resolve { outcome: outcome(99), force })
+    }
+
+    pub(super) fn resolve_as_failed(&mut self) -> OperatorReply {
+        let outcome = Sealed { status: 402, ..outcome(99) };
+        self.operator(self.seen(), OperatorEvent::Resolve { outcome, force: false })
+    }
+
+    /// The service answers "not done".
+    pub(super) fn close(&mut self) -> OperatorReply {
+        self.operator(self.seen(), OperatorEvent::Close)
+    }
+
+    /// The service answers "done".
+    pub(super) fn note_done(&mut self, ticket: &Ticket) -> OperatorReply {
+        let (execution, fence) = (ticket.execution, ticket.fence);
+        let event = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: false };
+        self.operator(Seen { fence, revision: 0 }, event)
+    }
+
+    pub(super) fn standing(&self) -> Standing {
+        Standing::of(self.the_record())
     }
 
     /// The operator waits until the record can be deleted.

@@ -176,3 +176,17 @@ fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
     assert_eq!(store.claim(of(2, 2)), MISMATCH);
     assert_eq!(run(&mut store, of(3, 1)).attempt, 2);
 }
+
+#[test]
+fn a_client_follows_a_redirect_that_two_attempts_have_got() {
+    let mut store = Store::new();
+    let first = run(&mut store, of(1, 1));
+    store.pass(LEASE);
+    let second = run(&mut store, of(2, 1));
+    for (number, ticket) in [(1, first), (2, second)] {
+        let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
+        let outcome = Sealed { status: 302, redirect, ..outcome(number) };
+        store.filter(FilterEvent::Complete { ticket, outcome });
+    }
+    granted(store.claim(of(3, 2)));
+}

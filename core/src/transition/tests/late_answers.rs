@@ -34,7 +34,7 @@ fn late_failure(store: &mut Store, ticket: &Ticket, kind: FailKind, status: Opti
 
 fn listens_for(store: &Store) -> Option<u64> {
     let now = store.env.now;
-    store.the_record().listening.until(now).map(|until| until.since(now))
+    store.the_record().listening_at(now).map(|until| until.since(now))
 }
 
 #[test]
@@ -99,8 +99,8 @@ fn a_late_server_error_ends_the_listening_and_the_key_stays_held() {
 #[test]
 fn a_late_success_counts_while_a_later_attempt_runs() {
     let (mut store, first) = timed_out(REEXECUTE);
+    store.pass(LISTENS);
     let second = store.claimed(2, REEXECUTE);
-    assert!(listens_for(&store).is_some(), "the retry does not end the listening");
     assert_eq!(late_outcome(&mut store, &first, 201), Reply::Reported);
     assert_eq!(store.complete(&second), Reply::Fenced(replay(1)));
     assert_eq!(store.counts.suspected_duplicates, 1);
@@ -120,7 +120,7 @@ fn a_late_success_after_a_release_and_a_retry_is_a_suspected_duplicate() {
 fn after_a_later_attempt_has_started_no_other_late_answer_counts() {
     let answers: [fn(&mut Store, &Ticket) -> Reply; 4] = [
         |store, first| late_outcome(store, first, 402),
-        |store, first| late_outcome(store, first, 302),
+        |store, first| late_outcome(store, first, 307),
         |store, first| late_failure(store, first, FailKind::Retryable, Some(429)),
         |store, first| late_failure(store, first, FailKind::NeverSent, None),
     ];
@@ -143,7 +143,9 @@ fn after_a_later_attempt_has_started_no_other_late_answer_counts() {
 #[test]
 fn a_key_is_listened_for_until_its_last_open_call_has_ended() {
     let (mut store, first) = timed_out(REEXECUTE);
+    store.release(false);
     let second = store.claimed(2, REEXECUTE);
+    assert!(listens_for(&store).is_some(), "the retry does not end the listening");
     time_out(&mut store, &second);
     late_failure(&mut store, &second, FailKind::Ambiguous, None);
     assert!(listens_for(&store).is_some());

@@ -7,8 +7,8 @@ use crate::time::StoreTime;
 
 fn every_event() -> [OperatorEvent; 7] {
     [
-        OperatorEvent::Release { force: false },
-        OperatorEvent::Release { force: true },
+        release(false),
+        release(true),
         OperatorEvent::Resolve { outcome: outcome(99), force: false },
         OperatorEvent::Resolve { outcome: outcome(99), force: true },
         OperatorEvent::Forget,
@@ -123,7 +123,7 @@ fn an_exhausted_key_executes_again_once_released() {
 fn a_release_that_is_repeated_says_so_and_changes_nothing() {
     let (mut store, _) = held();
     let seen = store.seen();
-    let release = OperatorEvent::Release { force: false };
+    let release = release(false);
     assert_eq!(store.operator(seen, release.clone()), OperatorReply::Released);
     assert_eq!(store.operator(seen, release), OperatorReply::AlreadyReleased);
     assert!(!store.changed);

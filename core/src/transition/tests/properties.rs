@@ -58,7 +58,7 @@ fn steps() -> impl Strategy<Value = Step> {
         Just(FailKind::Ambiguous)
     ];
     let operate = prop_oneof![
-        any::<bool>().prop_map(|force| OperatorEvent::Release { force }),
+        any::<bool>().prop_map(release),
         any::<bool>().prop_map(|force| OperatorEvent::Resolve { outcome: outcome(99), force }),
         Just(OperatorEvent::Forget),
         Just(OperatorEvent::Close),
@@ -162,8 +162,8 @@ impl Key {
         }
         assert!(after.fence >= before.fence, "the fence falls");
         assert!(after.terms.on_ambiguous >= before.terms.on_ambiguous, "hold is given up");
-        assert!(after.sent <= ATTEMPTS_MAX, "sent too often");
         assert!(after.closed <= after.sent, "more attempts are closed than were sent");
+        assert!(after.sent - after.closed <= ATTEMPTS_MAX, "sent too often");
         if let Event::Operator { event: OperatorEvent::Close | OperatorEvent::StopAsking, .. } =
             event
         {

@@ -7,13 +7,13 @@ use crate::doubt::{
 };
 use crate::label::Standing;
 use crate::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Seen, Ticket,
-    Timing, Verdict,
+    Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Ticket, Timing,
+    Verdict,
 };
 use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
 use crate::record::mark::{Mark, MarkKind};
 use crate::record::{Sealed, Strangers};
-use crate::strangers::Leftover;
+use crate::retention::strangers::Leftover;
 use crate::time::StoreTime;
 use crate::transition::apply_marked;
 use crate::wire::{
@@ -42,12 +42,8 @@ fn listening() -> (Store, Ticket) {
 
 fn closed() -> (Store, Ticket) {
     let (mut store, ticket) = asking();
-    assert_eq!(close(&mut store), OperatorReply::Released);
+    assert_eq!(store.close(), OperatorReply::Released);
     (store, ticket)
-}
-
-fn close(store: &mut Store) -> OperatorReply {
-    store.operator(store.seen(), OperatorEvent::Close)
 }
 
 fn stop_asking(store: &mut Store) -> OperatorReply {
@@ -73,7 +69,7 @@ fn only_a_key_with_an_unknown_outcome_is_closed() {
     ];
     for ((mut store, _), expected) in cases {
         let closes = expected == OperatorReply::Released;
-        assert_eq!(close(&mut store), expected, "{store:?}");
+        assert_eq!(store.close(), expected, "{store:?}");
         assert_eq!(store.changed, closes, "{store:?}");
         assert!(!closes || store.the_record().is_closed(), "{store:?}");
     }
@@ -83,7 +79,7 @@ fn only_a_key_with_an_unknown_outcome_is_closed() {
 fn an_answer_about_one_attempt_does_nothing_to_the_next() {
     let (mut store, _) = asking();
     let first = store.seen();
-    close(&mut store);
+    store.close();
     let second = store.claimed(2, ASK);
     store.fail(&second, FailKind::Ambiguous);
     for event in [OperatorEvent::Close, OperatorEvent::StopAsking] {
@@ -93,16 +89,19 @@ fn an_answer_about_one_attempt_does_nothing_to_the_next() {
 }
 
 #[test]
-fn a_payment_that_always_fails_runs_out_of_attempts() {
+fn a_payment_that_always_fails_gets_growing_pauses_and_never_runs_out_of_attempts() {
     let mut store = Store::new();
-    for number in 1..=5 {
+    for (number, pause_s) in (1..).zip([0, 1, 2, 4, 8, 16, 20, 20]) {
         let ticket = store.claimed(number, ASK);
         store.fail(&ticket, FailKind::Ambiguous);
-        close(&mut store);
+        store.close();
         assert_eq!(store.the_record().closed, u32::from(number));
+        if pause_s > 0 {
+            let too_early = Verdict::RetryLater { after_us: pause_s * SECOND - 1 };
+            assert_eq!(store.claim(claim(99, ASK)), Reply::NotClaimed(too_early));
+        }
+        store.pass(pause_s * SECOND);
     }
-    let exhausted = Reply::NotClaimed(Verdict::Exhausted { last_status: None });
-    assert_eq!(store.claim(claim(6, ASK)), exhausted);
     assert_eq!(store.counts.suspected_duplicates, 0);
 
     store.release(false);
@@ -137,7 +136,7 @@ fn a_closed_key_does_not_pass_to_another_request() {
     let mut store = Store::new();
     let first = ticket(1, &granted(store.claim(request(1))));
     store.fail(&first, FailKind::Ambiguous);
-    close(&mut store);
+    store.close();
     assert_eq!(store.claim(request(2)), Reply::NotClaimed(Verdict::Mismatch));
 }
 
@@ -149,7 +148,7 @@ fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
             ticket: Ticket { is_late, ..first },
             outcome: Sealed { status: 409, ..outcome(1) },
         };
-        close(&mut store);
+        store.close();
         store.filter(rejection.clone());
         assert_eq!(store.state(), "retryable");
 
@@ -197,7 +196,7 @@ fn strangers_cannot_fill_the_store_with_closed_keys() {
     stranger.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: false });
     let first = ticket(1, &granted(store.claim(stranger)));
     store.fail(&first, FailKind::Ambiguous);
-    close(&mut store);
+    store.close();
     assert_eq!(store.the_record().leftover(), Some(Leftover::Held));
 }
 
@@ -307,7 +306,7 @@ fn an_outage_of_the_store_is_no_reason_to_ask_or_close() {
     let (mut store, _) = live(ASK);
     store.outage(10 * LEASE);
     assert_eq!(unknown(&store), None);
-    assert_eq!(close(&mut store), OperatorReply::Live);
+    assert_eq!(store.close(), OperatorReply::Live);
 }
 
 #[test]
@@ -318,16 +317,10 @@ fn pauses_double_up_to_twenty_seconds() {
 
 // --- done ---
 
-fn note_done(store: &mut Store, ticket: &Ticket) -> OperatorReply {
-    let seen = Seen { fence: ticket.fence, revision: 0 };
-    let event = OperatorEvent::NoteDone { execution: ticket.execution, is_order_paid_twice: false };
-    store.operator(seen, event)
-}
-
 #[test]
 fn done_holds_a_closed_key_again() {
     let (mut store, ticket) = closed();
-    assert_eq!(note_done(&mut store, &ticket), OperatorReply::NotedDone);
+    assert_eq!(store.note_done(&ticket), OperatorReply::NotedDone);
     assert_eq!(store.filter(FilterEvent::Claim(claim(2, ASK))), ASKING);
     assert!(store.the_record().is_undecided());
     assert_eq!(Standing::of(store.the_record()), Standing::Succeeded);
@@ -338,10 +331,10 @@ fn done_holds_a_closed_key_again() {
 #[test]
 fn a_second_done_does_not_undo_the_release_of_an_operator_who_knew_of_the_first() {
     let (mut store, ticket) = asking();
-    note_done(&mut store, &ticket);
+    store.note_done(&ticket);
     assert_eq!(store.release(false), OperatorReply::Released);
     let released = store.the_record().clone();
-    note_done(&mut store, &ticket);
+    store.note_done(&ticket);
     assert_eq!(*store.the_record(), released);
 }
 
@@ -349,8 +342,8 @@ fn a_second_done_does_not_undo_the_release_of_an_operator_who_knew_of_the_first(
 fn done_about_another_request_changes_nothing() {
     let (mut store, ticket) = asking();
     let stranger = Ticket { execution: execution(9), ..ticket };
-    assert_eq!(note_done(&mut store, &stranger), OperatorReply::Changed);
-    assert!(!store.the_record().is_said_done);
+    assert_eq!(store.note_done(&stranger), OperatorReply::Changed);
+    assert!(!store.the_record().is_said_done());
 }
 
 // --- doubts ---

@@ -77,7 +77,7 @@ fn an_owner_with_another_fence_is_not_the_owner() {
     let (mut store, mut first) = live(REEXECUTE);
     first.fence.0 -= 1;
     assert_eq!(store.renew(&first), running(&store));
-    assert_eq!(store.complete(&first), running(&store));
+    assert_eq!(store.answer(&first, 402), running(&store));
     let (mut store, mut first) = live(REEXECUTE);
     first.fence.0 += 1;
     assert_eq!(store.fail(&first, FailKind::NeverSent), running(&store));
@@ -133,12 +133,20 @@ fn the_owner_completes_live_or_lost() {
 }
 
 #[test]
-fn a_completion_while_another_runs_is_fenced_and_counted_once() {
+fn a_decline_while_another_runs_is_fenced_and_counted_once() {
     let (mut store, first, second) = taken_over();
     assert_eq!(store.counts.suspected_duplicates, 1, "by the take-over");
-    assert_eq!(store.complete(&first), running(&store));
+    assert_eq!(store.answer(&first, 402), running(&store));
     assert_eq!(store.counts.suspected_duplicates, 1, "the same execution is counted once");
     assert_eq!(store.owner(), (execution(2), second.fence));
+}
+
+#[test]
+fn a_success_while_another_runs_is_stored_and_counted_once() {
+    let (mut store, first, second) = taken_over();
+    assert_eq!(store.complete(&first), Reply::Reported);
+    assert_eq!(store.complete(&second), Reply::Fenced(replay(1)));
+    assert_eq!(store.counts.suspected_duplicates, 1, "by the take-over");
 }
 
 #[test]
@@ -302,7 +310,10 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
             let Reply::Fenced(verdict) = store.fail(&first, kind) else { panic!("not fenced") };
             match end {
                 FailKind::Ambiguous => assert_eq!(verdict, Verdict::Held { last_status: None }),
-                FailKind::Retryable | FailKind::SendAgain | FailKind::NeverSent => {
+                FailKind::Retryable
+                | FailKind::SendAgain
+                | FailKind::Unavailable
+                | FailKind::NeverSent => {
                     assert_eq!(verdict, Verdict::RetryLater { after_us: 0 });
                 }
             }

@@ -46,7 +46,7 @@ fn any_operation_counts_and_drops_an_expired_record() {
     let seen = store.seen();
     store.pass(HELD_TTL + 1);
     let mut other = store.clone();
-    let release = OperatorEvent::Release { force: false };
+    let release = release(false);
     assert_eq!(store.operator(seen, release), OperatorReply::NotFound);
     assert!(store.changed);
     assert_eq!((store.state(), store.counts.expired_unresolved), ("absent", 1));

@@ -144,7 +144,7 @@ fn an_operator_who_saw_another_fence_gets_changed() {
     store.claimed(2, REEXECUTE);
     store.pass(LEASE);
     for force in [false, true] {
-        let release = OperatorEvent::Release { force };
+        let release = release(force);
         assert_eq!(store.operator(seen, release), OperatorReply::Changed);
         let resolve = OperatorEvent::Resolve { outcome: outcome(99), force };
         assert_eq!(store.operator(seen, resolve), OperatorReply::Changed);
@@ -159,7 +159,7 @@ fn an_operator_who_saw_another_state_of_the_same_execution_gets_changed() {
     let seen = store.seen();
     store.fail(&first, FailKind::Ambiguous);
     assert_eq!(store.seen().fence, seen.fence);
-    let release = OperatorEvent::Release { force: true };
+    let release = release(true);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
 }
 

@@ -3,7 +3,7 @@
 
 use super::fixture::*;
 use super::sender::{ClientGets, client_gets, good_until};
-use crate::operation::{FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict};
+use crate::operation::{FailKind, FilterEvent, OperatorReply, Reply, Verdict};
 use crate::record::{CompletedBy, State};
 
 const HELD: Verdict = Verdict::Held { last_status: None };
@@ -164,7 +164,7 @@ fn a6b_a_fenced_execution_returns_the_records_verdict() {
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);
     let second = store.claimed(2, REEXECUTE);
-    let reply = store.complete(&first);
+    let reply = store.clone().answer(&first, 402);
     let ClientGets::Record(Verdict::InProgress { .. }) = client_gets(outcome(1), &reply) else {
         panic!("{reply:?}")
     };
@@ -204,7 +204,7 @@ fn a8_an_operator_with_a_view_from_before_retention_ended_changes_nothing() {
     let seen = store.seen();
     store.pass(TTL + 1);
     let second = store.claimed(2, REEXECUTE);
-    let release = OperatorEvent::Release { force: true };
+    let release = release(true);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
     assert_eq!(store.owner(), (execution(2), second.fence));
     assert_eq!(store.state(), "in progress");
@@ -217,7 +217,7 @@ fn a8b_an_operator_who_saw_it_lost_does_not_release_it_held() {
     store.pass(LEASE);
     let seen = store.seen();
     assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
-    let release = OperatorEvent::Release { force: false };
+    let release = release(false);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
     assert_eq!(store.state(), "held");
 }
@@ -269,7 +269,7 @@ fn a12_an_execution_that_renews_after_it_was_held_is_not_released_without_force(
     assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
     let seen = store.seen();
     assert_eq!(store.renew(&second), Reply::Renewed { lease_left_us: LEASE });
-    let release = OperatorEvent::Release { force: false };
+    let release = release(false);
     assert_eq!(store.operator(seen, release), OperatorReply::Changed);
     assert_eq!(store.release(false), OperatorReply::Live, "nor by an operator who looks again");
     assert_eq!(store.owner(), (execution(2), second.fence));

@@ -117,6 +117,7 @@ impl Metrics {
         text.value(&families::STORE_LOST, self.health.losses.count.load(Ordering::Relaxed));
         text.value(&families::LOSS_OPEN, self.health.losses.is_open.load(Ordering::Relaxed).into());
         text.value(&families::CLOCK_JUMPS, self.driver.clock_jumps());
+        text.value(&families::ORDERS_PAID_TWICE, self.driver.bookkeeping().orders.paid_twice());
         text.value(&families::CONNECTIONS, self.connections.count() as u64);
     }
 

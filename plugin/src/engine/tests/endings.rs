@@ -1,7 +1,8 @@
 //! What each answer of the upstream means for the record and for the client.
 
-use latchkey_core::http::problem::should_retry;
+use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
+use latchkey_core::label::Standing;
 use latchkey_core::operation::{Claimed, FailKind, FilterEvent, Reply};
 use latchkey_core::record::{Fence, OnAmbiguous, Outcome};
 use latchkey_core::wire::encode_reply;
@@ -66,20 +67,21 @@ fn a_body_over_the_rules_limit_is_returned_whole_and_stored_as_a_tombstone() {
 
 #[test]
 fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
-    use FailKind::{Ambiguous, Retryable};
+    use FailKind::{Ambiguous, Retryable, Unavailable};
     let cases = [
-        ("hold", 500, Ambiguous),
-        ("hold", 503, Ambiguous),
-        ("hold", 429, Retryable),
-        ("reexecute", 503, Retryable),
-        ("reexecute", 502, Ambiguous),
+        ("hold", 500, Ambiguous, Some(false)),
+        ("hold", 503, Ambiguous, Some(false)),
+        ("hold", 429, Retryable, None),
+        ("reexecute", 503, Unavailable, Some(true)),
+        ("reexecute", 502, Ambiguous, Some(true)),
     ];
-    for (policy, status, kind) in cases {
+    for (policy, status, kind, should_retry) in cases {
         let (failed, seen, answer, counts) = failure(policy, answered(status, b"sorry"));
         assert_eq!((failed, seen), (kind, Some(status)));
         assert_eq!((answer.status, answer.body.as_slice()), (status, &b"sorry"[..]));
-        let is_final = kind == Ambiguous && policy == "hold";
-        let headers: Vec<_> = should_retry(false).filter(|_| is_final).collect();
+        let hint =
+            should_retry.map(|should_retry| Hint { should_retry, standing: Standing::Unknown });
+        let headers: Vec<_> = hint.into_iter().flat_map(Hint::headers).collect();
         assert_eq!(answer.headers, headers, "{policy} {status}");
         let ambiguous = if kind == Ambiguous { vec![Metric::Ambiguous] } else { vec![] };
         assert_eq!(counts, ambiguous);
@@ -91,7 +93,8 @@ fn the_upstreams_outcome_header_decides_and_is_hidden_from_the_client() {
     let (kind, status, answer, _) = failure("hold", upstream_says(200, "retryable"));
     assert_eq!((kind, status), (FailKind::Retryable, Some(200)));
     assert_eq!((answer.status, answer.body.as_slice()), (200, &b"body"[..]));
-    assert_eq!(answer.headers, []);
+    let hint = Hint { should_retry: true, standing: Standing::WaitsForRetry };
+    assert_eq!(answer.headers, Vec::from_iter(hint.headers()));
     let (kind, ..) = failure("hold", upstream_says(201, "ambiguous"));
     assert_eq!(kind, FailKind::Ambiguous);
     let mut it = Fixture::greeted();
@@ -144,8 +147,16 @@ fn the_records_policy_holds_where_it_is_stricter_than_the_rules() {
     terms.on_ambiguous = OnAmbiguous::Hold;
     let candidate = claim.claim().candidates[0].clone();
     let (fence, attempt, sent) = (Fence(FENCE), 1, 1);
-    let claimed =
-        Claimed { fence, attempt, sent, repeated: false, lease_left_us: LEASE, candidate, terms };
+    let claimed = Claimed {
+        fence,
+        attempt,
+        sent,
+        earlier_may_have_succeeded: false,
+        repeated: false,
+        lease_left_us: LEASE,
+        candidate,
+        terms,
+    };
     it.reply(&claim, vec![encode_reply(Reply::Claimed(claimed))]);
     let (execution, _) = it.sent();
     it.upstream(execution, answered(503, b""));

@@ -136,9 +136,9 @@ impl Fixture {
                 Command::Forward { stream, execution, forward } => {
                     self.forwards.push((stream, execution, forward));
                 }
-                Command::Release { stream, unstored, should_retry, .. } => {
+                Command::Release { stream, unstored, hint, .. } => {
                     self.releases.push((stream, unstored));
-                    self.retry_advice.push(should_retry);
+                    self.retry_advice.push(hint.map(|hint| hint.should_retry));
                 }
                 Command::Pass { stream, .. } => self.passes.push(stream),
                 Command::Count(metric) => self.counts.push(metric),

@@ -34,6 +34,7 @@ fn a_further_attempt_carries_its_own_number_and_fence() {
     it.submit("k1");
     let claim = it.call();
     let claimed = Claimed {
+        earlier_may_have_succeeded: false,
         repeated: false,
         fence: Fence(99),
         attempt: 3,

@@ -67,6 +67,7 @@ fn first_response(
     let stream = it.submit("k1");
     let call = it.call();
     let claimed = Claimed {
+        earlier_may_have_succeeded: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: sent,

@@ -50,6 +50,7 @@ pub(super) fn claimed(call: &StateCall, lease_left_us: u64) -> wire::Result {
 pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wire::Result {
     let FilterEvent::Claim(claim) = event(&call.operations[at]) else { panic!("a claim") };
     encode_reply(Reply::Claimed(Claimed {
+        earlier_may_have_succeeded: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: 1,
@@ -93,24 +94,31 @@ pub(super) fn gone() -> wire::Result {
 }
 
 pub(super) fn alone() -> wire::Result {
-    wire::Result { kind: Some(wire::result::Kind::Alone(wire::Alone::default())) }
+    wire::Result {
+        kind: Some(wire::result::Kind::Alone(wire::Alone::default())),
+        ..wire::Result::default()
+    }
 }
 
 pub(super) fn failed() -> wire::Result {
     let why = "disk full".to_owned();
-    wire::Result { kind: Some(wire::result::Kind::Failed(wire::Failed { why })) }
+    wire::Result {
+        kind: Some(wire::result::Kind::Failed(wire::Failed { why })),
+        ..wire::Result::default()
+    }
 }
 
 pub(super) fn unreadable() -> wire::Result {
     let why = "version 9".to_owned();
     wire::Result {
         kind: Some(wire::result::Kind::Unreadable(wire::Unreadable { why, verdict: None })),
+        ..wire::Result::default()
     }
 }
 
 /// Not a result of any kind that we know.
 pub(super) fn undecodable() -> wire::Result {
-    wire::Result { kind: None }
+    wire::Result { kind: None, ..wire::Result::default() }
 }
 
 /// The call timed out, so its result is unknown.

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use latchkey_core::config::{Config, SecretRef};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
-use latchkey_core::http::problem::should_retry;
+use latchkey_core::http::hint::Hint;
 use latchkey_core::request::age;
 use latchkey_core::wire::{
     BATCH_PATH, OBSERVATIONS_PATH, TEXT_BYTES_MAX, state_v1 as wire, stream,
@@ -298,8 +298,8 @@ impl Running {
             Command::Forward { stream, execution, forward } => {
                 self.forward(stream, execution, &forward)
             }
-            Command::Release { stream, unstored, expose, should_retry } => {
-                self.release(stream, unstored, expose, should_retry);
+            Command::Release { stream, unstored, expose, hint } => {
+                self.release(stream, unstored, expose, hint);
                 None
             }
             Command::Pass { stream, sent_once } => {
@@ -378,7 +378,7 @@ impl Running {
         (!done).then_some(Input::NotForwarded { execution })
     }
 
-    fn release(&self, stream: u32, unstored: bool, expose: bool, retry_advice: Option<bool>) {
+    fn release(&self, stream: u32, unstored: bool, expose: bool, hint: Option<Hint>) {
         // The client has the headers of a streamed response already.
         self.on_stream(stream, &[RequestState::Ending], |host| {
             self.shared.forget(stream);
@@ -389,7 +389,7 @@ impl Running {
             self.shared.forget(stream);
             log::executed(host);
             mark_fresh(host, &self.shared.config, unstored, expose);
-            for (name, value) in retry_advice.into_iter().flat_map(should_retry) {
+            for (name, value) in hint.into_iter().flat_map(Hint::headers) {
                 host.set_header(Map::ResponseHeaders, &name, &value);
             }
             host.resume_response();

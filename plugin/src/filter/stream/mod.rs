@@ -13,6 +13,7 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
+use latchkey_core::http::hint::Hint;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES, Protocol};
@@ -588,6 +589,11 @@ impl Stream {
         mark_fresh(self.host.as_ref(), &shared.config, true, true);
         let Response { status, headers, .. } = answer;
         let answer = CallResult::Ended { status, headers, body: Vec::new() };
+        for (name, value) in
+            Hint::for_stream(&answer.classified()).into_iter().flat_map(Hint::headers)
+        {
+            self.host.set_header(Map::ResponseHeaders, &name, &value);
+        }
         let input = Input::Responded { execution, answer, whole: false, is_paused: false };
         shared.mailbox.put(self.host.as_ref(), input);
         Turn::Continue

@@ -39,6 +39,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         kept_until_us: 0,
         closed: 0,
         is_said_done: false,
+        attempts: None,
         subject: Subject::decode(&fields.get("subject")?[..]).ok(),
         candidate: Some(Candidate {
             fingerprint: Some(fingerprint),

@@ -2,7 +2,7 @@
 
 mod history;
 
-use latchkey_core::strangers::KEYS_MAX_DEFAULT;
+use latchkey_core::retention::strangers::KEYS_MAX_DEFAULT;
 use latchkey_core::time::StoreTime;
 
 pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};

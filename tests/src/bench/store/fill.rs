@@ -81,12 +81,12 @@ impl Filler {
         Ok(())
     }
 
-    /// Claims keys, and fails them with an unknown outcome.
+    /// Claims keys, and fails them with a 500. That has ended them, so an operator can release them at once.
     ///
     /// # Errors
     /// When an operation does not succeed as for a new key.
     pub async fn leave_stuck(&mut self, count: u64) -> anyhow::Result<()> {
-        self.fail(count, FailKind::Ambiguous, None).await
+        self.fail(count, FailKind::Ambiguous, Some(500)).await
     }
 
     /// Claims keys, and lets the upstream reject them, so that they wait for a retry.

@@ -108,17 +108,33 @@ async fn an_operator_is_warned_of_the_open_call_and_its_success_stops_the_releas
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn listening_does_not_delay_a_reexecution_and_a_late_decline_does_not_count_after_it() {
-    play_scripted(&DETACHED_MODES, impatient, async |act, _, _| {
-        // The first attempt is declined, and the second one pays. Both answer late.
-        let request = time_out(act, "/orders/on-approval?status=402", "twice").await?;
-        check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
-        act.begun("twice", 2).await?;
-        act.stage.approve("twice").await?;
+async fn under_reexecute_a_retry_is_a_duplicate_while_the_gateway_listens() {
+    let listening = |setup: &mut Setup| {
+        setup.rule("orders")["execute"]["listen_ms"] = json!(300_000);
+        impatient(setup)
+    };
+    play_scripted(&DETACHED_MODES, listening, async |act, _, _| {
+        let request = time_out(act, "/orders/on-approval", "once").await?;
+        let duplicate = act.send(&request).await?;
+        check_problem(&duplicate, 409, "idempotency-request-in-progress")?;
+        ensure!(duplicate.header("idempotency-key-standing") == Some("unknown"), "{duplicate}");
+        act.stage.approve("once").await?;
         all_answered(act).await?;
+
         let retry = act.send(&request).await?;
         ensure!(retry.status == 201 && retry.is_replayed(), "{retry}");
-        act.executed("twice", 2).await.map(drop)
+        act.executed("once", 1).await.map(drop)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_reexecute_the_gateway_hangs_up_at_the_timeout_unless_the_rule_asks_it_to_listen() {
+    play_scripted(&DETACHED_MODES, impatient, async |act, _, _| {
+        let request = time_out(act, "/orders/on-approval", "twice").await?;
+        all_answered(act).await?;
+        check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
+        act.begun("twice", 2).await.map(drop)
     })
     .await;
 }

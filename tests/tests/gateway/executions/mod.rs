@@ -9,5 +9,6 @@ mod questions;
 mod retries;
 mod retry_after;
 mod send_again;
+mod standing;
 mod still_running;
 mod waiting;

@@ -76,9 +76,9 @@ impl<'a> Trial<'a> {
         check_problem(&self.act.send(&other).await?, 422, "idempotency-key-reused")
     }
 
-    /// Client libraries retry some statuses automatically. `x-should-retry: false` stops them.
+    /// `x-should-retry: false` stops libraries that retry some statuses, and marks those that are no plain decline.
     fn check_retry(&self, response: &Response) -> anyhow::Result<()> {
-        let wanted = matches!(self.status, 408 | 409 | 429 | 500..).then_some("false");
+        let wanted = matches!(self.status, 406 | 408 | 409 | 424 | 429 | 500..).then_some("false");
         let header = response.header("x-should-retry");
         ensure!(header == wanted, "x-should-retry: {header:?}");
         Ok(())
@@ -114,7 +114,8 @@ impl<'a> Trial<'a> {
 
     /// The client gets the response, and its retry gets `outcome-unknown`.
     async fn is_held(&self) -> anyhow::Result<()> {
-        self.check_retry(&self.send(self.status, false).await?)?;
+        let first = self.send(self.status, false).await?;
+        ensure!(first.header("x-should-retry") == Some("false"), "{:?}", first.headers);
         self.rejects_another().await?;
         for _ in 0..2 {
             check_problem(&self.act.send(&self.request).await?, 409, OUTCOME_UNKNOWN)?;

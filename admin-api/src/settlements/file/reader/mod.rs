@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::body::Bytes;
@@ -29,6 +30,15 @@ const EXIT_PANIC: i32 = 101;
 /// busy machine does not reject an ordinary file.
 const WALL_TIME_MAX: Duration = Duration::from_secs(40);
 
+/// The programs of this crate's tests and of the simulation are not `latchkey`, so they cannot start a reader.
+/// The tests of the command line do.
+static IS_READ_IN_THIS_PROCESS: AtomicBool = AtomicBool::new(cfg!(test));
+
+#[cfg(feature = "simulated")]
+pub(crate) fn read_files_in_this_process() {
+    IS_READ_IN_THIS_PROCESS.store(true, Ordering::Relaxed);
+}
+
 /// What a reader may use.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
@@ -49,8 +59,7 @@ pub(crate) enum ReadError {
 
 /// The records of a file in Base64. If the caller stops waiting, the reader is killed.
 pub(crate) async fn read(base64: Bytes, limits: Limits) -> Result<Vec<u8>, ReadError> {
-    if cfg!(test) {
-        // The program of this crate's tests is not `latchkey`. The tests of the command line start readers.
+    if IS_READ_IN_THIS_PROCESS.load(Ordering::Relaxed) {
         let mut records = Vec::new();
         file::write_cells(base64.into(), &mut records).map_err(ReadError::Process)?;
         return Ok(records);

@@ -20,7 +20,7 @@ use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
 use crate::http::classify::Statuses;
 use crate::questions::PATIENCE_US;
 use crate::record::{OnAmbiguous, Terms};
-use crate::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
+use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use key::{key, label};
 use matching::matches;
 use retry::retry;
@@ -50,7 +50,8 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     // The keys of an earlier profile are only recognised with its headers.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
-    let rule = Rule {
+    let written_listen_ms = raw.execute.listen_ms;
+    let mut rule = Rule {
         name,
         account_headers: account_headers.unwrap_or_default(),
         heeds_loss: raw.on_store_loss == OnStoreLoss::Reject,
@@ -83,8 +84,18 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         retry: retry(&field.at("retry"), &raw.retry),
         unkeyed_retries: raw.unkeyed_retries,
     };
+    let default_ms = default_listen_ms(&rule);
+    if let Execute::Detached { listen_ms, .. } = &mut rule.execute {
+        *listen_ms = written_listen_ms.unwrap_or(default_ms);
+    }
     time_to_ask(field, &rule);
     rule
+}
+
+/// Under `reexecute`, a service may rely on the hang-up at the timeout to roll back. Rules for events
+/// listen anyway: otherwise a slow handler would run again for each delivery.
+fn default_listen_ms(rule: &Rule) -> u32 {
+    if rule.terms.on_ambiguous.holds() || rule.is_for_events() { LISTEN_DEFAULT_MS } else { 0 }
 }
 
 fn name(rule: &Field<'_>, raw: &raw::Rule) -> String {
@@ -274,7 +285,8 @@ fn execute(field: &Field<'_>, raw: raw::Execute) -> Execute {
         raw::Mode::Detached => {
             let timeout_ms = raw.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
             field.at("timeout_ms").range(timeout_ms, 1, EXECUTE_TIMEOUT_MAX_MS);
-            let listen_ms = raw.listen_ms.unwrap_or(LISTEN_DEFAULT_MS);
+            // `rule` sets the default, which depends on the rule's other fields.
+            let listen_ms = raw.listen_ms.unwrap_or_default();
             field.at("listen_ms").range(listen_ms, 0, LISTEN_MAX_MS);
             if raw.direct == Some(raw.cluster.is_some()) {
                 let reason = "set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener";

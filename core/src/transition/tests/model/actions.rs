@@ -5,7 +5,7 @@ use super::actors::driver::{Answer, At};
 use super::execution::{End, Phase};
 use super::message::{Clock, Expected, Message, Operation, Stage};
 use super::packed::PackedState;
-use super::question::{Effect, STATEMENTS, Statement};
+use super::question::{STATEMENTS, Statement};
 use super::safeguards::{GatewaySafeguard, ServerSafeguard};
 use super::view::{ACTS, Act, Acting};
 use super::world::World;
@@ -33,7 +33,7 @@ pub(super) enum Action {
     OperatorLooks,
     OperatorAsks(Acting),
     ActArrives,
-    /// A request takes effect at the service of a rule that asks.
+    /// A request takes effect at the service, in a world with a ledger.
     ServiceCommits(u8),
     ServerAsks,
     ServiceAnswers(Statement),
@@ -49,7 +49,7 @@ pub(super) enum Action {
     Dropped,
 }
 
-const ENDS: [End; 4] = [End::Success, End::Refused, End::NeverSent, End::Ambiguous];
+const ENDS: [End; 5] = [End::Success, End::Declined, End::Refused, End::NeverSent, End::Ambiguous];
 
 impl Config {
     /// Everything that can happen in `world`.
@@ -62,6 +62,11 @@ impl Config {
                     let at = At { by: number as u8, slot: slot as u8 };
                     self.message_actions(world, at, message, into);
                 }
+            }
+        }
+        for number in 0..self.executions.len() {
+            if self.may_commit(world, number) {
+                into.push(Action::ServiceCommits(number as u8));
             }
         }
         if self.asks {
@@ -91,7 +96,7 @@ impl Config {
         }
         let ends = ENDS
             .into_iter()
-            .filter(|end| self.may_end(&world.executions[number], *end))
+            .filter(|end| self.may_end(world, number, *end))
             .map(|end| Action::UpstreamEnds(by, end));
         match world.executions[number].phase {
             Phase::Idle => {
@@ -145,11 +150,6 @@ impl Config {
     }
 
     fn question_actions(&self, world: &World, into: &mut Vec<Action>) {
-        for (number, execution) in world.executions.iter().enumerate() {
-            if execution.facts.effect == Effect::Pending {
-                into.push(Action::ServiceCommits(number as u8));
-            }
-        }
         let statements = STATEMENTS.into_iter().filter(|it| world.service_may_say(*it));
         into.extend(statements.map(Action::ServiceAnswers));
         if world.down.is_some() {
@@ -276,6 +276,7 @@ impl Config {
             self.clocks(world, |clock| {
                 let asks = |act: Act| Action::OperatorAsks(Acting { act, clock });
                 into.extend(ACTS.map(asks));
+                into.extend(self.decline.map(|_| asks(Act::Decline)));
             });
         } else {
             into.push(Action::OperatorLooks);

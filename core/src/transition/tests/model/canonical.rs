@@ -45,7 +45,15 @@ impl World {
                 }
             }
             messages.sort_unstable();
-            execution.simplify(messages.iter().any(Option::is_some));
+            execution.simplify(messages.iter().any(Option::is_some), config.asks);
+        }
+        for number in 0..config.executions.len() {
+            let has_messages = self.messages[number].iter().any(Option::is_some);
+            if !self.executions[number].phase.is_live() && !has_messages {
+                self.records(|record| {
+                    record.attempts.end_reports(number, config.decline.is_some())
+                });
+            }
         }
         self.blur_view();
         self.rank_fences(old);

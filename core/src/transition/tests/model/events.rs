@@ -34,29 +34,21 @@ pub(super) const fn on_ambiguous(hold: bool, asks: bool) -> OnAmbiguous {
     }
 }
 
-/// An outcome that says who reported it.
-pub(super) fn outcome(by: u8) -> Sealed {
-    let status = 200 + u16::from(by);
-    Sealed {
-        status,
-        version: 1,
-        secret: String::new(),
-        salt: [by; 16],
-        text: Vec::new(),
-        ..Sealed::default()
-    }
-}
-
 pub(super) fn outcome_by(outcome: &Sealed) -> u8 {
-    (outcome.status - 200) as u8
+    outcome.salt[0]
 }
 
 impl Config {
-    pub(super) fn outcome(&self, by: u8) -> Sealed {
-        let redirects = self.executions.iter().any(|plan| plan.request == FOLLOWER)
-            && self.plan(by.into()).request == 0;
-        let redirect = redirects.then(|| Box::new(Redirect { from: [0; 32], to: [FOLLOWER; 32] }));
-        Sealed { redirect, ..outcome(by) }
+    /// An outcome that says who reported it.
+    pub(super) fn outcome(&self, by: u8, is_success: bool) -> Sealed {
+        let redirects = by != OPERATOR && self.has_redirects() && self.plan(by.into()).request == 0;
+        Sealed {
+            status: if is_success { 201 } else { self.decline.unwrap_or(402) },
+            version: 1,
+            salt: [by; 16],
+            redirect: redirects.then(|| Box::new(Redirect { from: [0; 32], to: [FOLLOWER; 32] })),
+            ..Sealed::default()
+        }
     }
 
     pub(super) fn terms(&self, hold: bool) -> Terms {
@@ -78,9 +70,9 @@ impl Config {
         let event = match operation {
             Operation::Claim => FilterEvent::Claim(self.claim(number)),
             Operation::Renew => FilterEvent::Renew(self.ticket(number, execution)),
-            Operation::Complete => FilterEvent::Complete {
+            Operation::Complete | Operation::Decline => FilterEvent::Complete {
                 ticket: self.ticket(number, execution),
-                outcome: self.outcome(number),
+                outcome: self.outcome(number, operation == Operation::Complete),
             },
             Operation::FailRetryable => fail(FailKind::Retryable),
             Operation::FailNeverSent => fail(FailKind::NeverSent),

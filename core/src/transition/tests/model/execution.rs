@@ -41,6 +41,9 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum End {
     Success,
+    /// A final response, without an effect.
+    Declined,
+    /// No effect, and a retry may run.
     Refused,
     NeverSent,
     Ambiguous,
@@ -61,13 +64,13 @@ pub(super) struct Facts {
     pub(super) heard: bool,
     /// It could have reached the store in some tick, and did not.
     pub(super) silent: bool,
-    /// It reported its success while another execution was running.
-    pub(super) overtaken: bool,
     /// An operator decided about its record, or the record is gone: it may be executed again.
     pub(super) excused: bool,
-    /// An operator forced that while it ran, the store lost its record, or an earlier execution's late
+    /// An operator forced that while it ran, the store lost its record, or an earlier execution's
     /// success completed the record: it may run without a claim.
     pub(super) forced: bool,
+    /// An operator has treated it as without effect, although it has had one or still could.
+    pub(super) misjudged: bool,
     pub(super) effect: Effect,
 }
 
@@ -75,10 +78,12 @@ pub(super) struct Facts {
 
 impl Execution {
     /// Drops what cannot matter any more.
-    pub(super) fn simplify(&mut self, has_messages: bool) {
+    pub(super) fn simplify(&mut self, has_messages: bool, asks: bool) {
         let may_be_late = match self.phase {
             Phase::Running | Phase::Reporting(End::Success) => true,
-            Phase::Reporting(End::Refused | End::NeverSent | End::Ambiguous | End::TimedOut)
+            Phase::Reporting(
+                End::Declined | End::Refused | End::NeverSent | End::Ambiguous | End::TimedOut,
+            )
             | Phase::Listening
             | Phase::Idle
             | Phase::Claiming
@@ -95,9 +100,10 @@ impl Execution {
         }
         if !self.phase.is_live() && !has_messages {
             // The service still compares the fence with those of questions.
-            if self.facts.effect == Effect::None {
+            if !asks || self.facts.effect == Effect::None {
                 self.fence = PackedFence::NONE;
             }
+            self.facts.misjudged &= self.facts.effect != Effect::None;
             self.sent = 0;
             self.hold = false;
             self.is_late = false;
@@ -113,6 +119,7 @@ impl End {
     pub(super) fn operation(self) -> Operation {
         match self {
             Self::Success => Operation::Complete,
+            Self::Declined => Operation::Decline,
             Self::Refused => Operation::FailRetryable,
             Self::NeverSent => Operation::FailNeverSent,
             Self::Ambiguous => Operation::FailAmbiguous,

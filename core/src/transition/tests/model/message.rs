@@ -14,7 +14,10 @@ pub(super) struct Message {
 pub(super) enum Operation {
     Claim,
     Renew,
+    /// With a success.
     Complete,
+    /// With a final failure.
+    Decline,
     FailRetryable,
     FailNeverSent,
     FailAmbiguous,

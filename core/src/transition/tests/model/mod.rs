@@ -13,16 +13,32 @@
 //! * **Questions** about a held key reach the service late, twice or never, and so do its answers. The
 //!   service says "done", "not done", "still working" or "not found". A request can reach it, or commit,
 //!   after the question. A server may stop asking at any time.
+//! * **Declines** end an attempt that has had no effect with a final 402 or 422.
+//! * **Operators** look at a key and change it later, also while a question is under way. They can be wrong.
 //! * **Faults** happen as often as the [`Config`] says.
 //!
 //! # What it checks
 //!
 //! With every safeguard, no run in the worlds of `tests/every_safeguard.rs` leads to a [`Violation`].
-//! Without any single [safeguard](AnySafeguard) of the transitions, gateways, servers or stores, a
-//! run does. The worlds are small: two or three executions, and few faults of each kind.
+//! Without a single [safeguard](AnySafeguard) of the transitions, gateways, servers or stores, a
+//! run does, apart from the five that are listed below. The worlds are small: two or three executions,
+//! and few faults of each kind.
 //!
 //! In the worlds of `tests/questions.rs`, the rule asks. There no request takes effect twice, although
-//! the service removes no duplicates, and closed attempts count towards the limit.
+//! the service removes no duplicates. In those of `tests/declines.rs`, the service declines.
+//!
+//! All worlds check the [rule for attempts](crate::standing):
+//!
+//! * **No claim is granted after a success** has reached the record, from an attempt, an operator or the
+//!   service's "done". Only an operator who has seen that success can overrule it.
+//! * **Only the latest attempt's failure** becomes the key's result.
+//! * **A key that took effect never has the standing `Declined`.** Once the success has reached the record,
+//!   only an operator can overrule it. Until then, this needs three assumptions:
+//!   1. The store keeps the record, and no operator deletes it.
+//!   2. Operators tell the truth: an attempt that they release, or resolve as failed, never takes effect.
+//!   3. Under `reexecute`, the service removes duplicates, and its 402 speaks for the whole key: no attempt
+//!      has taken effect, and none will. A 422 promises nothing about other attempts. Under `hold` and `ask`,
+//!      neither does a 402.
 //!
 //! It excuses what the guarantees allow: what an operator has forced, and a second execution after
 //! an outcome was lost under `reexecute`. `tests/limits.rs` shows what the safeguards do not cover.
@@ -39,21 +55,28 @@
 //!   fingerprint, made with one secret and one recipe.
 //! * **Terms** have no strangers, so no event is forged. All have the same durations and number of
 //!   attempts, and `held_ttl_us` equals `ttl_us`.
-//! * **Outcomes** have a status from 200 to 299 and no body, so none is declined or streamed.
-//! * **Failures** have no status and no `Retry-After`. None is `SendAgain` or `HungUp`.
-//! * **Operators** release, resolve and delete, but never keep a key.
-//! * **Worlds that ask** have one request, exact clocks and no human operator, and their store keeps
-//!   the record. The network has only the latest question and the latest answer. A server reads the
-//!   record and applies an answer in one step, without doubts. Records do not keep `closed` or who
-//!   listens, so servers ask even while a gateway listens.
+//! * **Outcomes** have no body, so none is streamed. Their status is 201, or the one decline of their
+//!   world. None has `Idempotency-Outcome: declined`.
+//! * **Failures** have no status and no `Retry-After`. None is `SendAgain`, `Unavailable` or `HungUp`.
+//! * **Attempts** have [no times](attempts). No open call blocks a retry or a question, and no pause follows
+//!   a close. Keys have no label.
+//! * **Operators** release, resolve and delete, but never keep a key. They see no doubts.
+//! * **Worlds that ask or decline** have one request and exact clocks, and their store keeps the record.
+//!   The network has only the latest question and the latest answer, and no "done" names a decline. A server
+//!   notes a "done" in one step. In another, it reads the record and applies the answer, without doubts.
 //! * **The store's clock** is never in doubt, and no name has the mark of an observed request.
 //!
 //! Tests of single cases check these: those next to the model, and those of `state` and `plugin`.
+//!
+//! So the model cannot show that `UnseenEndMayRun`, `ContradictionsKept`, `ClosedAttemptsAreFree`,
+//! `OpenCallBlocksRetries` and `OtherKeysCount` are needed. The simulation in the repository's
+//! `tests/simulation` shows that.
 //!
 //! [`apply`]: crate::transition::apply
 
 mod actions;
 mod actors;
+mod attempts;
 mod canonical;
 mod checks;
 mod events;
@@ -114,6 +137,8 @@ struct Config {
     claims_again: bool,
     /// Whether rules that hold ask the service.
     asks: bool,
+    /// The status with which the service may end an attempt that has had no effect: 402 or 422.
+    decline: Option<u16>,
     /// Whether an execution starts only when the others have ended. Such worlds are much smaller.
     in_turn: bool,
     /// The safeguard that is removed.
@@ -141,6 +166,15 @@ impl Config {
     /// With one request, no key can pass on. Such worlds keep no trail, and so have fewer states.
     fn has_requests(&self) -> bool {
         self.executions.iter().any(|plan| plan.request != 0)
+    }
+
+    /// Whether the world knows what each attempt has really done. Without that, it has fewer states.
+    fn has_ledger(&self) -> bool {
+        self.asks || self.decline.is_some()
+    }
+
+    fn has_redirects(&self) -> bool {
+        self.executions.iter().any(|plan| plan.request == FOLLOWER)
     }
 
     fn plan(&self, execution: usize) -> Plan {

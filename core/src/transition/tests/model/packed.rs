@@ -1,15 +1,15 @@
 //! The record, as small as this world allows, and back again.
 
 use super::Config;
-use super::events::{
-    OPERATOR, candidate, execution_id, on_ambiguous, outcome, outcome_by, subject,
-};
+use super::attempts::{Fences, PackedAttempts, fences};
+use super::events::{OPERATOR, candidate, execution_id, on_ambiguous, outcome_by, subject};
 use super::time::{PackedFence, RETENTION, from_now, ticks_until};
-use crate::record::listening::Listening;
+use super::world::World;
+use crate::record::key_standing::Standing;
 use crate::record::{CompletedBy, History, Hop, OnAmbiguous, Past, Record, State, Terms, Trail};
 use crate::time::StoreTime;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Packed {
     pub(super) request: u8,
     pub(super) hold: bool,
@@ -17,6 +17,7 @@ pub(super) struct Packed {
     pub(super) asks: bool,
     pub(super) execution: u8,
     pub(super) fence: PackedFence,
+    /// Without the closed attempts, since only the difference counts.
     pub(super) sent: u8,
     pub(super) may_have_acted: Option<bool>,
     /// The execution that returned the redirect, once the client has followed it.
@@ -26,6 +27,9 @@ pub(super) struct Packed {
     pub(super) history: u8,
     /// One bit for each execution that was counted as a suspected duplicate.
     pub(super) suspected: u8,
+    pub(super) attempts: PackedAttempts,
+    /// Whether its standing is `Declined`.
+    pub(super) is_declined: bool,
     /// Ticks since the last transition.
     pub(super) age: i8,
     pub(super) state: PackedState,
@@ -33,7 +37,7 @@ pub(super) struct Packed {
     pub(super) expired: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum PackedState {
     InProgress {
         /// In ticks; negative once it is lost.
@@ -42,6 +46,7 @@ pub(super) enum PackedState {
     Completed {
         /// An execution, or [`OPERATOR`].
         by: u8,
+        is_success: bool,
     },
     Retryable {
         unknown: bool,
@@ -55,33 +60,51 @@ pub(super) enum PackedState {
 // === impl Packed ===
 
 impl Packed {
-    pub(super) fn pack(record: &Record) -> Self {
+    pub(super) fn pack(record: &Record, config: &Config) -> Self {
         let bits = |suspected: bool| {
             let past = record.history.iter().filter(|past| past.suspected || !suspected);
             past.fold(0, |bits, past| bits | 1 << past.execution.0[0])
         };
+        // A stored success is final, unless it is a redirect.
+        let is_final = record.has_stored_success() && !config.has_redirects();
         Self {
             request: record.candidate.fingerprint.digest[0],
             hold: record.holds_on_ambiguous(),
             asks: record.terms.on_ambiguous == OnAmbiguous::Ask,
             execution: record.execution.0[0],
             fence: PackedFence::pack(record.fence),
-            sent: record.sent as u8,
+            sent: record.sent.saturating_sub(record.closed) as u8,
             may_have_acted: record.trail.as_ref().map(|trail| trail.may_have_acted),
             hop: record.hops().first().map(|hop| outcome_by(&hop.outcome)),
             revision: record.revision as u16,
             history: bits(false),
             suspected: bits(true),
+            attempts: if is_final {
+                PackedAttempts::default()
+            } else {
+                PackedAttempts::pack(record)
+            },
+            is_declined: Standing::of(record) == Standing::Declined,
             age: -ticks_until(record.changed_at) as i8,
             state: PackedState::pack(&record.state),
             expired: false,
         }
     }
 
-    pub(super) fn unpack(&self, config: &Config) -> Record {
+    pub(super) const fn has_stored_success(&self) -> bool {
+        matches!(self.state, PackedState::Completed { is_success: true, .. })
+    }
+
+    pub(super) fn fences(&self, world: &World) -> Fences {
+        fences(self.execution, self.fence, &world.executions)
+    }
+
+    pub(super) fn unpack(&self, config: &Config, world: &World) -> Record {
+        let fences = self.fences(world);
         let long_ago = from_now(-3 * i32::from(RETENTION));
         let changed_at = if self.expired { long_ago } else { from_now(-i32::from(self.age)) };
-        let hop = self.hop.map(|by| Hop { candidate: candidate(0), outcome: config.outcome(by) });
+        let hop =
+            self.hop.map(|by| Hop { candidate: candidate(0), outcome: config.outcome(by, true) });
         Record {
             subject: subject(),
             candidate: candidate(self.request),
@@ -97,23 +120,21 @@ impl Packed {
             revision: u64::from(self.revision),
             created_at: changed_at,
             changed_at,
-            history: self.unpack_history(),
+            history: self.unpack_history(&fences),
             state: self.unpack_state(config, changed_at),
             trail: self
                 .may_have_acted
                 .map(|may_have_acted| Trail { may_have_acted, hops: Vec::from_iter(hop) }),
-            listening: Listening::default(),
-            timed_out_at: None,
+            attempts: self.attempts.unpack(&fences),
             kept_until: StoreTime(0),
             closed: 0,
-            is_said_done: false,
         }
     }
 
-    fn unpack_history(&self) -> History {
+    fn unpack_history(&self, fences: &Fences) -> History {
         let past = |bit| Past {
             execution: execution_id(bit),
-            fence: PackedFence::NONE.unpack(),
+            fence: fences[usize::from(bit)],
             suspected: self.suspected & 1 << bit != 0,
         };
         History::restore((0..8).filter(|bit| self.history & 1 << bit != 0).map(past).collect())
@@ -125,13 +146,13 @@ impl Packed {
                 let until = if self.expired { changed_at } else { from_now(lease_left.into()) };
                 State::InProgress { claimed_at: changed_at, lease_until: until }
             }
-            PackedState::Completed { by: OPERATOR } => {
-                State::Completed { outcome: outcome(OPERATOR), by: CompletedBy::Operator }
-            }
-            PackedState::Completed { by } => {
-                let execution = CompletedBy::Execution(execution_id(by));
-                State::Completed { outcome: config.outcome(by), by: execution }
-            }
+            PackedState::Completed { by, is_success } => State::Completed {
+                outcome: config.outcome(by, is_success),
+                by: match by {
+                    OPERATOR => CompletedBy::Operator,
+                    execution => CompletedBy::Execution(execution_id(execution)),
+                },
+            },
             PackedState::Retryable { unknown, released } => {
                 State::Retryable { last_status: None, not_before: StoreTime(0), unknown, released }
             }
@@ -148,7 +169,9 @@ impl PackedState {
             State::InProgress { lease_until, .. } => {
                 Self::InProgress { lease_left: ticks_until(*lease_until) as i8 }
             }
-            State::Completed { outcome, .. } => Self::Completed { by: outcome_by(outcome) },
+            State::Completed { outcome, .. } => {
+                Self::Completed { by: outcome_by(outcome), is_success: outcome.is_success() }
+            }
             State::Retryable { unknown, released, .. } => {
                 Self::Retryable { unknown: *unknown, released: *released }
             }

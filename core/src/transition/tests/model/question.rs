@@ -5,8 +5,8 @@ use super::time::PackedFence;
 /// What servers have asked, and what the service has said. Worlds that do not ask keep the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Questions {
-    /// The fence of the latest question. The service may get it at any time, several times, or never.
-    pub(super) asked: Option<PackedFence>,
+    /// The latest question. The service may get it at any time, several times, or never.
+    pub(super) asked: Option<Question>,
     /// The service's latest answer. A server may get it at any time, several times, or never.
     pub(super) answer: Option<ServiceAnswer>,
     /// The service lets no attempt up to this fence take effect.
@@ -14,8 +14,14 @@ pub(super) struct Questions {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ServiceAnswer {
+pub(super) struct Question {
+    pub(super) execution: u8,
     pub(super) fence: PackedFence,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ServiceAnswer {
+    pub(super) question: Question,
     pub(super) statement: Statement,
 }
 
@@ -32,7 +38,7 @@ pub(super) enum Statement {
 pub(super) const STATEMENTS: [Statement; 4] =
     [Statement::Done, Statement::NotDone, Statement::StillWorking, Statement::NotFound];
 
-/// What a forwarded request has done at the service. Only worlds that ask keep track of it.
+/// What a forwarded request has done at the service. Only worlds with a ledger keep track of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Effect {
     /// It was not forwarded, or the service has refused or closed it.
@@ -41,11 +47,14 @@ pub(super) enum Effect {
     /// It is on its way, or the service works on it. It can commit long after its gateway has given up.
     Pending,
     Committed,
+    /// The service has declined the whole key, so no attempt commits any more.
+    KeyDeclined,
 }
 
 impl Questions {
     pub(super) fn fences(&mut self) -> impl Iterator<Item = &mut PackedFence> {
-        let answered = self.answer.as_mut().map(|answer| &mut answer.fence);
-        self.asked.as_mut().into_iter().chain(answered).chain([&mut self.closed_up_to])
+        let answered = self.answer.as_mut().map(|answer| &mut answer.question.fence);
+        let asked = self.asked.as_mut().map(|question| &mut question.fence);
+        asked.into_iter().chain(answered).chain([&mut self.closed_up_to])
     }
 }

@@ -55,8 +55,6 @@ pub(super) enum ServerSafeguard {
     OnlyNotDoneReleases,
     /// An answer counts only while the record has the fence of its question.
     AnswersCountForTheirFence,
-    /// After "not done", a server closes the key. A release would give the attempts back.
-    ClosedAttemptsCount,
 }
 
 /// What stores promise.

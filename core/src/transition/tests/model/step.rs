@@ -3,9 +3,11 @@
 use super::Config;
 use super::actions::Action;
 use super::actors::driver::Answer;
+use super::checks::standing::check_standing;
 use super::checks::violation::Violation;
 use super::execution::Phase;
 use super::message::{Message, Operation};
+use super::question::Question;
 use super::view::View;
 use super::world::{Outage, World};
 use crate::operation::{OperatorEvent, Reply};
@@ -51,7 +53,11 @@ impl Config {
             Action::OperatorAsks(acting) => self.operator_asks(&mut next, acting),
             Action::ActArrives => self.act_arrives(&mut next)?,
             Action::ServiceCommits(by) => next.service_commits(by.into())?,
-            Action::ServerAsks => next.questions.asked = next.record.map(|record| record.fence),
+            Action::ServerAsks => {
+                next.questions.asked = next
+                    .record
+                    .map(|record| Question { execution: record.execution, fence: record.fence });
+            }
             Action::ServiceAnswers(statement) => next.service_answers(statement),
             Action::AnswerArrives => self.answer_arrives(&mut next)?,
             Action::ServerStopsAsking => self.asker_writes(&mut next, OperatorEvent::StopAsking)?,
@@ -66,6 +72,7 @@ impl Config {
             Action::RetentionEnds => self.retention_ends(&mut next),
             Action::Dropped => self.replace_record(&mut next, None),
         }
+        check_standing(&next)?;
         self.check_rest(&next)?;
         next.simplify(self);
         Ok(next)

@@ -33,8 +33,14 @@ pub(super) struct Acting {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Act {
-    Release { force: bool },
-    Resolve { force: bool },
+    Release {
+        force: bool,
+    },
+    Resolve {
+        force: bool,
+    },
+    /// Resolves the key as failed. Only in worlds with declines.
+    Decline,
     Delete,
 }
 

@@ -73,6 +73,8 @@ pub(super) struct Past {
     pub(super) followed: bool,
     /// Whether the owner of the held record renewed, and it stayed held.
     pub(super) owner_ignored: bool,
+    /// Whether a success has reached this record, and no operator has overruled it since.
+    pub(super) success_known: bool,
 }
 
 // === impl World ===

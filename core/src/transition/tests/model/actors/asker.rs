@@ -1,12 +1,12 @@
 //! A server that asks the service about a held key, and follows the answer.
 
-use crate::operation::{Event, OperatorEvent, Seen};
+use crate::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::UnknownOutcome;
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::{OPERATOR, outcome};
+use crate::transition::tests::model::events::{OPERATOR, execution_id};
 use crate::transition::tests::model::message::Clock;
-use crate::transition::tests::model::question::Statement;
+use crate::transition::tests::model::question::{Question, Statement};
 use crate::transition::tests::model::safeguards::ServerSafeguard;
 use crate::transition::tests::model::world::World;
 
@@ -18,8 +18,8 @@ impl Config {
             && self.unknown_outcome(world).is_some_and(|unknown| unknown.may_ask(now))
     }
 
-    /// A server gets the service's answer. It applies the answer to the record's current revision, if
-    /// the fence is the same and the key still needs a decision.
+    /// A server gets the service's answer. It first notes a "done". In a later step, it applies the answer to
+    /// the record's current revision, if the fence is the same and the key still needs a decision.
     pub(in crate::transition::tests::model) fn answer_arrives(
         &self,
         world: &mut World,
@@ -27,14 +27,19 @@ impl Config {
         let (Some(answer), Some(record)) = (world.questions.answer, world.record) else {
             return Ok(());
         };
-        let is_for_other_fence =
-            answer.fence != record.fence && self.keeps(ServerSafeguard::AnswersCountForTheirFence);
+        let is_noted = record.attempts.is_said_done() || record.has_stored_success();
+        if answer.statement == Statement::Done && !is_noted {
+            return self.note_done(world, answer.question);
+        }
+        let is_for_other_fence = answer.question.fence != record.fence
+            && self.keeps(ServerSafeguard::AnswersCountForTheirFence);
         if is_for_other_fence || self.unknown_outcome(world).is_none() {
             return Ok(());
         }
         match answer.statement {
             Statement::Done => {
-                let resolve = OperatorEvent::Resolve { outcome: outcome(OPERATOR), force: false };
+                let resolve =
+                    OperatorEvent::Resolve { outcome: self.outcome(OPERATOR, true), force: false };
                 self.asker_writes(world, resolve)
             }
             Statement::NotDone => self.let_retry_run(world),
@@ -45,17 +50,26 @@ impl Config {
         }
     }
 
+    fn note_done(&self, world: &mut World, question: Question) -> Result<(), Violation> {
+        let Some(record) = world.record else { return Ok(()) };
+        let seen =
+            Seen { fence: record.fences(world)[usize::from(question.execution)], revision: 0 };
+        let execution = execution_id(question.execution);
+        let event = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: false };
+        let step =
+            self.decide(world, world.record, &Event::Operator { seen, event }, exact_clock(world));
+        world.past.success_known |= step.reply == Reply::Operator(OperatorReply::NotedDone);
+        if step.changed { self.write(world, &step, true) } else { Ok(()) }
+    }
+
     fn let_retry_run(&self, world: &mut World) -> Result<(), Violation> {
         // The server believes that nothing ran. `TookEffectTwice` shows if it is wrong.
         for execution in &mut world.executions {
             execution.facts.ran = false;
         }
-        let event = if self.keeps(ServerSafeguard::ClosedAttemptsCount) {
-            OperatorEvent::Close
-        } else {
-            OperatorEvent::Release { force: false }
-        };
-        self.asker_writes(world, event)
+        // Closed attempts do not count towards the limit.
+        world.past.sent = 0;
+        self.asker_writes(world, OperatorEvent::Close)
     }
 
     /// Applies `event` to a key that needs a decision.
@@ -76,7 +90,7 @@ impl Config {
 
     fn unknown_outcome(&self, world: &World) -> Option<UnknownOutcome> {
         let env = self.env_by(world, exact_clock(world));
-        world.record?.unpack(self).unknown_outcome(env.now, env.resumed_at)
+        world.record?.unpack(self, world).unknown_outcome(env.now, env.resumed_at)
     }
 }
 

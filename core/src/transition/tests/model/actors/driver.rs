@@ -5,7 +5,8 @@ use crate::transition::Step;
 use crate::transition::swap::{self, Certainty, Next};
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::message::{Clock, Expected, Message, Stage, Write};
+use crate::transition::tests::model::message::{Clock, Expected, Message, Operation, Stage, Write};
+use crate::transition::tests::model::packed::Packed;
 use crate::transition::tests::model::safeguards::GatewaySafeguard;
 use crate::transition::tests::model::world::World;
 
@@ -99,7 +100,12 @@ impl Config {
             Expected::Present => world.record,
             Expected::Deleted => world.deleted,
         };
-        self.decide(world, record, &event, write.clock)
+        let mut step = self.decide(world, record, &event, write.clock);
+        // A write that notes only what this world leaves out would add states, and no new run.
+        if step.changed && !matches!(message.operation, Operation::Claim | Operation::Renew) {
+            step.changed = step.record.as_ref().map(|after| Packed::pack(after, self)) != record;
+        }
+        step
     }
 
     /// A server replies to a message.

@@ -1,9 +1,10 @@
 //! Gateways: what they do with an execution, and with the answers that it gets.
 
 use crate::operation::{Claimed, Reply, Verdict};
+use crate::record::Sealed;
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::{outcome, outcome_by};
+use crate::transition::tests::model::events::outcome_by;
 use crate::transition::tests::model::execution::{End, Execution, Phase};
 use crate::transition::tests::model::message::{Message, Operation, Stage};
 use crate::transition::tests::model::safeguards::GatewaySafeguard;
@@ -154,12 +155,7 @@ impl Config {
         reply: &Reply,
     ) -> Result<(), Violation> {
         match reply {
-            Reply::Reported | Reply::Gone => {}
-            Reply::Fenced(verdict) => {
-                let is_running = matches!(verdict, Verdict::InProgress { .. });
-                let execution = &mut world.executions[number];
-                execution.facts.overtaken = end == End::Success && is_running && !execution.is_late;
-            }
+            Reply::Reported | Reply::Gone | Reply::Fenced(_) => {}
             Reply::Claimed(_)
             | Reply::NotClaimed(_)
             | Reply::Renewed { .. }
@@ -183,7 +179,7 @@ impl Config {
 
     /// The client gets a response.
     fn respond(&self, world: &mut World, number: usize, reply: &Reply) -> Result<(), Violation> {
-        let own = outcome(number as u8);
+        let own = Sealed { redirect: None, ..self.outcome(number as u8, true) };
         let succeeded = world.executions[number].phase == Phase::Over(Some(End::Success));
         let response = match client_gets(own.clone(), reply) {
             ClientGets::Record(_)
@@ -201,6 +197,8 @@ impl Config {
             {
                 return Ok(());
             }
+            // A success may follow a failure. `check_standing` says when a failure is wrong.
+            ClientGets::Record(Verdict::Completed(it)) if !it.is_success() => return Ok(()),
             ClientGets::Own(outcome) | ClientGets::Record(Verdict::Completed(outcome)) => {
                 1 << outcome_by(&outcome)
             }

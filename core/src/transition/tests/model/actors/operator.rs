@@ -4,8 +4,9 @@ use crate::operation::{Event, OperatorEvent, Seen};
 use crate::transition::Step;
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::{OPERATOR, outcome};
-use crate::transition::tests::model::execution::Phase;
+use crate::transition::tests::model::events::OPERATOR;
+use crate::transition::tests::model::execution::{Execution, Phase};
+use crate::transition::tests::model::question::Effect;
 use crate::transition::tests::model::view::{Act, Acting, View};
 use crate::transition::tests::model::world::World;
 
@@ -25,8 +26,13 @@ impl Config {
     fn decide_act(&self, world: &World, view: View, Acting { act, clock }: Acting) -> Step {
         let seen = Seen { fence: view.fence.unpack(), revision: view.revision.into() };
         let event = match act {
-            Act::Release { force } => OperatorEvent::Release { force },
-            Act::Resolve { force } => OperatorEvent::Resolve { outcome: outcome(OPERATOR), force },
+            Act::Release { force } => OperatorEvent::Release { force, accepts_other_keys: false },
+            Act::Resolve { force } => {
+                OperatorEvent::Resolve { outcome: self.outcome(OPERATOR, true), force }
+            }
+            Act::Decline => {
+                OperatorEvent::Resolve { outcome: self.outcome(OPERATOR, false), force: false }
+            }
             Act::Delete => OperatorEvent::Forget,
         };
         self.decide(world, world.record, &Event::Operator { seen, event }, clock)
@@ -48,12 +54,22 @@ impl Config {
         let step = self.decide_act(world, view, acting);
         self.write(world, &step, true)?;
         let is_forced = match acting.act {
-            Act::Release { force: false } | Act::Resolve { force: false } if is_live => {
+            Act::Release { force: false } | Act::Resolve { force: false } | Act::Decline
+                if is_live =>
+            {
                 return Err(Violation::ReleasedRunning);
             }
             Act::Release { force } | Act::Resolve { force } => force,
-            Act::Delete => false,
+            Act::Decline | Act::Delete => false,
         };
+        if !matches!(acting.act, Act::Resolve { .. }) {
+            // The operator has seen this revision, and so every success that the record knew of.
+            world.past.success_known = false;
+            for Execution { facts, phase, .. } in &mut world.executions {
+                facts.misjudged |= matches!(facts.effect, Effect::Pending | Effect::Committed)
+                    || self.has_ledger() && is_forced && phase.has_claimed();
+            }
+        }
         if let Act::Release { .. } = acting.act {
             world.past.sent = 0;
         }

@@ -1,9 +1,12 @@
-//! The upstream of a rule that asks. It keeps the promise of "not done", and no more than that: it does
-//! not remove duplicates, so every attempt that it has not closed can take effect.
+//! The upstream of a world with a ledger.
+//!
+//! If the rule holds or asks, the service keeps the promise of "not done", and no more than that: it does not
+//! remove duplicates, so every attempt that it has not closed can take effect. Under `reexecute`, it lets
+//! one attempt take effect, and replays or refuses the others.
 
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::execution::{End, Execution};
+use crate::transition::tests::model::execution::End;
 use crate::transition::tests::model::question::{Effect, ServiceAnswer, Statement};
 use crate::transition::tests::model::world::World;
 
@@ -11,15 +14,41 @@ impl Config {
     /// Whether the gateway can see `end`, given what the request has really done.
     pub(in crate::transition::tests::model) fn may_end(
         &self,
-        execution: &Execution,
+        world: &World,
+        number: usize,
         end: End,
     ) -> bool {
-        let has_committed = execution.facts.effect == Effect::Committed;
+        let has_committed = world.executions[number].facts.effect == Effect::Committed;
+        let is_key_paid = world.has_effect(Effect::Committed);
         match end {
-            End::Success => has_committed || !self.asks,
+            End::Success => {
+                has_committed || !self.has_ledger() || self.removes_duplicates() && is_key_paid
+            }
+            End::Declined if self.declines_whole_key() => !is_key_paid,
+            End::Declined => self.decline.is_some() && !has_committed,
             End::Refused | End::NeverSent => !has_committed,
             End::Ambiguous | End::TimedOut => true,
         }
+    }
+
+    /// Whether the request can take effect now.
+    pub(in crate::transition::tests::model) fn may_commit(
+        &self,
+        world: &World,
+        number: usize,
+    ) -> bool {
+        world.executions[number].facts.effect == Effect::Pending
+            && !world.has_effect(Effect::KeyDeclined)
+            && !(self.removes_duplicates() && world.has_effect(Effect::Committed))
+    }
+
+    /// Whether a decline promises that no attempt of the key takes effect.
+    pub(in crate::transition::tests::model) fn declines_whole_key(&self) -> bool {
+        self.decline == Some(402) && self.removes_duplicates()
+    }
+
+    fn removes_duplicates(&self) -> bool {
+        self.executions.iter().any(|plan| !plan.hold)
     }
 }
 
@@ -31,7 +60,7 @@ impl World {
         &mut self,
         number: usize,
     ) -> Result<(), Violation> {
-        if self.has_effect(Effect::Committed) {
+        if self.is_paid() && !self.executions[number].facts.misjudged {
             return Err(Violation::TookEffectTwice);
         }
         self.executions[number].facts.effect = Effect::Committed;
@@ -48,7 +77,7 @@ impl World {
             Statement::Done => self.has_effect(Effect::Committed),
             // The promise says nothing about later attempts.
             Statement::NotDone => !self.executions.iter().any(|execution| {
-                execution.facts.effect == Effect::Committed && execution.fence <= asked
+                execution.facts.effect == Effect::Committed && execution.fence <= asked.fence
             }),
             Statement::StillWorking => self.has_effect(Effect::Pending),
             Statement::NotFound => !self.has_effect(Effect::Committed),
@@ -57,17 +86,22 @@ impl World {
 
     /// The service answers the latest question. An earlier answer that has not arrived is lost.
     pub(in crate::transition::tests::model) fn service_answers(&mut self, statement: Statement) {
-        let Some(fence) = self.questions.asked else { return };
-        self.questions.answer = Some(ServiceAnswer { fence, statement });
+        let Some(question) = self.questions.asked else { return };
+        self.questions.answer = Some(ServiceAnswer { question, statement });
         if statement != Statement::NotDone {
             return;
         }
-        self.questions.closed_up_to = self.questions.closed_up_to.max(fence);
+        self.questions.closed_up_to = self.questions.closed_up_to.max(question.fence);
         for execution in &mut self.executions {
-            if execution.facts.effect == Effect::Pending && execution.fence <= fence {
+            if execution.facts.effect == Effect::Pending && execution.fence <= question.fence {
                 execution.facts.effect = Effect::None;
             }
         }
+    }
+
+    /// Whether an attempt has taken effect, apart from those that an operator has misjudged.
+    pub(in crate::transition::tests::model) fn is_paid(&self) -> bool {
+        self.executions.iter().any(|it| it.facts.effect == Effect::Committed && !it.facts.misjudged)
     }
 
     fn has_effect(&self, effect: Effect) -> bool {

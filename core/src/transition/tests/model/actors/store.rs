@@ -2,7 +2,9 @@
 
 use crate::operation::Event;
 use crate::time::StoreTime;
+use crate::transition::tests::model::checks::standing::check_result;
 use crate::transition::tests::model::checks::violation::Violation;
+use crate::transition::tests::model::events::OPERATOR;
 use crate::transition::tests::model::message::{Clock, Expected, Stage};
 use crate::transition::tests::model::packed::{Packed, PackedState};
 use crate::transition::tests::model::safeguards::{AnySafeguard, ServerSafeguard, StoreSafeguard};
@@ -31,7 +33,7 @@ impl Config {
         clock: Clock,
     ) -> Step {
         let env = self.env_by(world, clock);
-        transition::apply(record.map(|record| record.unpack(self)), event, &env)
+        transition::apply(record.map(|record| record.unpack(self, world)), event, &env)
     }
 
     /// What a server with `clock` knows of the store.
@@ -87,7 +89,8 @@ impl Config {
         is_answered: bool,
     ) -> Result<(), Violation> {
         let before = world.record;
-        self.replace_record(world, step.record.as_ref().map(Packed::pack));
+        self.replace_record(world, step.record.as_ref().map(|record| Packed::pack(record, self)));
+        world.past.success_known |= world.record.is_some_and(|record| record.has_stored_success());
         let is_held = matches!(world.record, Some(Packed { state: PackedState::Held { .. }, .. }));
         world.past.owner_ignored &= is_held;
         let counted = step.counts.suspected_duplicates as u8;
@@ -95,9 +98,14 @@ impl Config {
             world.counted = counted;
             return Ok(());
         };
+        if let Some(after) = &world.record {
+            check_result(&before, after)?;
+        }
         if let PackedState::InProgress { .. } = before.state
-            && let Some(Packed { state: PackedState::Completed { by }, .. }) = world.record
-            && world.executions.get(usize::from(by)).is_some_and(|it| it.is_late)
+            && let Some(Packed { state: PackedState::Completed { by, is_success: true }, .. }) =
+                world.record
+            && by != OPERATOR
+            && by != before.execution
         {
             // The owner cannot know that its attempt is no longer needed.
             world.executions[usize::from(before.execution)].facts.forced = true;
@@ -111,6 +119,8 @@ impl Config {
                 (world.counted, world.past.hold_asked, world.past.followed) =
                     (counted, hold_asked, true);
             }
+            (PackedState::Completed { is_success: false, .. }, Some(after))
+                if after.has_stored_success() => {}
             (PackedState::Completed { .. }, Some(after)) if after.state != before.state => {
                 return Err(Violation::CompletedChanged);
             }

@@ -52,7 +52,7 @@ impl Config {
         let execution = &mut world.executions[number];
         execution.phase = Phase::Running;
         execution.facts.ran = true;
-        if self.asks && execution.fence > world.questions.closed_up_to {
+        if self.has_ledger() && execution.fence > world.questions.closed_up_to {
             execution.facts.effect = Effect::Pending;
         }
         // Until it reaches the store again, its lease may end although nothing went wrong.
@@ -88,6 +88,11 @@ impl Config {
         match end {
             End::Success | End::Ambiguous => {}
             End::TimedOut => world.left.timeouts -= 1,
+            End::Declined => {
+                facts.ran = false;
+                facts.effect =
+                    if self.declines_whole_key() { Effect::KeyDeclined } else { Effect::None };
+            }
             End::Refused | End::NeverSent => {
                 facts.ran = false;
                 facts.binds = false;

@@ -23,6 +23,9 @@ impl Config {
         if operation == Operation::Claim {
             return self.check_claim(world, by, before, reply);
         }
+        let is_own_request =
+            world.record.is_some_and(|record| record.request == self.plan(by).request);
+        world.past.success_known |= operation == Operation::Complete && is_own_request;
         world.executions[by].facts.heard = true;
         world.executions[by].facts.silent = false;
         let still_held = world.record.is_some_and(|record| {
@@ -82,6 +85,9 @@ fn check_new_claim(
 ) -> Result<(), Violation> {
     if fence <= world.past.top_claimed {
         return Err(Violation::FenceFalls);
+    }
+    if world.past.success_known {
+        return Err(Violation::RanAfterSuccess);
     }
     world.past.top_claimed = fence;
     world.executions[by].facts.excused = false;

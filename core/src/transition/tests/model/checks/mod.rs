@@ -2,4 +2,5 @@
 
 mod claims;
 mod rest;
+pub(super) mod standing;
 pub(super) mod violation;

@@ -20,11 +20,10 @@ impl Config {
         }
         let ended =
             |end| world.executions.iter().filter(move |it| it.phase == Phase::Over(Some(end)));
-        let success_counts = ended(End::Success)
-            .any(|execution| !execution.facts.excused && !execution.facts.overtaken);
+        let success_counts = ended(End::Success).any(|execution| !execution.facts.excused);
         let owner = &world.executions[usize::from(record.execution)];
         match record.state {
-            PackedState::Completed { .. } => return Ok(()),
+            PackedState::Completed { is_success: true, .. } => return Ok(()),
             // A copy of a renewal may bring back a record that is gone, for one lease.
             _ if owner.facts.excused => {}
             PackedState::InProgress { .. } => {
@@ -34,8 +33,14 @@ impl Config {
             }
             PackedState::Held { .. } => {
                 let died = world.executions.iter().any(|execution| execution.phase == Phase::Dead);
-                if !died && ended(End::Ambiguous).next().is_none() {
-                    let ran = ended(End::Refused).chain(ended(End::Success)).next().is_some();
+                // After a delete, "done" can be about an attempt of the earlier record.
+                let waits_for_response = record.attempts.is_said_done();
+                if !died && !waits_for_response && ended(End::Ambiguous).next().is_none() {
+                    let ran = [End::Refused, End::Declined, End::Success]
+                        .into_iter()
+                        .flat_map(ended)
+                        .next()
+                        .is_some();
                     return Err(if ran {
                         Violation::HeldAllKnown
                     } else {
@@ -43,7 +48,7 @@ impl Config {
                     });
                 }
             }
-            PackedState::Retryable { .. } => {}
+            PackedState::Retryable { .. } | PackedState::Completed { .. } => {}
         }
         if success_counts { Err(Violation::SuccessDropped) } else { Ok(()) }
     }

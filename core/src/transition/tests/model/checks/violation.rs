@@ -6,7 +6,7 @@ pub(in crate::transition::tests::model) enum Violation {
     OrphanedClaim,
     /// An execution is forwarded without a live claim.
     ConcurrentExecution,
-    /// Clients get two different outcomes for one key.
+    /// Clients get two different successes for one key.
     TwoOutcomes,
     /// A later claim, or a later request to the upstream, does not have a higher fence.
     FenceFalls,
@@ -20,13 +20,13 @@ pub(in crate::transition::tests::model) enum Violation {
     OperatorOutdated,
     /// The upstream gets the request more often than allowed.
     TooManyAttempts,
-    /// A success was reported in time, and the key is open.
+    /// A success was reported, and the key is open or has a failure as its result.
     SuccessDropped,
     /// An operator released or resolved a running execution without force.
     ReleasedRunning,
     /// A key is claimed again under `hold` although an earlier execution may have run.
     HoldBroken,
-    /// A completed record changed, other than by a delete or the end of its retention.
+    /// A completed record changed, other than by a success after a failure, a delete or the end of its retention.
     CompletedChanged,
     /// A response was returned to another request.
     ForeignResponse,
@@ -36,16 +36,22 @@ pub(in crate::transition::tests::model) enum Violation {
     EffectForgotten,
     /// Two different requests may both have had an effect.
     TwoRequestsRan,
-    /// Two attempts took effect at the service of a rule that asks.
+    /// Two attempts took effect at a service that removes no duplicates.
     TookEffectTwice,
     /// A key needs a decision, but the transitions refuse the server that has asked about it.
     AskerRefused,
+    /// A claim is granted although a success has reached the record.
+    RanAfterSuccess,
+    /// A key that took effect has the standing `Declined`.
+    PaidKeyDeclined,
+    /// The failure of an attempt that is not the latest became the key's result.
+    EarlierFailureStored,
 }
 
 // === impl Violation ===
 
 impl Violation {
-    pub(in crate::transition::tests::model) const ALL: [Self; 19] = [
+    pub(in crate::transition::tests::model) const ALL: [Self; 22] = [
         Self::OrphanedClaim,
         Self::ConcurrentExecution,
         Self::TwoOutcomes,
@@ -65,5 +71,8 @@ impl Violation {
         Self::TwoRequestsRan,
         Self::TookEffectTwice,
         Self::AskerRefused,
+        Self::RanAfterSuccess,
+        Self::PaidKeyDeclined,
+        Self::EarlierFailureStored,
     ];
 }

@@ -1,5 +1,6 @@
 //! With every safeguard, no violation is found. Without any one of them, one is.
 
+mod declines;
 mod every_safeguard;
 mod gateways;
 mod limits;
@@ -33,6 +34,7 @@ const EXACT: Config = Config {
     losses: 0,
     claims_again: false,
     asks: false,
+    decline: None,
     in_turn: false,
     without: None,
 };

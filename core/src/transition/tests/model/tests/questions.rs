@@ -40,9 +40,19 @@ fn an_answer_for_an_earlier_fence_pays_twice() {
 }
 
 #[test]
-fn closed_attempts_count_towards_the_limit() {
-    let config = Config { attempts_max: 1, ..ASKING };
-    needs(ServerSafeguard::ClosedAttemptsCount, config, Violation::TooManyAttempts);
+fn attempts_stay_within_the_limit_between_two_closes() {
+    holds(Config { attempts_max: 1, ..ASKING });
+}
+
+/// The service also rejects an attempt that it has closed.
+#[test]
+fn a_paid_key_is_never_declined_among_questions() {
+    holds(Config { decline: Some(422), ..ASKING });
+}
+
+#[test]
+fn an_operator_decides_while_a_question_is_under_way() {
+    holds(Config { acts: 1, decline: Some(402), ..ASKING_IN_TURN });
 }
 
 #[test]

@@ -72,9 +72,10 @@ fn late_answer_decides() {
 }
 
 #[test]
-fn late_success_overtakes() {
-    let config = Config { timeouts: 1, ..EXACT };
-    needs(Safeguard::LateSuccessOvertakes, config, Violation::SuccessDropped);
+fn success_outranks() {
+    needs(Safeguard::SuccessOutranks, Config { timeouts: 1, ..EXACT }, Violation::SuccessDropped);
+    let config = Config { executions: REEXECUTE_3, ..EXACT };
+    needs(Safeguard::SuccessOutranks, config, Violation::RanAfterSuccess);
 }
 
 #[test]

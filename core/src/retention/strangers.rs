@@ -87,6 +87,7 @@ impl Record {
             | State::Retryable { released: true, .. } => return None,
             State::Held { .. } => Leftover::Held,
             State::Completed { outcome, .. } if outcome.status < 400 => return None,
+            State::Completed { .. } if self.known_success().is_some() => return None,
             State::Completed { .. } if self.may_have_acted() => Leftover::Held,
             State::Completed { outcome, .. } => of_final_error(outcome.status),
             State::Retryable { unknown, .. } => {
@@ -130,7 +131,7 @@ impl Record {
     #[must_use]
     pub fn droppable_from(&self) -> StoreTime {
         let rested = self.changed_at.plus(REST_US);
-        self.listening.until(rested).unwrap_or(rested)
+        self.listening_at(rested).unwrap_or(rested)
     }
 
     /// Whether operators must hear that this leftover was dropped, as if it had expired undecided.

@@ -6,13 +6,15 @@
 //!
 //! Usually both the key and the label are new. The history then goes to the store as an [`Addition`] to the
 //! key's record, and costs no round trip. If the label has a history already, or the store skips the addition,
-//! the claim waits for a write of its own.
+//! the claim waits for a write of its own. If that history is full, a second write goes to the client's own.
 
-use std::collections::{BTreeMap, HashMap};
+pub mod orders;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey};
+use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey, OrderHistory, Standing};
 use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
@@ -41,18 +43,26 @@ const CREATED_BYTES_MAX: usize = 1024;
 pub(crate) struct LabelNote {
     history: Name,
     key: LabelledKey,
+    label_repeats: bool,
 }
 
 impl LabelNote {
     /// `None` if the key has no label.
     pub(crate) fn of(identity: Name, record: &Record) -> Option<Self> {
         let history = Name(label::history_name(&record.subject)?);
-        Some(Self { history, key: LabelledKey::of(Identity(identity.0), record) })
+        let key = LabelledKey::of(Identity(identity.0), record);
+        Some(Self { history, key, label_repeats: record.terms.label_repeats })
+    }
+
+    /// The key, if it has succeeded and its label names one order.
+    pub(crate) fn success_of_order(&self) -> Option<Identity> {
+        let is_success = self.key.standing == Standing::Succeeded && !self.label_repeats;
+        Identity::from_hex(&self.key.identity).filter(|_| is_success)
     }
 
     /// The history of a new label with only this note, which follows the record's write at the place `write`.
     pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
-        let (value, end) = new_history(&[&self.key])?;
+        let (value, end) = new_history(&self.key)?;
         Some(Addition { write, collection: Collection::Labels, name: self.history, value, end })
     }
 }
@@ -77,11 +87,21 @@ pub struct Labels {
     unwritten: Mutex<Vec<LabelNote>>,
     /// The histories that this server has created, until their next note. That note then needs no read.
     created: Mutex<HashMap<Name, Value>>,
+    /// The keys that have succeeded, and whose order has another key that may have too.
+    to_compare: Mutex<BTreeSet<Identity>>,
     dropped: DropCounter,
 }
 
-/// The keys that histories have to learn, by the name of the history.
-type KeysByHistory<'a> = BTreeMap<Name, Vec<&'a LabelledKey>>;
+/// The notes that histories have to learn, by the name of the history.
+type NotesByHistory<'a> = BTreeMap<Name, Vec<&'a LabelNote>>;
+
+/// What one client's history has to learn.
+#[derive(Default)]
+struct ClientNotes<'a> {
+    notes: Vec<&'a LabelNote>,
+    /// The keys of `notes`, and the client's keys in the shared history.
+    keys: Vec<LabelledKey>,
+}
 
 /// The result of each history's write.
 type Results = BTreeMap<Name, Result<(), StoreError>>;
@@ -92,16 +112,38 @@ impl Labels {
             side_data,
             unwritten: Mutex::default(),
             created: Mutex::default(),
+            to_compare: Mutex::default(),
             dropped: DropCounter::default(),
         }
     }
 
     /// The histories of the labels of `subjects`, in their order. A history is empty if the store has none.
-    pub async fn histories(&self, subjects: &[&Subject]) -> Vec<Result<LabelHistory, StoreError>> {
-        let history_name = |subject: &Subject| label::history_name(subject).map(Name);
-        let mut names: Vec<_> = subjects.iter().copied().filter_map(history_name).collect();
+    pub async fn histories(&self, subjects: &[&Subject]) -> Vec<Result<OrderHistory, StoreError>> {
+        let shared_names: Vec<_> =
+            subjects.iter().map(|it| label::history_name(it).map(Name)).collect();
+        let shared = self.read(&shared_names).await;
+        let mut own_names = Vec::with_capacity(subjects.len());
+        for ((subject, name), history) in subjects.iter().zip(shared_names).zip(&shared) {
+            let is_full =
+                history.as_ref().is_ok_and(|history| history.overflows_until_us.is_some());
+            own_names
+                .push(name.filter(|_| is_full).map(|name| client_history(name, &subject.client)));
+        }
+        let own = self.read(&own_names).await;
+        let now = self.side_data.moment().now;
+        shared
+            .into_iter()
+            .zip(own)
+            .map(|(shared, own)| Ok(OrderHistory::new(shared?, &own?, now)))
+            .collect()
+    }
+
+    /// The histories with these names, in their order. Without a name, a history is empty.
+    async fn read(&self, wanted: &[Option<Name>]) -> Vec<Result<LabelHistory, StoreError>> {
+        let mut names: Vec<_> = wanted.iter().flatten().copied().collect();
         names.sort_unstable();
         names.dedup();
+
         let mut by_name = BTreeMap::new();
         for chunk in names.chunks(WRITTEN_AT_ONCE) {
             let only_read = |_, text: Option<&str>, _| (None, parse(text));
@@ -110,12 +152,38 @@ impl Labels {
                 by_name.insert(*name, history.flatten());
             }
         }
-        let mut histories = Vec::with_capacity(subjects.len());
-        for subject in subjects {
-            let history = history_name(subject).and_then(|name| by_name.get(&name).cloned());
-            histories.push(history.unwrap_or_else(|| Ok(LabelHistory::default())));
+        let history = |name: &Option<Name>| by_name.get(name.as_ref()?).cloned();
+        wanted
+            .iter()
+            .map(|name| history(name).unwrap_or_else(|| Ok(LabelHistory::default())))
+            .collect()
+    }
+
+    /// Takes the successes that have to be compared with the other keys of their orders.
+    pub(crate) fn take_successes_to_compare(&self) -> BTreeSet<Identity> {
+        std::mem::take(&mut *self.to_compare.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Keeps a success for [`Self::take_successes_to_compare`], if the buffer has room.
+    pub(crate) fn compare_later(&self, identity: Identity) {
+        // Entries are independent, so a poisoned lock is safe to use.
+        let mut to_compare = self.to_compare.lock().unwrap_or_else(PoisonError::into_inner);
+        if to_compare.len() < UNWRITTEN_MAX {
+            to_compare.insert(identity);
+        } else {
+            self.dropped.count_one();
         }
-        histories
+    }
+
+    fn look_for_second_success(&self, history: &LabelHistory, notes: &[&LabelNote]) {
+        for note in notes {
+            if !note.label_repeats
+                && history.may_have_second_success(&note.key)
+                && let Some(identity) = Identity::from_hex(&note.key.identity)
+            {
+                self.compare_later(identity);
+            }
+        }
     }
 
     /// Writes the notes that requests wait for, and answers in their order.
@@ -189,9 +257,9 @@ impl Labels {
 
     /// Adds `notes` to their histories, and answers in their order.
     async fn write(&self, notes: &[LabelNote], expect: Expect) -> Vec<Result<(), StoreError>> {
-        let mut left = KeysByHistory::new();
+        let mut left = NotesByHistory::new();
         for note in notes {
-            left.entry(note.history).or_default().push(&note.key);
+            left.entry(note.history).or_default().push(note);
         }
         let mut results = Results::new();
         if expect == Expect::NewLabel {
@@ -208,11 +276,14 @@ impl Labels {
     }
 
     /// Writes each history as a new one. The histories that exist already stay in `left`.
-    async fn create_histories(&self, left: &mut KeysByHistory<'_>, results: &mut Results) {
+    async fn create_histories(&self, left: &mut NotesByHistory<'_>, results: &mut Results) {
         let mut entries = Vec::new();
-        for (name, keys) in &*left {
+        for (name, notes) in &*left {
+            // Several notes can fill a history, or show two successes.
             let is_known = self.created().contains_key(name);
-            if !is_known && let Some((history, end)) = new_history(keys) {
+            if let ([note], false) = (notes.as_slice(), is_known)
+                && let Some((history, end)) = new_history(&note.key)
+            {
                 entries.push((*name, history, Kept::Until(end)));
             }
         }
@@ -233,13 +304,56 @@ impl Labels {
     }
 
     /// Reads or guesses each history, and extends it.
-    async fn extend_histories(&self, left: &KeysByHistory<'_>, results: &mut Results) {
+    async fn extend_histories(&self, left: &NotesByHistory<'_>, results: &mut Results) {
         let names: Vec<_> = left.keys().copied().collect();
-        let extend = |at: usize, text: Option<&str>, _| (extended(text, &left[&names[at]]), ());
+        let extend = |at: usize, text: Option<&str>, _| {
+            extended(text, left[&names[at]].iter().map(|note| &note.key), LabelHistory::add)
+        };
         let mut guesses = self.take_created(&names);
         let answers =
             self.side_data.update_known(Collection::Labels, &names, &mut guesses, extend).await;
-        results.extend(names.into_iter().zip(answers));
+
+        let mut for_clients = BTreeMap::<Name, ClientNotes<'_>>::new();
+        for (name, answer) in names.into_iter().zip(answers) {
+            if let Ok(Some(history)) = &answer {
+                self.look_for_second_success(history, &left[&name]);
+                for note in &left[&name] {
+                    let mut keys = history.for_client(&note.key);
+                    if !keys.is_empty() {
+                        let client =
+                            for_clients.entry(client_history(name, &note.key.client)).or_default();
+                        client.notes.push(note);
+                        client.keys.append(&mut keys);
+                    }
+                }
+            }
+            results.insert(name, answer.map(drop));
+        }
+        if !for_clients.is_empty() {
+            Box::pin(self.extend_client_histories(&for_clients, results)).await;
+        }
+    }
+
+    /// A failure here becomes the result of the label's shared history.
+    async fn extend_client_histories(
+        &self,
+        all: &BTreeMap<Name, ClientNotes<'_>>,
+        results: &mut Results,
+    ) {
+        let names: Vec<_> = all.keys().copied().collect();
+        let extend = |at: usize, text: Option<&str>, _| {
+            extended(text, all[&names[at]].keys.iter(), LabelHistory::add_for_client)
+        };
+        let answers = self.side_data.update_all(Collection::Labels, &names, extend).await;
+        for (client, answer) in all.values().zip(answers) {
+            match answer {
+                Ok(Some(history)) => self.look_for_second_success(&history, &client.notes),
+                Ok(None) | Err(StoreError::Unreadable(_)) => {}
+                Err(error) => {
+                    results.extend(client.notes.first().map(|note| (note.history, Err(error))))
+                }
+            }
+        }
     }
 
     fn take_created(&self, names: &[Name]) -> HashMap<Name, Value> {
@@ -274,21 +388,31 @@ fn parse(text: Option<&str>) -> Result<LabelHistory, StoreError> {
     serde_json::from_str(text).map_err(|error| StoreError::Unreadable(error.to_string()))
 }
 
-/// A history with only `keys`, and its end. `None` if they need no history.
-fn new_history(keys: &[&LabelledKey]) -> Option<(Value, StoreTime)> {
-    let Text::Put(text, Kept::Until(end)) = extended(None, keys)? else { return None };
+fn client_history(shared: Name, client: &str) -> Name {
+    Name(label::client_history_name(&shared.0, client))
+}
+
+/// A history with only `key`, and its end. `None` if the key needs no history.
+fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
+    let (change, _) = extended(None, [key].into_iter(), LabelHistory::add);
+    let Text::Put(text, Kept::Until(end)) = change? else { return None };
     Some((value(&text), end))
 }
 
-/// The history in `text` with `keys` added. `None` if they change nothing, or if `text` is unreadable.
-fn extended(text: Option<&str>, keys: &[&LabelledKey]) -> Option<Text> {
-    let mut history = parse(text).ok()?;
+/// The change that adds `keys` to the history in `text`, and that history afterwards. There is no change if the
+/// keys are no news, and neither if `text` is unreadable.
+fn extended<'a>(
+    text: Option<&str>,
+    keys: impl Iterator<Item = &'a LabelledKey>,
+    add: fn(&mut LabelHistory, &LabelledKey) -> bool,
+) -> (Option<Text>, Option<LabelHistory>) {
+    let Ok(mut history) = parse(text) else { return (None, None) };
     let mut has_changed = false;
     for key in keys {
-        has_changed |= history.add(key);
+        has_changed |= add(&mut history, key);
     }
-    let text = serde_json::to_string(&history).ok().filter(|_| has_changed)?;
-    Some(Text::Put(text, Kept::Until(history.expires_at())))
+    let text = has_changed.then(|| serde_json::to_string(&history).ok()).flatten();
+    (text.map(|text| Text::Put(text, Kept::Until(history.expires_at()))), Some(history))
 }
 
 /// The history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.

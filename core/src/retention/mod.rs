@@ -11,6 +11,8 @@
 //! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So transitions
 //! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
 
+pub mod strangers;
+
 use crate::record::mark::Stored;
 use crate::record::{CompletedBy, Record, State};
 use crate::time::StoreTime;

@@ -1,0 +1,141 @@
+//! A key's attempts, as its timeline tells them.
+
+use latchkey_api::keys::{Happening, What};
+use latchkey_core::hex;
+use latchkey_core::label::Standing;
+use latchkey_core::record::attempts::{Attempt, Call, ClearedBy, Fate};
+use latchkey_core::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, Record, State};
+use latchkey_core::time::StoreTime;
+
+/// The timeline in the record itself. A fence is the time of its claim, or a little later.
+pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
+    let mut all = Vec::new();
+    for past in record.history.iter().filter(|past| past.execution != record.execution) {
+        let entry = |what, detail: &str| {
+            happening(StoreTime(past.fence.0), what, past.execution, past.fence, detail)
+        };
+        let sentence = record.attempts.get(past.fence).map(|attempt| told(attempt, now));
+        all.push(Happening { sentence, ..entry(What::Claimed, "An earlier attempt.") });
+        if past.suspected {
+            all.push(entry(
+                What::Suspected,
+                "It may have run at the same time as another attempt.",
+            ));
+        }
+    }
+    all.extend(of_latest_attempt(record, now));
+    for attempt in record.attempts.iter().filter(|attempt| attempt.contradicts_result) {
+        let detail = format!(
+            "{} That contradicts what was the key's result, so its client may have heard the wrong one.",
+            told(attempt, now)
+        );
+        let entry =
+            happening(attempt.at, What::Contradicted, record.execution, attempt.fence, &detail);
+        all.push(Happening { execution: None, ..entry });
+    }
+    all
+}
+
+fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
+    let entry =
+        |at, what, detail: &str| happening(at, what, record.execution, record.fence, detail);
+    let attempt = format!("Attempt {}.", record.attempt);
+    let (what, detail) = match &record.state {
+        State::InProgress { claimed_at, lease_until } => {
+            let mut all = vec![entry(
+                *claimed_at,
+                What::Claimed,
+                &format!("{attempt} Run by {}.", record.gateway),
+            )];
+            let renewed = StoreTime(lease_until.0.saturating_sub(record.terms.lease_us));
+            if renewed > *claimed_at {
+                all.push(entry(renewed, What::Renewed, "The lease was renewed."));
+            }
+            return all;
+        }
+        State::Completed { outcome, by } => {
+            let by = match by {
+                CompletedBy::Execution(_) => "from the service",
+                CompletedBy::Operator if record.is_said_done() => {
+                    "after the service had answered \"done\""
+                }
+                CompletedBy::Operator if record.terms.on_ambiguous == OnAmbiguous::Ask => {
+                    "by the service's answer or by an operator"
+                }
+                CompletedBy::Operator => "by an operator",
+            };
+            (What::Completed, format!("Status {}, {by}.", outcome.status))
+        }
+        State::Retryable { last_status, released: true, .. } => {
+            (What::Retryable, format!("{} Released by an operator.", status_text(*last_status)))
+        }
+        State::Retryable { .. } if record.is_closed() => {
+            (What::Retryable, "The service confirmed that the request did not run.".to_owned())
+        }
+        State::Retryable { last_status, .. } => (What::Retryable, status_text(*last_status)),
+        State::Held { .. } if !record.may_have_succeeded() => {
+            (What::Held, "Its retry did not run, because its order has another key.".to_owned())
+        }
+        State::Held { last_status, lost_lease } => {
+            let why = if *lost_lease { "Its lease was lost." } else { "Its outcome is unknown." };
+            (What::Held, format!("{} {why}", status_text(*last_status)))
+        }
+    };
+    let sentence = record.attempts.get(record.fence).map(|attempt| told(attempt, now));
+    let claimed =
+        Happening { sentence, ..entry(StoreTime(record.fence.0), What::Claimed, &attempt) };
+    let is_unsure = !record.unresolved() && Standing::of(record) == Standing::Unknown;
+    let sentence =
+        is_unsure.then(|| format!("{detail} An attempt may have succeeded all the same."));
+    vec![claimed, Happening { sentence, ..entry(record.changed_at, what, &detail) }]
+}
+
+fn happening(
+    at: StoreTime,
+    what: What,
+    execution: ExecutionId,
+    fence: Fence,
+    detail: &str,
+) -> Happening {
+    Happening {
+        at_us: at.0,
+        what,
+        execution: Some(hex::encode(&execution.0)),
+        fence: Some(fence.0),
+        actor: None,
+        detail: detail.to_owned(),
+        sentence: None,
+    }
+}
+
+/// For example `Attempt 2. Status 503. The service has closed it without an effect.`
+fn told(attempt: &Attempt, now: StoreTime) -> String {
+    let name = match attempt.number {
+        0 => "An earlier attempt.".to_owned(),
+        number => format!("Attempt {number}."),
+    };
+    let response = match attempt.call {
+        Call::Unreported => "No report from its gateway.".to_owned(),
+        Call::Open { .. } | Call::HungUp => "Timed out.".to_owned(),
+        Call::Ended => status_text(attempt.status),
+    };
+    let fate = match (attempt.fate, attempt.cleared_by) {
+        (Fate::Succeeded, _) if attempt.said_done.is_some() => {
+            "The service has answered that it is done."
+        }
+        (Fate::Succeeded, _) => "It succeeded.",
+        (_, Some(ClearedBy::Service)) => "The service has closed it without an effect.",
+        (Fate::NoEffect, _) => "It had no effect.",
+        (Fate::Declined, _) => "It was refused.",
+        (Fate::MayRun, _) if attempt.may_run_until() > Some(now) => "It may still be running.",
+        (Fate::MayRun | Fate::Unknown, Some(ClearedBy::Operator)) => {
+            "An operator has said that it had no effect."
+        }
+        (Fate::MayRun | Fate::Unknown, None) => "Its outcome is unknown.",
+    };
+    format!("{name} {response} {fate}")
+}
+
+fn status_text(status: Option<u16>) -> String {
+    status.map_or_else(|| "No response.".to_owned(), |status| format!("Status {status}."))
+}

@@ -1,0 +1,214 @@
+//! The stored histories of a label.
+//!
+//! All clients share a label's history until it is full, so a payment usually writes one entry, and a line of a
+//! provider's file can be compared with the keys of all clients. After that, each client gets a history of its
+//! own. So a thousand shops with an order 1001 do not hide each other's payments.
+
+use serde::{Deserialize, Serialize};
+
+use super::{KEYS_MAX, LabelledKey, MARGIN_US, Standing};
+use crate::key::identity::Identity;
+use crate::operation::Seen;
+use crate::time::StoreTime;
+
+/// The keys of one label in one namespace: of all clients, or of one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LabelHistory {
+    /// Up to [`KEYS_MAX`] keys, oldest first.
+    pub keys: Vec<LabelledKey>,
+    /// Set if the label has had more keys than that: until when any of them needs the history, in µs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overflows_until_us: Option<u64>,
+    /// Whether all notes that the full history has left out were about keys that may be dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overflows_by_strangers: bool,
+    /// In a full shared history: from when each key that it lacks is in its client's history, in µs. Strangers'
+    /// keys get no such history. Nor do the keys of older servers, which drop this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients_complete_from_us: Option<u64>,
+    /// In a client's full history: the latest success that it had no room for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latest_success: Option<LabelledKey>,
+    /// How many successes it had no room for.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub successes_left_out: u64,
+}
+
+/// What the histories of a label say to one client.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OrderHistory {
+    /// The client's keys, and some or all keys of other clients.
+    pub keys: Vec<LabelledKey>,
+    /// Whether keys of this client may be missing.
+    pub lacks_own_keys: bool,
+    /// Whether keys of other clients may be missing.
+    pub lacks_other_clients: bool,
+    /// How many of this client's successes are missing, at least.
+    pub successes_left_out: u64,
+}
+
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
+impl OrderHistory {
+    /// Joins the `shared` history with the client's `own`, which is empty unless the shared one is full.
+    #[must_use]
+    pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
+        let lacks_other_clients = shared.overflows_until_us.is_some();
+        let is_complete = shared.clients_complete_from_us.is_some_and(|from_us| from_us <= now.0);
+        for note in own.keys.iter().chain(&own.latest_success) {
+            if shared.update(note).is_none() {
+                shared.keys.push(note.clone());
+            }
+        }
+        Self {
+            keys: shared.keys,
+            lacks_own_keys: (lacks_other_clients && !is_complete)
+                || own.overflows_until_us.is_some(),
+            lacks_other_clients,
+            successes_left_out: own.successes_left_out.saturating_sub(1),
+        }
+    }
+}
+
+impl LabelHistory {
+    /// Adds `note` to a shared history, unless that has a later note about the key. Returns whether the history
+    /// has changed.
+    ///
+    /// Keys that a full history leaves out change it at most once a day. So a label that all payments share,
+    /// such as a shop's name, does not make them wait for each other.
+    pub fn add(&mut self, note: &LabelledKey) -> bool {
+        if let Some(has_changed) = self.update(note) {
+            return has_changed;
+        }
+        let is_full = self.overflows_until_us.is_some();
+        // The claim has added the key, so the key was dropped while this note waited.
+        if note.may_be_dropped && note.standing != Standing::Running && !is_full {
+            return false;
+        }
+        if self.keys.len() < KEYS_MAX && !is_full {
+            self.keys.push(note.clone());
+            return true;
+        }
+
+        let before = (self.overflows_by_strangers, self.clients_complete_from_us);
+        self.overflows_by_strangers =
+            note.may_be_dropped && (self.overflows_by_strangers || !is_full);
+        let left_out_by_older_server = self.overflows_until_us.unwrap_or(0);
+        let complete_from_us =
+            self.clients_complete_from_us.get_or_insert(left_out_by_older_server);
+        if note.may_be_dropped && *complete_from_us < note.until_us {
+            *complete_from_us = note.until_us.saturating_add(MARGIN_US);
+        }
+        self.overflow(note)
+            || before != (self.overflows_by_strangers, self.clients_complete_from_us)
+    }
+
+    /// What the history of `note`'s client has to learn after [`Self::add`]: nothing, unless this one is full.
+    /// It gets the client's earlier keys too, so that it lasts as long as any of them needs it.
+    #[must_use]
+    pub fn for_client(&self, note: &LabelledKey) -> Vec<LabelledKey> {
+        if self.overflows_until_us.is_none() || note.may_be_dropped {
+            return Vec::new();
+        }
+        let earlier =
+            self.keys.iter().filter(|key| key.client == note.client && !key.may_be_dropped);
+        earlier.chain([note]).cloned().collect()
+    }
+
+    /// Adds `note` to a client's history. A full one drops a decline if it has any, and otherwise keeps only
+    /// its latest success and a count. Returns whether the history has changed.
+    pub fn add_for_client(&mut self, note: &LabelledKey) -> bool {
+        if let Some(has_changed) = self.update(note) {
+            return has_changed;
+        }
+        let is_full = self.overflows_until_us.is_some();
+        if note.standing == Standing::Declined && (is_full || self.keys.len() >= KEYS_MAX) {
+            return false;
+        }
+        if !is_full
+            && self.keys.len() >= KEYS_MAX
+            && let Some(place) = self.keys.iter().position(|key| key.standing == Standing::Declined)
+        {
+            self.keys.remove(place);
+        }
+        if !is_full && self.keys.len() < KEYS_MAX {
+            self.keys.push(note.clone());
+            return true;
+        }
+        let is_new_success = note.standing == Standing::Succeeded
+            && self
+                .latest_success
+                .as_ref()
+                .is_none_or(|it| it.identity != note.identity && it.at_us <= note.at_us);
+        if is_new_success {
+            self.latest_success = Some(note.clone());
+            self.successes_left_out = self.successes_left_out.saturating_add(1);
+        }
+        self.overflow(note) || is_new_success
+    }
+
+    /// Whether `note` may be a success, and another key of its client and rule may have succeeded too.
+    #[must_use]
+    pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
+        let is_rival = |key: &LabelledKey| {
+            key.identity != note.identity
+                && (&key.client, &key.rule) == (&note.client, &note.rule)
+                && key.standing != Standing::Declined
+        };
+        // A label with more keys than a history names does not name one order.
+        matches!(note.standing, Standing::Succeeded | Standing::Unknown)
+            && self.keys.iter().any(|key| key.identity == note.identity)
+            && self.keys.iter().any(is_rival)
+    }
+
+    /// Replaces an earlier note about the same key, and returns whether it has. `None` if the key is new.
+    fn update(&mut self, note: &LabelledKey) -> Option<bool> {
+        let known = self.keys.iter_mut().find(|key| key.identity == note.identity)?;
+        let is_later = note.is_later_than(known);
+        if is_later {
+            known.clone_from(note);
+        }
+        Some(is_later)
+    }
+
+    /// Makes the history last for a key that it leaves out. Returns whether the history has changed.
+    fn overflow(&mut self, note: &LabelledKey) -> bool {
+        let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < note.until_us);
+        if is_too_short {
+            self.overflows_until_us = Some(note.until_us.saturating_add(MARGIN_US));
+        }
+        is_too_short
+    }
+
+    /// Takes out a stranger's key that is gone, unless the history knows of it after `last_seen`. Returns
+    /// whether the history has changed.
+    pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
+        // Such a history may have left out that this key has succeeded.
+        if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
+            return false;
+        }
+        let (identity, count_before) = (identity.to_hex(), self.keys.len());
+        self.keys.retain(|key| {
+            let is_later = (key.fence, key.revision) > (last_seen.fence.0, last_seen.revision);
+            key.identity != identity || is_later
+        });
+        if self.keys.len() == count_before {
+            return false;
+        }
+        if !self.keys.iter().any(|key| key.may_be_dropped) {
+            self.overflows_until_us = None;
+            self.overflows_by_strangers = false;
+            self.clients_complete_from_us = None;
+        }
+        true
+    }
+
+    /// When no key needs the history any more.
+    #[must_use]
+    pub fn expires_at(&self) -> StoreTime {
+        let ends = self.keys.iter().map(|key| key.until_us).chain(self.overflows_until_us);
+        StoreTime(ends.max().unwrap_or(0))
+    }
+}

@@ -1,0 +1,50 @@
+//! What the other keys of its order mean when a key that was held is about to run again.
+//!
+//! An operator releases key A of order 1001 at noon. At one, the customer pays that order with key B. At two, a
+//! forgotten tab retries A. No doubt could know of B at noon, so A's claim looks again.
+
+use super::{LabelledKey, Standing};
+use crate::record::Record;
+use crate::time::StoreTime;
+use crate::transition::OtherKeysVerdict;
+
+/// Another key of the same client and label.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OrderKey {
+    /// What its record says now, or else what the label's history knows.
+    pub note: LabelledKey,
+    /// Whether it has a record without a result, so that its standing can still change.
+    pub is_open: bool,
+}
+
+/// What `others` mean for the next attempt of the key with this `record`. `None` stands for keys that are unreadable.
+#[must_use]
+pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict {
+    let accepted_at = record.attempts.other_keys_accepted_at;
+    let Some(others) = others else {
+        let is_accepted = accepted_at > StoreTime(0);
+        return if is_accepted { OtherKeysVerdict::Run } else { OtherKeysVerdict::Hold };
+    };
+    let mut verdict = OtherKeysVerdict::Run;
+    for OrderKey { note, is_open } in others {
+        // A fence is the time of its claim.
+        let has_run_since = StoreTime(note.fence) > accepted_at;
+        match note.standing {
+            Standing::Succeeded if StoreTime(note.at_us) > accepted_at => {
+                return OtherKeysVerdict::Hold;
+            }
+            Standing::Running | Standing::Unknown if has_run_since => {
+                if !is_open {
+                    return OtherKeysVerdict::Hold;
+                }
+                verdict = OtherKeysVerdict::Wait;
+            }
+            Standing::Succeeded
+            | Standing::Running
+            | Standing::Unknown
+            | Standing::WaitsForRetry
+            | Standing::Declined => {}
+        }
+    }
+    verdict
+}

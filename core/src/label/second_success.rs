@@ -1,0 +1,60 @@
+//! Finds the keys that have paid an order which another key had paid before.
+
+use super::{LabelledKey, Standing};
+use crate::key::identity::Identity;
+use crate::record::Record;
+use crate::time::StoreTime;
+use crate::transition::duplicates::{Cause, Finding};
+
+/// A success that is not its order's first.
+#[derive(Clone, Copy, Debug)]
+pub struct SecondSuccess<'a> {
+    /// Its key.
+    pub identity: Identity,
+    /// That key's record.
+    pub record: &'a Record,
+    /// What is listed. All servers make the same finding, whichever success they have noted.
+    pub finding: Finding,
+}
+
+/// The second successes under `rule` among the `keys` of one client and label, each with its record unless that
+/// has expired. A refund under another rule has the same label, and pays nothing twice.
+#[must_use]
+pub fn second_successes<'a>(
+    rule: &str,
+    keys: &[(LabelledKey, Option<&'a Record>)],
+    now: StoreTime,
+) -> Vec<SecondSuccess<'a>> {
+    let mut successes: Vec<_> = keys
+        .iter()
+        .filter(|(key, _)| key.rule == rule)
+        .filter(|(key, record)| {
+            key.standing == Standing::Succeeded || record.is_some_and(hides_success)
+        })
+        .collect();
+    successes.sort_by_key(|(key, _)| (key.fence, &key.identity));
+
+    // A "done" that finds another success is counted and listed at once, and needs no second entry.
+    let is_listed =
+        |record: &Record| record.is_said_done() && record.history.iter().any(|past| past.suspected);
+    let listed = successes.iter().filter(|(_, record)| record.is_some_and(is_listed)).count();
+
+    let mut found = Vec::new();
+    for (key, record) in successes.iter().skip(1).skip(listed) {
+        if let (Some(identity), Some(record)) = (Identity::from_hex(&key.identity), *record) {
+            let finding = Finding::of_latest_attempt(record, Cause::OrderPaidTwice, now);
+            found.push(SecondSuccess { identity, record, finding });
+        }
+    }
+    found
+}
+
+/// Whether the key has ended in doubt, and no list has it. A proxy answers attempt 1 with 503 while the service
+/// charges, and attempt 2 is refused as a duplicate. Nobody will ever report that charge.
+fn hides_success(record: &Record) -> bool {
+    let mut earlier = record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
+    !record.unresolved()
+        && Standing::of(record) == Standing::Unknown
+        && earlier.any(|attempt| attempt.counted_fate().may_be_success())
+        && !record.history.iter().any(|past| past.suspected)
+}

@@ -1,0 +1,201 @@
+//! What is known about each attempt of a key. [`crate::standing`] says what that means.
+
+use crate::record::{Fence, HISTORY_MAX};
+use crate::time::StoreTime;
+
+/// How long a service may go on working on a request after the last contact, in µs.
+pub const SERVICE_WORKS_US: u64 = 300_000_000;
+
+/// What an attempt has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Fate {
+    /// Nobody has seen its end. After [`Attempt::may_run_until`], this means the same as `Unknown`.
+    MayRun,
+    /// It was never sent, or the service has turned it away before any work.
+    NoEffect,
+    /// The service has refused it for good.
+    Declined,
+    /// It has ended, and may have had an effect.
+    Unknown,
+    /// It has succeeded. That never changes.
+    Succeeded,
+}
+
+/// What its gateway has reported about an attempt's call to the service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Call {
+    /// Nothing: the gateway was lost, or the key has moved on without its report.
+    Unreported,
+    /// The call has timed out, and the gateway listens for a late answer.
+    Open {
+        /// When the gateway hangs up.
+        until: StoreTime,
+    },
+    /// The call has timed out, and the gateway has hung up.
+    HungUp,
+    /// The call has ended with a response, or has broken.
+    Ended,
+}
+
+/// Who has said that an attempt has had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ClearedBy {
+    /// An operator, who has released the key or resolved it as failed.
+    Operator,
+    /// The service, which has also promised that the attempt never takes effect.
+    Service,
+}
+
+/// One attempt of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Attempt {
+    /// Its fence.
+    pub fence: Fence,
+    /// Its number, from 1. 0 if that is not known.
+    pub number: u32,
+    /// What it has done, by the reports of its gateway and the service's "done".
+    pub fate: Fate,
+    /// The status of the response that its gateway has got.
+    pub status: Option<u16>,
+    /// What its gateway has reported.
+    pub call: Call,
+    /// When its gateway last reported or lost its lease, or when the service said "done".
+    pub at: StoreTime,
+    /// If this is set, the attempt does not count for the key's standing. A later success unsets it.
+    pub cleared_by: Option<ClearedBy>,
+    /// The status with which the service has answered a question "done", unless that was a refusal.
+    pub said_done: Option<u16>,
+    /// Whether its response contradicts what was the key's result when it came.
+    pub contradicts_result: bool,
+}
+
+/// The attempts of a key that are no longer its running one, oldest first. A first attempt that simply
+/// completes its key needs no entry, because the record's state says everything about it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attempts {
+    list: Vec<Attempt>,
+    /// Whether the key has ever blocked its retries. Each further attempt then looks at the order's other keys.
+    pub was_held: bool,
+    /// An operator has released the key in spite of what its order's other keys had done by then.
+    pub other_keys_accepted_at: StoreTime,
+}
+
+impl Fate {
+    /// Whether money may have moved.
+    #[must_use]
+    pub const fn may_be_success(self) -> bool {
+        matches!(self, Self::MayRun | Self::Unknown | Self::Succeeded)
+    }
+}
+
+impl Call {
+    /// Reports can be repeated and reordered, so only one that is further along counts.
+    pub(crate) const fn progress(self) -> u8 {
+        match self {
+            Self::Unreported => 0,
+            Self::Open { .. } => 1,
+            Self::HungUp | Self::Ended => 2,
+        }
+    }
+}
+
+impl Attempt {
+    /// An attempt whose gateway was last heard of `at`, and has not reported its end.
+    #[must_use]
+    pub const fn unreported(fence: Fence, number: u32, at: StoreTime) -> Self {
+        Self {
+            fence,
+            number,
+            fate: Fate::MayRun,
+            status: None,
+            call: Call::Unreported,
+            at,
+            cleared_by: None,
+            said_done: None,
+            contradicts_result: false,
+        }
+    }
+
+    /// Whether the service has closed it.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.cleared_by == Some(ClearedBy::Service)
+    }
+
+    /// Until when its gateway listens for an answer that can still matter.
+    #[must_use]
+    pub fn listens_until(&self) -> Option<StoreTime> {
+        match self.call {
+            Call::Open { until } if !self.is_closed() => Some(until),
+            Call::Open { .. } | Call::Unreported | Call::HungUp | Call::Ended => None,
+        }
+    }
+
+    /// Until when the service may work on it. An open call is contact. An operator cannot end that work.
+    #[must_use]
+    pub fn may_run_until(&self) -> Option<StoreTime> {
+        let last_contact = self.listens_until().unwrap_or(self.at);
+        (self.fate == Fate::MayRun && !self.is_closed())
+            .then(|| last_contact.plus(SERVICE_WORKS_US))
+    }
+
+    /// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has said so.
+    #[must_use]
+    pub const fn has_timed_out(&self) -> bool {
+        // Cloudflare's 524 means the same as 504.
+        matches!(self.call, Call::Open { .. } | Call::HungUp)
+            || matches!(self.status, Some(504 | 524))
+    }
+
+    /// The attempt's fate as the key's standing counts it.
+    #[must_use]
+    pub const fn counted_fate(&self) -> Fate {
+        if self.cleared_by.is_some() { Fate::NoEffect } else { self.fate }
+    }
+}
+
+impl Attempts {
+    /// Oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
+        self.list.iter()
+    }
+
+    /// The attempt with this fence.
+    #[must_use]
+    pub fn get(&self, fence: Fence) -> Option<&Attempt> {
+        self.list.iter().find(|attempt| attempt.fence == fence)
+    }
+
+    /// Adds `attempt`, or replaces the one with its fence. Of more than [`HISTORY_MAX`], the oldest one that
+    /// says least about the key goes.
+    pub fn put(&mut self, attempt: Attempt) {
+        self.remove(attempt.fence);
+        if self.list.len() >= HISTORY_MAX {
+            let weight = |it: &Attempt| {
+                (
+                    it.fate == Fate::Succeeded,
+                    it.contradicts_result,
+                    it.counted_fate().may_be_success(),
+                )
+            };
+            if let Some(least) = self.list.iter().min_by_key(|it| weight(it)) {
+                self.remove(least.fence);
+            }
+        }
+        let place = self.list.partition_point(|earlier| earlier.fence < attempt.fence);
+        self.list.insert(place, attempt);
+    }
+
+    pub(crate) fn remove(&mut self, fence: Fence) {
+        self.list.retain(|attempt| attempt.fence != fence);
+    }
+
+    /// Notes that `who` has said that the `chosen` attempts have had no effect.
+    pub(crate) fn clear(&mut self, who: ClearedBy, chosen: impl Fn(&Attempt) -> bool) {
+        for attempt in
+            self.list.iter_mut().filter(|attempt| chosen(attempt) && !attempt.is_closed())
+        {
+            attempt.cleared_by = Some(who);
+        }
+    }
+}

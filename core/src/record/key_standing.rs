@@ -1,0 +1,52 @@
+//! Where a key stands, as labels store it and as clients hear it. [`crate::standing`] derives it.
+
+use serde::{Deserialize, Serialize};
+
+/// What a key has done for its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Standing {
+    /// Its request is running.
+    Running,
+    /// Its request may have had an effect.
+    Unknown,
+    /// Its request has had no effect, and a retry may run.
+    WaitsForRetry,
+    /// Its request has succeeded.
+    Succeeded,
+    /// Its request has had no effect, and will not run.
+    Declined,
+}
+
+/// What a client hears about its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyStanding {
+    /// Only [`Standing::Declined`] makes a new key safe.
+    pub standing: Standing,
+    /// The status of the key's result, or else of its last attempt.
+    pub status: Option<u16>,
+}
+
+impl Standing {
+    /// Its name in responses and in the admin API.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Unknown => "unknown",
+            Self::WaitsForRetry => "waits_for_retry",
+            Self::Succeeded => "succeeded",
+            Self::Declined => "declined",
+        }
+    }
+
+    /// What this standing becomes when the key's record expires or is deleted.
+    #[must_use]
+    pub const fn without_record(self) -> Self {
+        match self {
+            Self::Running | Self::Unknown => Self::Unknown,
+            Self::WaitsForRetry | Self::Declined => Self::Declined,
+            Self::Succeeded => Self::Succeeded,
+        }
+    }
+}

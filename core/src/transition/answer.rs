@@ -1,0 +1,115 @@
+//! Notes in a record what has become known about one of its attempts.
+//!
+//! It does not matter here whether the attempt is the latest one, or why its answer comes late. The caller then
+//! decides what the key's state becomes.
+
+use super::{Env, Safeguard};
+use crate::operation::{Fail, Timing};
+use crate::record::attempts::{Attempt, Call, Fate};
+use crate::record::key_standing::Standing;
+use crate::record::{CompletedBy, Fence, Record, Sealed, State};
+
+/// What a gateway reports about an attempt.
+#[derive(Clone, Copy)]
+pub(super) struct Answer {
+    pub(super) fate: Fate,
+    status: Option<u16>,
+    call: Call,
+    is_final: bool,
+}
+
+impl Answer {
+    pub(super) fn of_result(outcome: &Sealed) -> Self {
+        let fate = Fate::of_result(outcome.status, outcome.is_said_declined);
+        Self { fate, status: Some(outcome.status), call: Call::Ended, is_final: true }
+    }
+
+    pub(super) fn of_failure(fail: &Fail, env: &Env) -> Self {
+        let mut fate = Fate::of_failure(fail.kind, fail.status);
+        let call = match fail.timing {
+            Timing::TimedOut { listens_us } => Call::Open { until: env.now.plus(listens_us) },
+            Timing::HungUp => Call::HungUp,
+            Timing::Late if fate == Fate::MayRun && fail.status.is_none() => Call::HungUp,
+            Timing::InTime | Timing::Late => Call::Ended,
+        };
+        if fate == Fate::MayRun && !env.holds(Safeguard::UnseenEndMayRun) {
+            fate = Fate::Unknown;
+        }
+        Self { fate, status: fail.status, call, is_final: false }
+    }
+
+    fn is_news_for(self, attempt: &Attempt) -> bool {
+        let is_other_result = self.is_final && self.status != attempt.status;
+        self.call.progress() > attempt.call.progress() || is_other_result
+    }
+}
+
+impl Record {
+    /// The attempt with `fence`. If the record has no entry for it, its gateway has reported nothing.
+    pub(super) fn attempt_with(&self, fence: Fence, env: &Env) -> Attempt {
+        if let Some(attempt) = self.attempts.get(fence) {
+            return *attempt;
+        }
+        if fence != self.fence {
+            return Attempt::unreported(fence, 0, env.now);
+        }
+        let last_contact = self.lease_until(env.resumed_at).unwrap_or(env.now).min(env.now);
+        Attempt::unreported(fence, self.attempt, last_contact)
+    }
+
+    /// The key moves on while its latest attempt is in progress. That attempt may still run.
+    pub(super) fn note_unreported_attempt(&mut self, env: &Env) {
+        if matches!(self.state, State::InProgress { .. }) {
+            self.attempts.put(self.attempt_with(self.fence, env));
+        }
+    }
+
+    /// Notes the `answer` to the attempt with `fence`. Returns false if the record knew it already.
+    pub(super) fn note_answer(&mut self, fence: Fence, answer: Answer, env: &Env) -> bool {
+        let mut attempt = self.attempt_with(fence, env);
+        if !answer.is_news_for(&attempt) {
+            return false;
+        }
+        let standing_before = Standing::of(self);
+        attempt.contradicts_result |=
+            self.is_contradicted(&attempt, answer.fate) && env.holds(Safeguard::ContradictionsKept);
+        attempt.call = answer.call;
+        attempt.status = answer.status;
+        attempt.at = env.now;
+        if attempt.fate != Fate::Succeeded {
+            attempt.fate = answer.fate;
+            // Whoever has cleared the attempt did not know of its success.
+            attempt.cleared_by = attempt.cleared_by.filter(|_| answer.fate != Fate::Succeeded);
+        }
+        self.attempts.put(attempt);
+
+        // A transition that changes the state raises the revision itself.
+        let keeps_state = fence != self.fence || !self.unresolved();
+        if keeps_state && (attempt.contradicts_result || Standing::of(self) != standing_before) {
+            self.revision = self.revision.saturating_add(1);
+        }
+        true
+    }
+
+    /// Whether the key's result cannot be true if `attempt` has this `fate`.
+    ///
+    /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an operator's
+    /// "paid" if no other attempt can have paid.
+    fn is_contradicted(&self, attempt: &Attempt, fate: Fate) -> bool {
+        let result = match &self.state {
+            State::Completed { outcome, by } => Some((outcome.is_success(), *by)),
+            State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => None,
+        };
+        match fate {
+            Fate::Succeeded => matches!(result, Some((false, _))),
+            Fate::Declined | Fate::NoEffect => {
+                let mut others = self.attempts.iter().filter(|other| other.fence != attempt.fence);
+                let other_may_have_paid = others.any(|other| other.counted_fate().may_be_success());
+                let is_called_paid =
+                    attempt.said_done.is_some() || result == Some((true, CompletedBy::Operator));
+                is_called_paid && !other_may_have_paid
+            }
+            Fate::MayRun | Fate::Unknown => false,
+        }
+    }
+}

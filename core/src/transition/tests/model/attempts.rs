@@ -1,0 +1,123 @@
+//! A record's attempts without their fences and times, and back again.
+//!
+//! The transitions only ask whether two attempts' fences are equal, so an attempt is named by its execution.
+//! Its times are always long ago. A gateway's time to listen is then over, although its late answer may still
+//! come, and so are the five minutes of the service. Both times only forbid steps, so no run is lost.
+
+use super::execution::Execution;
+use super::time::PackedFence;
+use super::world::EXECUTIONS;
+use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
+use crate::record::{Fence, Record};
+use crate::time::StoreTime;
+
+const LONG_AGO: StoreTime = StoreTime(0);
+
+/// No claim gets a fence from here on within the clock's first tick.
+const UNUSED_FENCES: u64 = 100;
+
+/// The attempt of each execution, if the record has an entry for it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct PackedAttempts([Option<PackedAttempt>; EXECUTIONS]);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct PackedAttempt {
+    fate: Fate,
+    status: Option<u16>,
+    call: PackedCall,
+    cleared_by: Option<ClearedBy>,
+    is_said_done: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum PackedCall {
+    Unreported,
+    Open,
+    Ended,
+}
+
+/// The fence that stands for each execution's attempt in an unpacked record.
+pub(super) type Fences = [Fence; EXECUTIONS];
+
+/// An earlier attempt has the fence that its execution reports. If the execution knows none, any other will do.
+pub(super) fn fences(
+    owner: u8,
+    fence: PackedFence,
+    executions: &[Execution; EXECUTIONS],
+) -> Fences {
+    std::array::from_fn(|number| match executions[number].fence {
+        _ if number == usize::from(owner) => fence.unpack(),
+        own if own == PackedFence::NONE || own == fence => Fence(UNUSED_FENCES + number as u64),
+        own => own.unpack(),
+    })
+}
+
+// === impl PackedAttempts ===
+
+impl PackedAttempts {
+    pub(super) fn pack(record: &Record) -> Self {
+        let mut packed = Self::default();
+        for attempt in record.attempts.iter() {
+            let is_latest = attempt.fence == record.fence;
+            let execution = if is_latest {
+                Some(record.execution)
+            } else {
+                let past = record.history.iter().find(|past| past.fence == attempt.fence);
+                past.map(|past| past.execution).filter(|earlier| *earlier != record.execution)
+            };
+            let Some(execution) = execution else { continue };
+            let call = match attempt.call {
+                // A further report can only say the same, or say how the attempt has ended.
+                _ if !is_latest && attempt.fate == Fate::MayRun => PackedCall::Unreported,
+                Call::Unreported => PackedCall::Unreported,
+                Call::Open { .. } => PackedCall::Open,
+                Call::HungUp | Call::Ended => PackedCall::Ended,
+            };
+            packed.0[usize::from(execution.0[0])] = Some(PackedAttempt {
+                fate: attempt.fate,
+                status: attempt.status,
+                call,
+                cleared_by: attempt.cleared_by,
+                is_said_done: attempt.said_done.is_some(),
+            });
+        }
+        packed
+    }
+
+    pub(super) fn unpack(&self, fences: &Fences) -> Attempts {
+        let mut attempts = Attempts::default();
+        for (packed, fence) in self.0.iter().zip(fences) {
+            let Some(packed) = packed else { continue };
+            attempts.put(Attempt {
+                fate: packed.fate,
+                status: packed.status,
+                call: match packed.call {
+                    PackedCall::Unreported => Call::Unreported,
+                    PackedCall::Open => Call::Open { until: LONG_AGO },
+                    PackedCall::Ended => Call::Ended,
+                },
+                cleared_by: packed.cleared_by,
+                said_done: packed.is_said_done.then_some(200),
+                ..Attempt::unreported(*fence, 0, LONG_AGO)
+            });
+        }
+        attempts
+    }
+
+    pub(super) fn is_said_done(&self) -> bool {
+        self.0.iter().flatten().any(|attempt| attempt.is_said_done)
+    }
+
+    /// `execution` reports nothing more, so its attempt only matters for the key's standing. An unknown
+    /// attempt changes that standing only after a decline.
+    pub(super) fn end_reports(&mut self, execution: usize, has_declines: bool) {
+        let Some(attempt) = self.0[execution] else { return };
+        let counts = attempt.cleared_by.is_none()
+            && (attempt.fate == Fate::Succeeded || has_declines && attempt.fate.may_be_success());
+        self.0[execution] = (counts || attempt.is_said_done).then_some(PackedAttempt {
+            status: None,
+            call: PackedCall::Ended,
+            ..attempt
+        });
+    }
+}

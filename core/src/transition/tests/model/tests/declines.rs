@@ -1,0 +1,33 @@
+//! Worlds whose service declines: with 402, or with a 422 that may be the refusal of a duplicate.
+
+use super::*;
+use crate::transition::Safeguard;
+
+const DECLINING: Config = Config { decline: Some(402), ..EXACT };
+const REFUSING: Config = Config { decline: Some(422), ..EXACT };
+
+#[test]
+fn a_paid_key_is_never_declined_among_retries_and_late_answers() {
+    holds(DECLINING);
+    holds(Config { timeouts: 1, ..REFUSING });
+    holds(Config { executions: REEXECUTE_3, in_turn: true, ..REFUSING });
+}
+
+/// Attempt 1 pays and its response is lost. The service refuses attempt 2 as a duplicate.
+#[test]
+fn unknown_is_remembered() {
+    needs(Safeguard::UnknownIsRemembered, REFUSING, Violation::PaidKeyDeclined);
+}
+
+#[test]
+fn failure_of_latest_only() {
+    needs(Safeguard::FailureOfLatestOnly, REFUSING, Violation::EarlierFailureStored);
+}
+
+/// An operator resolves the key as failed, and then its success arrives.
+#[test]
+fn success_outranks_a_stored_failure() {
+    let config = Config { executions: HOLD_2, acts: 1, in_turn: true, ..DECLINING };
+    needs(Safeguard::SuccessOutranks, config, Violation::PaidKeyDeclined);
+    needs(Safeguard::SuccessOutranks, REFUSING, Violation::SuccessDropped);
+}

@@ -1,0 +1,126 @@
+//! Records that an older server has written, which drops their attempts.
+
+use super::fixture::*;
+use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
+use crate::label::Standing::{self, Declined, Succeeded, Unknown, WaitsForRetry};
+use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Timing, Verdict};
+use crate::record::OnAmbiguous;
+use crate::wire::{Message, decode_record, encode_record, record_v1};
+
+const TIMED_OUT: Timing = Timing::TimedOut { listens_us: 60 * SECOND };
+
+/// The same store after an older server has written its record.
+fn rewritten(store: &Store) -> Store {
+    let bytes = encode_record(store.the_record().clone());
+    assert_eq!(decode_record(&bytes).as_ref(), Ok(store.the_record()));
+    let mut older = record_v1::Record::decode(&bytes[1..]).unwrap();
+    older.attempts = None;
+    let record = decode_record(&[vec![bytes[0]], older.encode_to_vec()].concat()).unwrap();
+    Store { record: Some(record), ..store.clone() }
+}
+
+fn after<T>((mut store, ticket): (Store, Ticket), act: impl Fn(&mut Store, &Ticket) -> T) -> Store {
+    act(&mut store, &ticket);
+    store
+}
+
+fn unknown(on_ambiguous: OnAmbiguous, timing: Timing, status: Option<u16>) -> Store {
+    after(live(on_ambiguous), |store, ticket| store.unknown(ticket, timing, status))
+}
+
+fn against_release(store: &Store) -> Vec<Doubt> {
+    let (record, others) = (store.the_record(), &OtherKeys::default());
+    doubts(&Case { record, decision: Decision::Release, evidence: None, others }, store.env.now)
+}
+
+fn standing_after_refused_retry(mut store: Store) -> Standing {
+    let second = store.claimed(2, REEXECUTE);
+    store = rewritten(&store);
+    store.answer(&second, 422);
+    rewritten(&store).standing()
+}
+
+#[test]
+fn a_key_keeps_its_standing_its_doubts_and_the_reply_to_its_retry() {
+    let table = [
+        (completed().0, Succeeded),
+        (after(live(HOLD), |store, ticket| store.answer(ticket, 422)), Declined),
+        (retryable(HOLD).0, WaitsForRetry),
+        (held().0, Unknown),
+        (held_by_lost_lease().0, Unknown),
+        (unknown(HOLD, Timing::InTime, Some(500)), Unknown),
+        (unknown(HOLD, Timing::InTime, Some(504)), Unknown),
+        (unknown(HOLD, Timing::HungUp, None), Unknown),
+        (unknown(HOLD, TIMED_OUT, None), Unknown),
+        (unknown(REEXECUTE, TIMED_OUT, None), Unknown),
+        (unknown(REEXECUTE, Timing::InTime, None), Unknown),
+        (after(held(), |store, _| store.release(false)), WaitsForRetry),
+        (after(held(), |store, _| store.close()), WaitsForRetry),
+        (after(held(), |store, _| store.resolve_as_failed()), Declined),
+        (after(held(), Store::note_done), Succeeded),
+    ];
+    for (mut store, expected) in table {
+        let mut older = rewritten(&store);
+        assert_eq!((store.standing(), older.standing()), (expected, expected), "{store:?}");
+        let names =
+            |store| Vec::from_iter(against_release(store).iter().map(std::mem::discriminant));
+        assert_eq!(names(&older), names(&store), "{store:?}");
+        let may_run_until = |store: &Store| store.the_record().may_run_until(store.env.now);
+        if store.the_record().unresolved() {
+            assert!(may_run_until(&older) >= may_run_until(&store), "{store:?}");
+        }
+        assert_eq!(older.claim(claim(3, REEXECUTE)), store.claim(claim(3, REEXECUTE)));
+    }
+}
+
+#[test]
+fn a_refusal_is_a_decline_only_if_the_earlier_attempt_has_had_no_effect() {
+    assert_eq!(standing_after_refused_retry(lost(REEXECUTE).0), Unknown);
+    assert_eq!(standing_after_refused_retry(unknown(REEXECUTE, Timing::HungUp, None)), Unknown);
+    assert_eq!(standing_after_refused_retry(retryable(REEXECUTE).0), Declined);
+    let released = after(held(), |store, _| store.release(false));
+    assert_eq!(standing_after_refused_retry(released), Declined);
+}
+
+#[test]
+fn a_refusal_after_a_503_is_no_decline() {
+    let store = after(live(REEXECUTE), |store, ticket| {
+        let fail = Fail { status: Some(503), ..failure(ticket, FailKind::Unavailable) };
+        store.filter(FilterEvent::Fail(fail))
+    });
+    let mut store = rewritten(&store);
+    let second = store.claimed(2, REEXECUTE);
+    store.answer(&second, 422);
+    assert_eq!(store.standing(), Unknown);
+}
+
+#[test]
+fn done_after_a_resolve_as_failed_still_outranks_the_failure() {
+    let (mut store, ticket) = held();
+    store.resolve_as_failed();
+    store.note_done(&ticket);
+    assert_eq!(rewritten(&store).standing(), Succeeded);
+}
+
+#[test]
+fn the_rejection_of_a_closed_attempt_is_still_not_the_result() {
+    let (mut store, first) = lost(ASK);
+    store.close();
+    let mut store = rewritten(&store);
+    assert!(matches!(store.answer(&first, 409), Reply::Fenced(Verdict::RetryLater { .. })));
+}
+
+#[test]
+fn a_released_key_still_looks_at_what_other_keys_have_done_since() {
+    let store = rewritten(&after(held(), |store, _| store.release(false)));
+    let attempts = &store.the_record().attempts;
+    assert_eq!((attempts.was_held, attempts.other_keys_accepted_at), (true, store.env.now));
+}
+
+#[test]
+fn the_usual_record_stores_no_attempts() {
+    for (store, _) in [live(HOLD), completed()] {
+        let bytes = encode_record(store.the_record().clone());
+        assert_eq!(record_v1::Record::decode(&bytes[1..]).unwrap().attempts, None);
+    }
+}

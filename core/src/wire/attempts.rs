@@ -1,0 +1,216 @@
+//! A record's attempts in the store, and the fields in which older servers keep a part of that knowledge.
+//!
+//! An older server that changes a record drops its attempts. So each record also has the [`OlderFields`], and
+//! the attempts are derived from those if they are missing.
+
+use super::checks::{Decoded, optional_status};
+use super::record_v1 as wire;
+use crate::operation::FailKind;
+use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
+use crate::record::{CompletedBy, Fence, Record, State};
+use crate::time::StoreTime;
+
+/// What older servers know about a key's attempts, besides its state and its history.
+#[derive(Default)]
+pub(super) struct OlderFields {
+    pub(super) listening: Vec<wire::OpenCall>,
+    pub(super) timed_out_at_us: u64,
+    pub(super) is_said_done: bool,
+}
+
+impl OlderFields {
+    pub(super) fn of(record: &Record) -> Self {
+        let mut fields = Self { is_said_done: record.is_said_done(), ..Self::default() };
+        for attempt in record.attempts.iter().filter(|_| record.unresolved()) {
+            let fence = attempt.fence.0;
+            fields.listening.extend(
+                attempt.listens_until().map(|until| wire::OpenCall { fence, until_us: until.0 }),
+            );
+            if attempt.has_timed_out() && attempt.may_run_until().is_some() {
+                fields.timed_out_at_us = fields.timed_out_at_us.max(attempt.at.0);
+            }
+        }
+        fields
+    }
+
+    /// The attempts of a `record` that has none stored.
+    pub(super) fn attempts_of(&self, record: &Record) -> Attempts {
+        let mut attempts = Attempts::default();
+        for past in record.history.iter().filter(|past| past.suspected) {
+            let earlier = Attempt::unreported(past.fence, 0, StoreTime(past.fence.0));
+            attempts.put(Attempt { fate: Fate::Unknown, ..earlier });
+        }
+        if let Some(latest) = latest_attempt(record) {
+            attempts.put(latest);
+        }
+        self.add_timeouts(record, &mut attempts);
+
+        let is_released = matches!(record.state, State::Retryable { released: true, .. });
+        if self.is_said_done {
+            // While the next attempt runs, the answer was about the one before it.
+            let is_running = matches!(record.state, State::InProgress { .. });
+            let earlier = record.history.iter().last().filter(|_| is_running);
+            let fence = earlier.map_or(record.fence, |past| past.fence);
+            let known = attempts.get(fence).copied();
+            let attempt = known.unwrap_or(Attempt::unreported(fence, 0, record.changed_at));
+            attempts.put(Attempt {
+                fate: Fate::Succeeded,
+                said_done: Some(200),
+                cleared_by: None,
+                ..attempt
+            });
+        }
+        let is_resolved_as_failed = matches!(
+            &record.state,
+            State::Completed { outcome, by: CompletedBy::Operator } if !outcome.is_success()
+        );
+        // A "done" that comes after the decision makes its attempt suspected.
+        let is_done_later = self.is_said_done
+            && is_resolved_as_failed
+            && record.history.iter().any(|past| past.suspected);
+        if is_released || is_resolved_as_failed {
+            attempts.clear(ClearedBy::Operator, |attempt| {
+                attempt.said_done.is_none() || !is_done_later
+            });
+        }
+        attempts.was_held =
+            is_released || record.closed > 0 || matches!(record.state, State::Held { .. });
+        if is_released {
+            // The operator may have overridden a doubt.
+            attempts.other_keys_accepted_at = record.changed_at;
+        }
+        attempts
+    }
+
+    fn add_timeouts(&self, record: &Record, attempts: &mut Attempts) {
+        let at = StoreTime(self.timed_out_at_us);
+        let mut timeouts: Vec<_> = self
+            .listening
+            .iter()
+            .map(|call| (Fence(call.fence), Call::Open { until: StoreTime(call.until_us) }))
+            .collect();
+        if timeouts.is_empty() && at.0 > 0 {
+            let latest_unknown = attempts.iter().rfind(|attempt| attempt.fate.may_be_success());
+            let fence = latest_unknown.map(|it| it.fence).or(record
+                .history
+                .iter()
+                .last()
+                .map(|it| it.fence));
+            timeouts.extend(fence.map(|fence| (fence, Call::HungUp)));
+        }
+        for (fence, call) in timeouts {
+            // An earlier attempt that is not suspected was released.
+            let released = Attempt {
+                cleared_by: Some(ClearedBy::Operator),
+                ..Attempt::unreported(fence, 0, at)
+            };
+            let attempt = attempts.get(fence).copied().unwrap_or(released);
+            attempts.put(Attempt { fate: Fate::MayRun, call, at, ..attempt });
+        }
+    }
+}
+
+/// What the state of a record without stored attempts says about its latest one.
+fn latest_attempt(record: &Record) -> Option<Attempt> {
+    let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
+    let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };
+    Some(match record.state {
+        State::InProgress { .. } | State::Completed { .. } => return None,
+        State::Held { lost_lease: true, .. } => unreported,
+        State::Held { last_status, .. } | State::Retryable { last_status, unknown: true, .. } => {
+            ended(Fate::of_failure(FailKind::Ambiguous, last_status), last_status)
+        }
+        State::Retryable { last_status: None, not_before: StoreTime(0), .. }
+            if record.closed > 0 && record.closed == record.sent =>
+        {
+            Attempt { cleared_by: Some(ClearedBy::Service), ..unreported }
+        }
+        State::Retryable { last_status: status @ Some(503), .. }
+            if !record.terms.on_ambiguous.holds() =>
+        {
+            ended(Fate::of_failure(FailKind::Unavailable, status), status)
+        }
+        State::Retryable { last_status, .. } => ended(Fate::NoEffect, last_status),
+    })
+}
+
+/// `None` for the usual record, whose only attempt is running or has completed it.
+pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
+    let attempts = &record.attempts;
+    let is_usual = *attempts == Attempts::default()
+        && record.history.iter().len() == 0
+        && latest_attempt(record).is_none();
+    (!is_usual).then(|| wire::Attempts {
+        list: attempts.iter().map(encode_attempt).collect(),
+        was_held: attempts.was_held,
+        other_keys_accepted_at_us: attempts.other_keys_accepted_at.0,
+    })
+}
+
+fn encode_attempt(attempt: &Attempt) -> wire::Attempt {
+    let fate = match attempt.fate {
+        Fate::MayRun => wire::Fate::MayRun,
+        Fate::NoEffect => wire::Fate::NoEffect,
+        Fate::Declined => wire::Fate::Declined,
+        Fate::Unknown => wire::Fate::Unknown,
+        Fate::Succeeded => wire::Fate::Succeeded,
+    };
+    let (call, listens_until_us) = match attempt.call {
+        Call::Unreported => (wire::Call::Unreported, 0),
+        Call::Open { until } => (wire::Call::Open, until.0),
+        Call::HungUp => (wire::Call::HungUp, 0),
+        Call::Ended => (wire::Call::Ended, 0),
+    };
+    wire::Attempt {
+        fence: attempt.fence.0,
+        number: attempt.number,
+        fate: fate.into(),
+        status: attempt.status.map_or(0, u32::from),
+        call: call.into(),
+        listens_until_us,
+        at_us: attempt.at.0,
+        is_cleared_by_operator: attempt.cleared_by == Some(ClearedBy::Operator),
+        is_closed: attempt.is_closed(),
+        said_done: attempt.said_done.map_or(0, u32::from),
+        contradicts_result: attempt.contradicts_result,
+    }
+}
+
+pub(super) fn decode_attempts(stored: &wire::Attempts) -> Decoded<Attempts> {
+    let mut attempts = Attempts::default();
+    attempts.was_held = stored.was_held;
+    attempts.other_keys_accepted_at = StoreTime(stored.other_keys_accepted_at_us);
+    for attempt in &stored.list {
+        attempts.put(decode_attempt(attempt)?);
+    }
+    Ok(attempts)
+}
+
+fn decode_attempt(attempt: &wire::Attempt) -> Decoded<Attempt> {
+    Ok(Attempt {
+        fence: Fence(attempt.fence),
+        number: attempt.number,
+        fate: match attempt.fate() {
+            wire::Fate::MayRun => Fate::MayRun,
+            wire::Fate::NoEffect => Fate::NoEffect,
+            wire::Fate::Declined => Fate::Declined,
+            wire::Fate::Unknown => Fate::Unknown,
+            wire::Fate::Succeeded => Fate::Succeeded,
+        },
+        status: optional_status(attempt.status)?,
+        call: match attempt.call() {
+            wire::Call::Unreported => Call::Unreported,
+            wire::Call::Open => Call::Open { until: StoreTime(attempt.listens_until_us) },
+            wire::Call::HungUp => Call::HungUp,
+            wire::Call::Ended => Call::Ended,
+        },
+        at: StoreTime(attempt.at_us),
+        cleared_by: if attempt.is_closed {
+            Some(ClearedBy::Service)
+        } else {
+            attempt.is_cleared_by_operator.then_some(ClearedBy::Operator)
+        },
+        said_done: optional_status(attempt.said_done)?,
+        contradicts_result: attempt.contradicts_result,
+    })
+}

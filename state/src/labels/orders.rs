@@ -1,0 +1,147 @@
+//! Compares the keys of one order: those of one client with the same label.
+//!
+//! A label's history names the keys, and their records say where each stands now.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::label::LabelledKey;
+use latchkey_core::label::recheck::OrderKey;
+use latchkey_core::label::second_success::second_successes;
+use latchkey_core::record::{Record, Subject};
+use tracing::warn;
+
+use crate::formats::records;
+use crate::incidents::duplicates::{Duplicate, Duplicates};
+use crate::labels::Labels;
+use crate::tables::side_data::SideData;
+use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
+
+/// The orders of all labels.
+///
+/// **Promise: a buffer.** A server lists a second success within a second. A crash in that time loses the entry,
+/// unless another success of the order follows.
+#[derive(Debug)]
+pub struct Orders {
+    side_data: SideData,
+    labels: Arc<Labels>,
+    paid_twice: AtomicU64,
+}
+
+impl Orders {
+    pub(crate) fn new(side_data: SideData, labels: Arc<Labels>) -> Self {
+        Self { side_data, labels, paid_twice: AtomicU64::new(0) }
+    }
+
+    /// How many second successes of an order this server has listed.
+    #[must_use]
+    pub fn paid_twice(&self) -> u64 {
+        self.paid_twice.load(Ordering::Relaxed)
+    }
+
+    /// The other keys of the order of the key `own`, which has this `subject`.
+    pub(crate) async fn other_keys(
+        &self,
+        own: Identity,
+        subject: &Subject,
+    ) -> Result<Vec<OrderKey>, StoreError> {
+        let keys = self.keys_with_records(own, subject).await?;
+        Ok(keys.into_iter().map(|(key, _)| key).collect())
+    }
+
+    async fn keys_with_records(
+        &self,
+        own: Identity,
+        subject: &Subject,
+    ) -> Result<Vec<(OrderKey, Option<Record>)>, StoreError> {
+        let mut notes = Vec::new();
+        for history in self.labels.histories(&[subject]).await {
+            for note in history?.keys.into_iter().filter(|note| note.client == subject.client) {
+                let identity =
+                    Identity::from_hex(&note.identity).filter(|identity| *identity != own);
+                notes.extend(identity.map(|identity| (identity, note)));
+            }
+        }
+        let identities: Vec<_> = notes.iter().map(|(identity, _)| *identity).collect();
+        let mut keys = Vec::new();
+        for ((identity, note), record) in notes.into_iter().zip(self.records(&identities).await?) {
+            // The record is more recent than the note, unless the key has since been used for another order.
+            let record =
+                record.filter(|it| it.subject.label.to_lowercase() == subject.label.to_lowercase());
+            let key = match &record {
+                Some(record) => OrderKey {
+                    note: LabelledKey::of(identity, record),
+                    is_open: record.unresolved(),
+                },
+                None => OrderKey {
+                    note: LabelledKey { standing: note.standing.without_record(), ..note },
+                    is_open: false,
+                },
+            };
+            keys.push((key, record));
+        }
+        Ok(keys)
+    }
+
+    async fn records(&self, identities: &[Identity]) -> Result<Vec<Option<Record>>, StoreError> {
+        if identities.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reads = identities.iter().map(|identity| Write::read(Name(identity.0), None)).collect();
+        let answers = self.side_data.store.swap(Collection::Records, reads).await;
+        let moment = self.side_data.moment();
+        let mut found = Vec::new();
+        for (identity, answer) in identities.iter().zip(answers) {
+            let record = match answer? {
+                SwapResult { result: Swapped::Changed(Some(value)), .. } => {
+                    records::read(&Name(identity.0), &value)?.record()
+                }
+                SwapResult { .. } => None,
+            };
+            found.push(
+                record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)),
+            );
+        }
+        Ok(found)
+    }
+
+    /// Lists the second successes that the labels' histories have shown since the last call.
+    pub(crate) async fn flush(&self, duplicates: &Duplicates) -> Result<(), StoreError> {
+        let mut result = Ok(());
+        for identity in self.labels.take_successes_to_compare() {
+            if result.is_ok() {
+                result = match self.list_second_successes(identity, duplicates).await {
+                    Err(StoreError::Unreadable(_)) => Ok(()),
+                    other => other,
+                };
+            }
+            if result.is_err() {
+                self.labels.compare_later(identity);
+            }
+        }
+        result
+    }
+
+    async fn list_second_successes(
+        &self,
+        identity: Identity,
+        duplicates: &Duplicates,
+    ) -> Result<(), StoreError> {
+        let Some(Some(record)) = self.records(&[identity]).await?.pop() else { return Ok(()) };
+        let others = self.keys_with_records(identity, &record.subject).await?;
+        let mut keys = vec![(LabelledKey::of(identity, &record), Some(&record))];
+        keys.extend(others.iter().map(|(key, record)| (key.note.clone(), record.as_ref())));
+
+        let findings = second_successes(&record.subject.rule, &keys, self.side_data.moment().now);
+        let entries =
+            findings.into_iter().map(|it| Duplicate::new(it.identity, it.record, it.finding));
+        let added = duplicates.write_new(entries.collect()).await?;
+        if added > 0 {
+            self.paid_twice.fetch_add(added, Ordering::Relaxed);
+            let Subject { rule, request_id, .. } = &record.subject;
+            warn!(rule, request_id, "two keys have paid one order. See `latchkey duplicates`");
+        }
+        Ok(())
+    }
+}
