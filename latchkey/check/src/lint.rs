@@ -374,10 +374,11 @@ lints! {
         "After a timeout, the gateway listens for a late answer. Envoy would end that call early, so the \
          outcome would stay unknown."
         => "Set this timeout to `0s`, or lower `execute.listen_ms`.";
-    ListeningFillsCluster = ("listening-fills-cluster", Note):
+    ListeningFillsCluster = ("listening-fills-cluster", Warning):
         "If the service hangs, calls that only listen could fill this circuit breaker. New requests would \
-         then be rejected for minutes after the service has recovered."
-        => "Raise the circuit breaker to twice `limits.listening_max`, or lower that limit.";
+         then fail for minutes after the service has recovered."
+        => "Lower `limits.listening_max` to half of the calls that the circuit breaker allows, \
+            or raise the circuit breaker.";
     IdleTimeoutMissing = ("idle-timeout-missing", Warning):
         "If the service closes an idle connection just as Envoy sends a request on it, the outcome \
          is unknown."

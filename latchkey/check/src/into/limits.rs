@@ -1,10 +1,13 @@
-//! Raises the buffers and timeouts that would end a request while the filter holds it.
+//! Raises the buffers and timeouts that would end a request while the filter holds it, and keeps
+//! listening within the limits of the user's clusters.
 
 use latchkey_core::config::{Config, Execute, Rule};
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;
+use super::rules;
 use crate::edit::Change;
+use crate::input::InputError;
 use crate::node::Node;
 use crate::rules::client_wait_ms;
 
@@ -54,6 +57,26 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
         let timeout = seconds(STREAM_IDLE_DEFAULT_MS.max(wait_ms + MARGIN_MS));
         plan.change(Change::set(manager.node.path_of(STREAM_IDLE), timeout));
     }
+}
+
+/// Lowers the filter's `limits.listening_max`, unless its configuration sets that limit.
+pub(super) fn lower_listening(
+    target: &mut Target<'_>,
+    listening_max: u64,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let is_written = rules::json(&target.rules).pointer("/limits/listening_max").is_some();
+    if is_written || u64::from(target.config.limits.listening_max) <= listening_max {
+        return Ok(());
+    }
+    let change = Change::set("limits.listening_max", listening_max);
+    target.rules = rules::changed(&target.rules, &[change])?;
+    target.config = target.rules.config()?;
+    plan.explain(format!(
+        "`limits.listening_max` is now {listening_max}, so that calls which wait for a late answer leave \
+         room for new payments in your circuit breakers."
+    ));
+    Ok(())
 }
 
 /// The largest body that Envoy has to hold for a rule.

@@ -96,9 +96,27 @@ impl From<InputError> for IntoError {
 /// # Errors
 /// If an input is invalid, or if guarded requests would reach the service in another form.
 pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
+    let fitted = fit(envoy, request, None)?;
+    if fitted.findings.all().iter().all(|it| it.lint != Lint::ListeningFillsCluster) {
+        return Ok(fitted);
+    }
+    // Only the new file shows which clusters the calls pass, so we plan again with their limits.
+    let new = Document { name: envoy.name.clone(), text: fitted.text };
+    let new_yaml = new.yaml()?;
+    let new_gateway = Gateway::new(&new.name, &new_yaml);
+    let listening_max = checks::listening_max_that_fits(&new_gateway, &new)?;
+    fit(envoy, request, listening_max)
+}
+
+/// `listening_max` is for the filters whose configuration does not set this limit.
+fn fit(
+    envoy: &Document,
+    request: &IntoRequest,
+    listening_max: Option<u64>,
+) -> Result<Fitted, IntoError> {
     let yaml = envoy.yaml()?;
     let gateway = Gateway::new(&envoy.name, &yaml);
-    let plan = Plan::new(&gateway, envoy, request)?;
+    let plan = Plan::new(&gateway, envoy, request, listening_max)?;
     let Some((rules, filter)) = plan.first_filter.filter(|_| plan.refusals.all().is_empty()) else {
         return Err(IntoError::Refused(plan.refusals));
     };

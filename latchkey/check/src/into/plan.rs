@@ -4,7 +4,7 @@ use latchkey_core::config::Config;
 use serde_json::Value;
 
 use super::reach::Reach;
-use super::{IntoRequest, clusters, filters, inner, manager, resources, rules};
+use super::{IntoRequest, clusters, filters, inner, limits, manager, resources, rules};
 use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -66,13 +66,19 @@ impl Plan {
         gateway: &'a Gateway<'a>,
         envoy: &Document,
         request: &IntoRequest,
+        listening_max: Option<u64>,
     ) -> Result<Self, InputError> {
         let mut plan = Self::default();
         let guards = gateway.guards();
         if !plan.is_editable(gateway, envoy) {
             return Ok(plan);
         }
-        let targets = plan.targets(gateway, &guards, envoy, request)?;
+        let mut targets = plan.targets(gateway, &guards, envoy, request)?;
+        if let Some(listening_max) = listening_max {
+            for target in &mut targets {
+                limits::lower_listening(target, listening_max, &mut plan)?;
+            }
+        }
         let listener = |it: &Target<'_>| it.manager.listener.path().to_owned();
         if targets.iter().any(|it| listener(it) != listener(&targets[0])) {
             plan.other_way_out =

@@ -8,6 +8,7 @@ mod clients;
 mod control_planes;
 mod coverage;
 mod into;
+mod listening;
 mod manifests;
 mod manual;
 mod near;
