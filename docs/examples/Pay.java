@@ -27,13 +27,26 @@ class Pay {
             .POST(HttpRequest.BodyPublishers.ofString(body))
             .build();
         var response = pay(HttpClient.newHttpClient(), request);
-        var status = response == null ? 0 : response.statusCode();
-        var paid = status / 100 == 2;
-        // Only the service can decline. A 401 or an error of the gateway says nothing about earlier attempts.
-        var declined = Set.of(400, 402, 422).contains(status) && response.headers().firstValue("x-should-retry").isEmpty();
-        var details = response == null ? "no response" : status + " " + response.body();
+        var result = response == null ? "unknown" : resultOf(response);
+        var paid = result.equals("succeeded");
+        var declined = result.equals("declined");
+        var details = response == null ? "no response" : response.statusCode() + " " + response.body();
         System.out.println((paid ? "Paid: " : declined ? "Not paid: " : "Unknown: ") + details);
         System.exit(paid ? 0 : declined ? 10 : 1);
+    }
+
+    /** Returns "succeeded" or "declined". Any other value means that the order may be paid. */
+    static String resultOf(HttpResponse<String> response) {
+        // The headers count before the status, because even a 2xx or a 402 can leave the result open.
+        var hint = response.headers().firstValue("x-should-retry").orElse("");
+        var standing = response.headers().firstValue("Idempotency-Key-Standing").orElse("");
+        var ok = response.statusCode() / 100 == 2;
+        if (hint.equals("true")) return "unknown";
+        // With idempotency-key-reused, the standing is that of another request.
+        if (!standing.isEmpty()) return ok || response.body().contains("idempotency-replay-unavailable") ? standing : "unknown";
+        if (ok) return "succeeded";
+        // Without a standing, only the service can decline. A 401 says nothing about earlier attempts.
+        return Set.of(400, 402, 422).contains(response.statusCode()) && hint.isEmpty() ? "declined" : "unknown";
     }
 
     /** Stores the order with a new key, unless it exists. In a database, insert a row with a unique order id. */

@@ -48,17 +48,37 @@ func main() {
 		fmt.Println("Unknown:", err)
 		os.Exit(1)
 	}
-	switch status := response.StatusCode; {
-	case status/100 == 2:
+	switch status := response.StatusCode; resultOf(response, text) {
+	case "succeeded":
 		fmt.Println("Paid:", status, text)
-	// Only the service can decline. A 401 or an error of the gateway says nothing about earlier attempts.
-	case (status == 400 || status == 402 || status == 422) && response.Header.Get("x-should-retry") == "":
+	case "declined":
 		fmt.Println("Not paid:", status, text)
 		os.Exit(10)
 	default:
 		fmt.Println("Unknown:", status, text)
 		os.Exit(1)
 	}
+}
+
+// resultOf returns "succeeded" or "declined". Any other value means that the order may be paid.
+func resultOf(response *http.Response, text string) string {
+	// The headers count before the status, because even a 2xx or a 402 can leave the result open.
+	hint, standing := response.Header.Get("x-should-retry"), response.Header.Get("Idempotency-Key-Standing")
+	switch status := response.StatusCode; {
+	case hint == "true":
+		return "unknown"
+	case standing != "":
+		// With idempotency-key-reused, the standing is that of another request.
+		if status/100 == 2 || strings.Contains(text, "idempotency-replay-unavailable") {
+			return standing
+		}
+	case status/100 == 2:
+		return "succeeded"
+	// Without a standing, only the service can decline. A 401 says nothing about earlier attempts.
+	case (status == 400 || status == 402 || status == 422) && hint == "":
+		return "declined"
+	}
+	return "unknown"
 }
 
 // storedKey stores the order with a new key, unless it exists. In a database, insert a row with a unique order id.

@@ -71,15 +71,28 @@ async function pay(url, headers, body, deadline) {
   }
 }
 
+// Returns "succeeded" or "declined". Any other value means that the order may be paid.
+function resultOf({ status, headers, body }) {
+  // The headers count before the status, because even a 2xx or a 402 can leave the result open.
+  const { "x-should-retry": hint, "idempotency-key-standing": standing } = headers;
+  const ok = status >= 200 && status < 300;
+  if (hint === "true") return "unknown";
+  // With idempotency-key-reused, the standing is that of another request.
+  if (standing) return ok || body.includes("idempotency-replay-unavailable") ? standing : "unknown";
+  if (ok) return "succeeded";
+  // Without a standing, only the service can decline. A 401 says nothing about earlier attempts.
+  return [400, 402, 422].includes(status) && !hint ? "declined" : "unknown";
+}
+
 async function main(pay) {
   const { PAY_URL: url, PAY_ORDER: order, PAY_BODY: body } = process.env;
   if (!url || !order || !body) throw new Error("Set PAY_URL, PAY_ORDER and PAY_BODY");
   if (!/^https?:\/\//.test(url)) throw new Error("PAY_URL must start with http:// or https://");
   const headers = { "Idempotency-Key": storedKey(order, body), "Content-Type": "application/json" };
   const response = await pay(url, headers, body, Date.now() + DEADLINE_MS);
-  const paid = response?.status >= 200 && response.status < 300;
-  // Only the service can decline. A 401 or an error of the gateway says nothing about earlier attempts.
-  const declined = [400, 402, 422].includes(response?.status) && !response.headers["x-should-retry"];
+  const result = response && resultOf(response);
+  const paid = result === "succeeded";
+  const declined = result === "declined";
   console.log(paid ? "Paid:" : declined ? "Not paid:" : "Unknown:", response ? `${response.status} ${response.body}` : "no response");
   process.exitCode = paid ? 0 : declined ? 10 : 1;
 }

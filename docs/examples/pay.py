@@ -73,6 +73,21 @@ async def pay(client, url, key, body):
         pause = min(2 * pause, 10)
 
 
+def result_of(response):
+    """Returns "succeeded" or "declined". Any other value means that the order may be paid."""
+    # The headers count before the status, because even a 2xx or a 402 can leave the result open.
+    hint, standing = response.headers.get("x-should-retry"), response.headers.get("Idempotency-Key-Standing")
+    if hint == "true":
+        return "unknown"
+    if standing:
+        # With idempotency-key-reused, the standing is that of another request.
+        return standing if response.is_success or "idempotency-replay-unavailable" in response.text else "unknown"
+    if response.is_success:
+        return "succeeded"
+    # Without a standing, only the service can decline. A 401 says nothing about earlier attempts.
+    return "declined" if response.status_code in (400, 402, 422) and not hint else "unknown"
+
+
 async def main():
     url, body = os.environ["PAY_URL"], os.environ["PAY_BODY"]
     if not url.startswith(("http://", "https://")):
@@ -83,11 +98,11 @@ async def main():
     if response is None:
         print("Unknown: no response")
         return 1
-    if response.is_success:
+    result = result_of(response)
+    if result == "succeeded":
         print("Paid:", response.status_code, response.text)
         return 0
-    # Only the service can decline. A 401 or an error of the gateway says nothing about earlier attempts.
-    if response.status_code in (400, 402, 422) and "x-should-retry" not in response.headers:
+    if result == "declined":
         print("Not paid:", response.status_code, response.text)
         return 10
     print("Unknown:", response.status_code, response.text)

@@ -10,6 +10,8 @@ use std::time::UNIX_EPOCH;
 use std::{env, fs, path, process};
 
 use anyhow::{Context as _, ensure};
+use latchkey_client::KeyStanding;
+use reqwest::header::HeaderMap;
 
 use reqwest_middleware::{ClientBuilder, ClientWithMiddleware};
 use std::time::Duration;
@@ -47,6 +49,24 @@ fn stored_key(order: &path::Path, body: &str) -> anyhow::Result<String> {
     Ok(key.to_owned())
 }
 
+/// Any value but `Succeeded` and `Declined` means that the order may be paid.
+fn result_of(status: u16, headers: &HeaderMap, text: &str) -> Option<KeyStanding> {
+    // The headers count before the status, because even a 2xx or a 402 can leave the result open.
+    let hint = headers.get("x-should-retry");
+    if hint.is_some_and(|hint| hint == "true") {
+        return None;
+    }
+    match (KeyStanding::of(headers), status) {
+        (Some(standing), 200..300) => Some(standing),
+        // With idempotency-key-reused, the standing is that of another request.
+        (Some(standing), _) => text.contains("idempotency-replay-unavailable").then_some(standing),
+        (None, 200..300) => Some(KeyStanding::Succeeded),
+        // Without a standing, only the service can decline. A 401 says nothing about earlier attempts.
+        (None, 400 | 402 | 422) if hint.is_none() => Some(KeyStanding::Declined),
+        (None, _) => None,
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let variable = |name| env::var(name).with_context(|| format!("Set {name}"));
@@ -58,13 +78,13 @@ async fn main() -> anyhow::Result<()> {
     let key = stored_key(&path::absolute(variable("PAY_ORDER")?)?, &body)?;
     let request = client.post(url).header("Content-Type", "application/json").body(body);
     let response = request.header("Idempotency-Key", key).send().await.context("Unknown")?;
-    let status = response.status().as_u16();
-    let (result, code) = match status {
-        200..300 => ("Paid", 0),
-        // Only the service can decline. A 401 or an error of the gateway says nothing about earlier attempts.
-        400 | 402 | 422 if !response.headers().contains_key("x-should-retry") => ("Not paid", 10),
+    let (status, headers) = (response.status().as_u16(), response.headers().clone());
+    let text = response.text().await?;
+    let (result, code) = match result_of(status, &headers, &text) {
+        Some(KeyStanding::Succeeded) => ("Paid", 0),
+        Some(KeyStanding::Declined) => ("Not paid", 10),
         _ => ("Unknown", 1),
     };
-    println!("{result}: {status} {}", response.text().await?);
+    println!("{result}: {status} {text}");
     process::exit(code)
 }

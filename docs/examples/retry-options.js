@@ -6,7 +6,8 @@
 const { TIMEOUT_MS, attemptSignal, main, retryDelay } = require("./pay.js");
 
 async function payWithAxios(url, headers, body, deadline) {
-  const client = require("axios").create({ responseType: "text", maxRedirects: 0 });
+  // axios-retry only sees errors, but a 2xx can ask for a retry too.
+  const client = require("axios").create({ responseType: "text", maxRedirects: 0, validateStatus: () => false });
   // Half a response has a status, but no data.
   const whole = (response) =>
     typeof response?.data === "string" ? { status: response.status, headers: response.headers, body: response.data } : undefined;
@@ -29,8 +30,14 @@ async function payWithGot(url, headers, body, deadline) {
   const result = (response) => ({ status: response.statusCode, headers: response.headers, body: response.body });
   // Other errors can have half a response.
   const whole = (error) => (error instanceof HTTPError ? result(error.response) : undefined);
+  // got only retries errors, but a 2xx can ask for a retry too.
+  const rejectIfUnfinished = (response) => {
+    if (response.headers["x-should-retry"] === "true") throw new HTTPError(response);
+    return response;
+  };
   const options = {
     followRedirect: false,
+    hooks: { afterResponse: [rejectIfUnfinished] },
     timeout: { request: TIMEOUT_MS },
     signal: AbortSignal.timeout(Math.max(0, deadline - Date.now())),
     retry: {

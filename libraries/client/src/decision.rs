@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime};
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, StatusCode};
 
-/// Says `true` or `false`. Latchkey sends it with every error of its own.
+/// Says `true` or `false`. Latchkey sends it with every error of its own, and with responses of the
+/// service that do not end their key. So it counts for any status, also for a 2xx.
 pub(crate) const SHOULD_RETRY: &str = "x-should-retry";
 
 /// How an attempt ended.

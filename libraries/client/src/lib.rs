@@ -6,6 +6,8 @@
 //! ```no_run
 //! use std::time::Duration;
 //!
+//! use latchkey_client::KeyStanding;
+//!
 //! # async fn pay(url: &str, key_of_the_stored_order: &str) -> Result<(), Box<dyn std::error::Error>> {
 //! // For one attempt. Without it, a lost response takes the whole deadline.
 //! let client = reqwest::Client::builder().timeout(Duration::from_secs(10)).build()?;
@@ -15,6 +17,11 @@
 //!
 //! let request = client.post(url).header("Idempotency-Key", key_of_the_stored_order);
 //! let payment = request.body("12 EUR").send().await?.error_for_status()?;
+//!
+//! // Even a 2xx can leave the result open.
+//! let is_paid = payment.status().is_success()
+//!     && payment.headers().get("x-should-retry").is_none_or(|hint| hint != "true")
+//!     && matches!(KeyStanding::of(payment.headers()), None | Some(KeyStanding::Succeeded));
 //! # Ok(())
 //! # }
 //! ```
@@ -28,11 +35,14 @@ mod decision;
 mod layer;
 mod middleware;
 mod operation;
+mod standing;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tower::retry::budget::TpsBudget;
+
+pub use standing::{KeyStanding, key_status};
 
 /// Retries for one client: a middleware for `reqwest`, and a layer for `tower`.
 ///

@@ -40,6 +40,9 @@ fn a_409_is_retried_if_it_says_when() {
 #[test]
 fn the_service_decides_before_the_status() {
     for (status, header, retryable, retried) in [
+        (202, Some("true"), None, true),
+        (202, Some("false"), None, false),
+        (402, Some("true"), None, true),
         (409, Some("true"), None, true),
         (500, Some("true"), None, true),
         (503, Some("false"), None, false),

@@ -49,6 +49,7 @@ async fn each_client_pays_once_under_faults_and_restarts() -> Result<()> {
     let change = |setup: &mut Setup| {
         patient(setup);
         setup.filter["state"]["timeout_ms"] = 3_000.into();
+        setup.rule("payments")["store"]["no_store"] = "tombstone".into();
         service.stand_behind(setup)
     };
     play(change, async |act| {
@@ -62,12 +63,15 @@ async fn each_client_pays_once_under_faults_and_restarts() -> Result<()> {
                 order("cuts").check(async |it| cuts(it, stage).await),
                 order("twice").check(async |it| two_at_once(it, stage).await),
                 order("reused").check(async |it| reused_key(it, stage).await),
+                join_all([("gone-201", 201), ("gone-402", 402)].map(|(case, status)| {
+                    order(case).check(async move |it| no_replay(it, service, status).await)
+                })),
                 join_all(final_answers().map(|(case, answer, verdict)| {
                     order(case).check(async move |it| stops(it, service, &answer, verdict).await)
                 })),
             );
-            let (a, b, c, d, e, f, rest) = results;
-            [a, b, c, d, e, f].into_iter().chain(rest)
+            let (a, b, c, d, e, f, gone, rest) = results;
+            [a, b, c, d, e, f].into_iter().chain(gone).chain(rest)
         }));
         let errors = results.await.into_iter().flatten().filter_map(Result::err);
         let errors: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
@@ -147,6 +151,7 @@ async fn waits(order: &Order<'_>, service: &Scripted) -> Result<()> {
     let answers = [
         response(429, &[&format!("retry-after: {date}")], ""),
         response(429, &["retry-after: 2"], ""),
+        response(202, &["idempotency-outcome: retryable"], ""),
         response(503, &["retry-after: 2", "idempotency-outcome: retryable"], ""),
         response(201, &[], r#"{"status":"paid"}"#),
     ];
@@ -155,10 +160,13 @@ async fn waits(order: &Order<'_>, service: &Scripted) -> Result<()> {
     service.received(&order.name, answers.len()).map(drop)
 }
 
-fn final_answers() -> [(&'static str, String, Verdict); 6] {
+fn final_answers() -> [(&'static str, String, Verdict); 9] {
     let answer = |status, headers: &[&str]| response(status, headers, "no");
     [
         ("declined", answer(402, &[]), Verdict::NotPaid),
+        ("ambiguous-402", answer(402, &["idempotency-outcome: ambiguous"]), Verdict::Unknown),
+        ("ambiguous-202", answer(202, &["idempotency-outcome: ambiguous"]), Verdict::Unknown),
+        ("own-hint", answer(201, &["x-should-retry: false"]), Verdict::Paid),
         ("failed", answer(500, &[]), Verdict::Unknown),
         ("lost", String::new(), Verdict::Unknown),
         ("plain-503", answer(503, &["retry-after: 2"]), Verdict::Unknown),
@@ -182,7 +190,20 @@ async fn stops(
     service.received(&order.name, 1).map(drop)
 }
 
-/// The gateway's 422 is no decline: another request with this key has paid.
+/// The first response gets lost and has no replay, so only the key's standing tells the result.
+async fn no_replay(order: &Order<'_>, service: &Scripted, status: u16) -> Result<()> {
+    service.respond_with(&order.name, &[response(status, &["cache-control: no-store"], "once")]);
+    let (mut run, path) = (order.start(Limit::None).await?, path("payments", &order.name));
+    drop(run.answer(&path).await?);
+    let (attempt, answer) = run.answer(&path).await?;
+    check_problem(&answer, 409, "idempotency-replay-unavailable")?;
+    attempt.send(&answer).await;
+    run.ends(if status == 201 { Verdict::Paid } else { Verdict::NotPaid }).await?;
+    service.received(&order.name, 1).map(drop)
+}
+
+/// The gateway's 422 is no decline: another request with this key has paid. Only the form takes that
+/// for its order's payment, because its key stays the same when the customer enters another card.
 async fn reused_key(order: &Order<'_>, stage: &Stage) -> Result<()> {
     let mut run = order.start(Limit::None).await?;
     let attempt = run.attempt().await?;
@@ -194,7 +215,7 @@ async fn reused_key(order: &Order<'_>, stage: &Stage) -> Result<()> {
     .await?;
     drop(attempt);
     run.gets(PAYS, |it| it.status == 422).await?;
-    run.ends(Verdict::Unknown).await?;
+    run.ends(if order.client.name == "form" { Verdict::Paid } else { Verdict::Unknown }).await?;
     order.executed(stage, 1).await
 }
 

@@ -239,7 +239,7 @@ impl Program {
             }
             Self::Page(page) => {
                 let (text, log) = (page.text("output").await?, page.evaluate("log").await?);
-                (text == "Paid", text.starts_with("Declined"), log.to_string())
+                (text.starts_with("Paid"), text.starts_with("Declined"), log.to_string())
             }
         };
         match (is_paid, is_declined) {

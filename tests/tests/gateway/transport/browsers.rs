@@ -140,7 +140,12 @@ async fn the_form_pays_once_with_a_corrected_card_more_clicks_and_reloads() {
     play_scripted(&EVERY_MODE[1..2], change, async |act, upstream, _| {
         let browser = Browser::start().await?;
         let (declined, paid) = (response(400, &[], "wrong card"), response(201, &[], "paid"));
-        for (name, second, text) in [("paid", &*paid, "Paid"), ("lost", LOST, "Try again")] {
+        let ambiguous = response(202, &["idempotency-outcome: ambiguous"], "perhaps");
+        for (name, second, text, text_for_another_card) in [
+            ("paid", &*paid, "Paid", "Paid with the card that you used before"),
+            ("lost", LOST, "Try again", "Enter the card that you used before"),
+            ("ambiguous", &*ambiguous, "Try again", "Enter the card that you used before"),
+        ] {
             upstream.respond_with(name, &[&declined, second]);
             let url =
                 format!("http://{}{}?key=acme-demo-key", act.gateway(), path("payments", name));
@@ -155,13 +160,18 @@ async fn the_form_pays_once_with_a_corrected_card_more_clicks_and_reloads() {
             check_form_shows(&page, None, text).await?;
 
             page.reload().await?;
-            check_form_shows(&page, Some("4243"), "the card that you used before").await?;
+            check_form_shows(&page, Some("4243"), text_for_another_card).await?;
+            if name == "paid" {
+                // A form that has paid takes no other card.
+                page.reload().await?;
+            }
             check_form_shows(&page, Some("4242"), text).await?;
 
             // Another browser knows nothing of the decline.
             let other = browser.page().await?;
             other.goto(&shop).await?;
-            check_form_shows(&other, Some("4242"), "the card that you used before").await?;
+            check_form_shows(&other, Some("4242"), "An earlier card was declined").await?;
+            check_form_shows(&other, None, text).await?;
 
             let corrected = upstream.received(name, 2)?.remove(1).body;
             ensure!(String::from_utf8(corrected)?.contains("4242"), "the card is not corrected");
