@@ -47,7 +47,7 @@ const LEFT_OUT: [&str; 10] = [
 ];
 
 /// The packages that `--core` tests.
-const CORE_PACKAGES: [&str; 3] = ["latchkey-core", "latchkey-plugin", "latchkey-fuzz"];
+const CORE_PACKAGES: [&str; 3] = ["latchkey-core", "latchkey-plugin", "latchkey-simulation"];
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     match arguments {

@@ -1,0 +1,308 @@
+//! Judges a run by the ledger, and by what clients and operators have seen.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::ledger::{Attempt, Booking};
+use crate::plan::{Duplicates, EPOCH_US, SECOND};
+use crate::world::World;
+
+/// A claim that began this long before a payment may not know of it.
+const CLAIM_US: u64 = SECOND;
+
+/// What `docs/guarantees.md` promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Promise {
+    /// A key is charged at most once. A service that only rolls back may charge twice, but not in calls that overlap.
+    ChargedOnce,
+    /// A gateway never has two open calls for one key.
+    OneOpenCall,
+    NoAttemptAfterSuccess,
+    /// A released key does not run after another key has paid its order.
+    NoReleasedKeyAfterPayment,
+    /// An order with two charges is in the list of duplicates.
+    SecondChargeIsListed,
+    /// An answer that contradicts a key's result is in that list too.
+    ContradictionIsShown,
+    /// No client hears a plain decline for a key that is or will be charged, nor for one that an
+    /// operator has failed because its order was paid.
+    DeclineIsTrue,
+    SuccessIsTrue,
+    /// All clients of a key get the same stored success.
+    OneResult,
+    /// When the faults end, every key gets its result, and the gateways have nothing left to do.
+    EveryKeyEnds,
+    /// Under `ask`, only an order with several keys may need a person.
+    AskingNeedsNoPerson,
+}
+
+/// What the guarantees exclude.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Exception {
+    /// A filter cannot cancel a call. So a gateway that has lost its lease keeps its call open, while under
+    /// `reexecute` another gateway runs the retry.
+    CallOfLostGateway,
+    /// Under `reexecute`, a 402 is taken as the key's result. A service that only rolls back does not know
+    /// that an earlier attempt has charged.
+    DeclineAfterForgottenCharge,
+    /// The operator has told Latchkey that an authorised payment is paid. Latchkey can only show the later decline.
+    AuthorisedInFile,
+    /// A server lists a second success in the background, so its death can lose that entry.
+    EntryOfDeadServer,
+    /// A gateway that dies loses the answers that it has not reported.
+    AnswerOfDeadGateway,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Breach {
+    pub(crate) promise: Promise,
+    pub(crate) order: usize,
+    pub(crate) text: String,
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Judgement {
+    pub(crate) breaches: Vec<Breach>,
+    pub(crate) exceptions: BTreeMap<Exception, usize>,
+    pub(crate) charges: usize,
+    pub(crate) listed_duplicates: usize,
+}
+
+impl World {
+    pub(crate) fn broken(&mut self, promise: Promise, key: usize, what: impl std::fmt::Display) {
+        let key = &self.ledger.keys[key];
+        let text = format!("{}: {what}", key.name);
+        self.judgement.breaches.push(Breach { promise, order: key.order, text });
+    }
+
+    fn broken_unless(
+        &mut self,
+        exception: Option<Exception>,
+        promise: Promise,
+        key: usize,
+        what: &str,
+    ) {
+        match exception {
+            Some(exception) => *self.judgement.exceptions.entry(exception).or_default() += 1,
+            None => self.broken(promise, key, what),
+        }
+    }
+
+    /// The entries of all pages of a list in the admin API.
+    async fn entries(&self, path: &str) -> Vec<Value> {
+        let mut entries = Vec::new();
+        let mut page = self.get(0, path).await;
+        loop {
+            entries.append(page["entries"].as_array_mut().unwrap());
+            if page["next"].is_null() {
+                return entries;
+            }
+            let next = page["next"].to_string();
+            page = self.get(0, &format!("{path}?before={}", next.trim_matches('"'))).await;
+        }
+    }
+
+    pub(crate) async fn judge(&mut self) {
+        let (listed, audit) = (self.entries("/duplicates").await, self.entries("/audit").await);
+        self.judgement.listed_duplicates = listed.len();
+        for key in 0..self.ledger.keys.len() {
+            self.judge_charges(key);
+            self.judge_starts(key, &audit);
+            self.judge_what_clients_heard(key);
+            self.judge_contradictions(key, &listed);
+        }
+        for order in 0..self.ledger.orders.len() {
+            self.judge_list(order, &listed);
+        }
+        self.judge_end().await;
+    }
+
+    fn judge_charges(&mut self, key: usize) {
+        let charges: Vec<_> =
+            self.ledger.attempts_of(key).filter(|it| it.booking == Booking::Charged).collect();
+        self.judgement.charges += charges.len();
+        let rolls_back = self.plan.duplicates == Duplicates::RolledBack;
+        let mut findings = Vec::new();
+        for (place, first) in charges.iter().enumerate() {
+            for second in &charges[place + 1..] {
+                if !rolls_back || second.began_us < first.ended_us {
+                    let is_excepted = rolls_back && self.may_have_lost_lease(first, second);
+                    let text =
+                        format!("attempts {} and {} were charged", first.number, second.number);
+                    findings.push((is_excepted.then_some(Exception::CallOfLostGateway), text));
+                }
+            }
+        }
+        for (exception, text) in findings {
+            self.broken_unless(exception, Promise::ChargedOnce, key, &text);
+        }
+    }
+
+    /// Whether the gateway of `first` could not reach a server before another gateway began `second`.
+    fn may_have_lost_lease(&self, first: &Attempt, second: &Attempt) -> bool {
+        let troubles = &self.gateways[first.gateway].troubled_at_us;
+        first.gateway != second.gateway
+            && troubles.iter().any(|at| (first.began_us..=second.began_us).contains(at))
+    }
+
+    fn judge_starts(&mut self, key: usize, audit: &[Value]) {
+        let noted = &self.ledger.keys[key];
+        // A fence is the time of its claim.
+        let Some(last_claim_us) = self.ledger.attempts_of(key).map(|it| it.fence - EPOCH_US).max()
+        else {
+            return;
+        };
+        let follows_success = noted.success_stored_at_us.is_some_and(|at_us| at_us < last_claim_us);
+        // The audit log has the releases of operators, files and the service.
+        let follows_release = audit.iter().any(|entry| {
+            entry["outcome"] == "released"
+                && entry["key"]["upstream_key"] == noted.upstream_key
+                && entry["at_us"].as_u64() < Some(EPOCH_US + last_claim_us)
+        });
+        let earlier_payer = self
+            .ledger
+            .charges_of_order(noted.order)
+            .find(|charge| charge.key != key && charge.ended_us + CLAIM_US < last_claim_us)
+            .map(|charge| charge.key);
+        if follows_success {
+            self.broken(
+                Promise::NoAttemptAfterSuccess,
+                key,
+                "its last attempt began after its success was stored",
+            );
+        }
+        if follows_release && let Some(payer) = earlier_payer {
+            let text = format!("it ran after {} had paid", self.ledger.keys[payer].name);
+            self.broken_unless(
+                self.forgotten_charge(payer),
+                Promise::NoReleasedKeyAfterPayment,
+                key,
+                &text,
+            );
+        }
+    }
+
+    /// Set if a service that only rolls back has declined an attempt after it had begun one that it charged.
+    fn forgotten_charge(&self, key: usize) -> Option<Exception> {
+        let mut attempts = self.ledger.attempts_of(key).map(|attempt| attempt.booking);
+        let is_declined_later =
+            attempts.any(|it| it == Booking::Charged) && attempts.any(|it| it == Booking::Declined);
+        (self.plan.duplicates == Duplicates::RolledBack && is_declined_later)
+            .then_some(Exception::DeclineAfterForgottenCharge)
+    }
+
+    fn judge_what_clients_heard(&mut self, key: usize) {
+        let is_charged = self.ledger.has(key, Booking::Charged);
+        let noted = &self.ledger.keys[key];
+        let (success, decline) = (noted.heard_success.clone(), noted.heard_decline.clone());
+        let (is_paid_by_file, is_failed_for_other_key) =
+            (noted.is_paid_by_file, noted.is_failed_for_other_key);
+        if noted.receipts.len() > 1 {
+            self.broken(Promise::OneResult, key, format!("clients got {:?}", noted.receipts));
+        }
+        if let Some(heard) = success.filter(|_| !is_charged) {
+            let exception = is_paid_by_file.then_some(Exception::AuthorisedInFile);
+            self.broken_unless(
+                exception,
+                Promise::SuccessIsTrue,
+                key,
+                &format!("it was not charged, and got {heard}"),
+            );
+        }
+        let Some(heard) = decline else { return };
+        if is_charged {
+            let exception = self.forgotten_charge(key).filter(|_| heard.contains("(declined)"));
+            self.broken_unless(
+                exception,
+                Promise::DeclineIsTrue,
+                key,
+                &format!("it was charged, and got {heard}"),
+            );
+        } else if is_failed_for_other_key {
+            let charges = self.ledger.charges_of_order(self.ledger.keys[key].order);
+            let exception = charges.filter_map(|charge| self.forgotten_charge(charge.key)).next();
+            self.broken_unless(
+                exception,
+                Promise::DeclineIsTrue,
+                key,
+                &format!("its order was paid, and it got {heard}"),
+            );
+        }
+    }
+
+    /// A key counts as paid, and a gateway has got the decline of its only attempt.
+    fn judge_contradictions(&mut self, key: usize, listed: &[Value]) {
+        let noted = &self.ledger.keys[key];
+        let attempts: Vec<_> = self.ledger.attempts_of(key).collect();
+        let [Attempt { declined_to_gateway_at_us: Some(declined_us), gateway, .. }] = attempts[..]
+        else {
+            return;
+        };
+        if noted.is_paid_by_file
+            && listed.iter().all(|entry| entry["upstream_key"] != noted.upstream_key)
+        {
+            let has_died = self.gateways[*gateway].crashed_at_us >= Some(*declined_us);
+            let exception = has_died.then_some(Exception::AnswerOfDeadGateway);
+            self.broken_unless(
+                exception,
+                Promise::ContradictionIsShown,
+                key,
+                "it counts as paid, and its 402 is not listed",
+            );
+        }
+    }
+
+    fn judge_list(&mut self, order: usize, listed: &[Value]) {
+        let Some(second) = self.ledger.charges_of_order(order).nth(1).map(|charge| charge.key)
+        else {
+            return;
+        };
+        let order = &self.ledger.orders[order];
+        if !listed
+            .iter()
+            .any(|entry| entry["label"] == order.number && entry["client"] == order.client)
+        {
+            let exception = order.has_lost_server.then_some(Exception::EntryOfDeadServer);
+            self.broken_unless(
+                exception,
+                Promise::SecondChargeIsListed,
+                second,
+                "it is its order's second charge",
+            );
+        }
+    }
+
+    async fn judge_end(&mut self) {
+        let waiting: Vec<_> =
+            self.ledger.tabs.iter().filter(|tab| !tab.is_done).map(|tab| tab.key).collect();
+        for key in &waiting {
+            self.broken(Promise::EveryKeyEnds, *key, "its client has no result");
+        }
+        if !waiting.is_empty() {
+            return;
+        }
+        for summary in self.get(0, "/keys").await["keys"].as_array().unwrap() {
+            let key = self.ledger.key_named(summary["key"].as_str().unwrap());
+            // Its client has a success that a gateway could not store, and does not come back.
+            let has_crashed = self.gateways.iter().any(|process| process.crashed_at_us.is_some());
+            let exception = has_crashed.then_some(Exception::AnswerOfDeadGateway);
+            self.broken_unless(
+                exception,
+                Promise::EveryKeyEnds,
+                key,
+                &format!("it is still {}", summary["state"]),
+            );
+        }
+        for process in &self.gateways {
+            assert!(process.is_at_rest(), "a gateway's executions do not end");
+            for root in process.gateway.roots.keys() {
+                assert_eq!(
+                    process.gateway.envoy.gauges(*root),
+                    0,
+                    "the gauge still counts executions"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Whole payments in virtual time, so that a seed always gives the same run.
+//!
+//! The shipped code runs here: the filter on the model of Envoy (`fleet`), and the driver and the admin API on
+//! the memory store (`server`). Around it are a `service`, `clients`, an `operator` and `faults`. None of them
+//! knows a rule of Latchkey. `judge` compares the `ledger` with what they have seen.
+//!
+//! CONTRIBUTING.md says how to search longer, and how to repeat a seed.
+
+mod clients;
+mod faults;
+mod fleet;
+mod judge;
+mod ledger;
+mod operator;
+mod plan;
+mod server;
+mod service;
+mod store_link;
+mod story;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::panic::catch_unwind;
+
+use fastrand::Rng;
+use latchkey_core::record::OnAmbiguous;
+use latchkey_core::transition::Safeguard;
+use latchkey_fuzz::envoy::Manner;
+
+use judge::{Judgement, Promise};
+use plan::{Duplicates, Faults, Plan};
+use story::Story;
+use world::World;
+
+const SEEDS: Range<u64> = 0..100;
+
+/// Within how many seeds the lack of a safeguard must show.
+const SAFEGUARD_SEEDS: u64 = 300;
+
+struct Run {
+    seed: u64,
+    plan: Plan,
+    judgement: Judgement,
+    story: Story,
+}
+
+impl Run {
+    /// Runs the plan of `seed`, after `change` has changed that plan.
+    fn of(seed: u64, change: impl FnOnce(&mut Plan)) -> Self {
+        let mut random = Rng::with_seed(seed);
+        let mut plan = Plan::draw(&mut random);
+        change(&mut plan);
+        let running = catch_unwind(|| {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+            runtime.block_on(World::run(plan, random))
+        });
+        let (judgement, story) = running
+            .unwrap_or_else(|_| panic!("seed {seed} has panicked, as shown above. {plan:?}"));
+        Self { seed, plan, judgement, story }
+    }
+
+    /// The first broken promise, and the story of its order.
+    fn failure(&self) -> Option<String> {
+        let Self { seed, plan, judgement, story } = self;
+        let breach = judgement.breaches.first()?;
+        Some(format!(
+            "Seed {seed} breaks the promise {:?}. {}.\n\n{plan:?}\n\n{}\n\
+             To repeat it: LATCHKEY_SEEDS={seed} cargo test -p latchkey-simulation promise",
+            breach.promise,
+            breach.text,
+            story.of_order(breach.order),
+        ))
+    }
+}
+
+/// One seed such as `17`, or a range such as `1000..5000`.
+fn chosen_seeds() -> Option<Range<u64>> {
+    let text = std::env::var("LATCHKEY_SEEDS").ok()?;
+    let number = |text: &str| {
+        text.parse::<u64>().expect("LATCHKEY_SEEDS is a seed, or a range such as 0..5000")
+    };
+    Some(match text.split_once("..") {
+        Some((first, end)) => number(first)..number(end),
+        None => number(&text)..number(&text) + 1,
+    })
+}
+
+#[test]
+fn no_seed_breaks_a_promise() {
+    let (mut charges, mut exceptions) = (0, BTreeMap::new());
+    for seed in chosen_seeds().unwrap_or(SEEDS) {
+        let run = Run::of(seed, |_| {});
+        if let Some(failure) = run.failure() {
+            panic!("{failure}");
+        }
+        charges += run.judgement.charges;
+        for (exception, count) in run.judgement.exceptions {
+            *exceptions.entry(exception).or_insert(0) += count;
+        }
+        if seed % 100 == 99 {
+            println!("up to seed {seed}: {charges} charges, with the exceptions {exceptions:?}");
+        }
+    }
+    assert!(charges > 0, "no payment went through");
+}
+
+/// Each run passes, and one of them fails without the safeguard. So a change that loses it fails here.
+#[test]
+fn each_safeguard_of_the_rule_for_attempts_is_needed() {
+    use Duplicates::{Refused, RolledBack, Run as RunAgain};
+    use OnAmbiguous::{Ask, Hold, Reexecute};
+    for (safeguard, policy, duplicates, promise) in [
+        (Safeguard::SuccessOutranks, Reexecute, Refused, Promise::NoAttemptAfterSuccess),
+        (Safeguard::FailureOfLatestOnly, Reexecute, RolledBack, Promise::DeclineIsTrue),
+        (Safeguard::UnknownIsRemembered, Reexecute, Refused, Promise::DeclineIsTrue),
+        (Safeguard::UnseenEndMayRun, Hold, RunAgain, Promise::ChargedOnce),
+        (Safeguard::ContradictionsKept, Hold, RunAgain, Promise::ContradictionIsShown),
+        (Safeguard::ClosedAttemptsAreFree, Ask, RunAgain, Promise::AskingNeedsNoPerson),
+        (Safeguard::OpenCallBlocksRetries, Reexecute, RolledBack, Promise::ChargedOnce),
+        (Safeguard::OtherKeysCount, Hold, RunAgain, Promise::NoReleasedKeyAfterPayment),
+    ] {
+        let run = |seed, without| {
+            Run::of(seed, |plan| {
+                *plan = Plan { policy, duplicates, without, ..plan.on_a_bad_day() };
+                if safeguard == Safeguard::OpenCallBlocksRetries {
+                    (plan.manner, plan.listen_ms) = (Manner::Direct, Some(20_000));
+                }
+            })
+        };
+        let is_broken =
+            |run: Run| run.judgement.breaches.iter().any(|breach| breach.promise == promise);
+        let Some(seed) = (0..SAFEGUARD_SEEDS).find(|seed| is_broken(run(*seed, Some(safeguard))))
+        else {
+            panic!("no seed needs {safeguard:?}")
+        };
+        println!("Without {safeguard:?}, seed {seed} breaks {promise:?}.");
+        if let Some(failure) = run(seed, None).failure() {
+            panic!(
+                "{failure}\nThis run had the plan for {safeguard:?}, so repeat it with this test instead."
+            );
+        }
+    }
+}
+
+#[test]
+fn a_seed_repeats_exactly() {
+    for seed in 0..6 {
+        let (first, second) = (Run::of(seed, |_| {}), Run::of(seed, |_| {}));
+        assert_eq!((first.story, first.judgement), (second.story, second.judgement), "seed {seed}");
+    }
+}
+
+#[test]
+fn without_faults_no_exception_is_needed_and_nothing_is_listed() {
+    for seed in 0..12 {
+        let run = Run::of(seed, |plan| (plan.faults, plan.second_tabs) = (Faults::default(), 0));
+        assert_eq!(run.failure(), None);
+        let Judgement { exceptions, charges, listed_duplicates, .. } = run.judgement;
+        assert_eq!((exceptions.len(), listed_duplicates), (0, 0), "seed {seed}");
+        assert!(charges > 0, "seed {seed}");
+    }
+}

@@ -1,0 +1,153 @@
+//! What a seed chooses before a run begins: the rule, the service, and which faults may happen.
+//!
+//! Each kind of fault is off in most runs, so that one kind does not hide what another one finds.
+
+use fastrand::Rng;
+use latchkey_core::record::OnAmbiguous;
+use latchkey_core::transition::Safeguard;
+use latchkey_fuzz::envoy::{Manner, Setup};
+use serde_json::json;
+
+pub(crate) const MS: u64 = 1_000;
+pub(crate) const SECOND: u64 = 1_000 * MS;
+
+/// The store's clock when a run begins.
+pub(crate) const EPOCH_US: u64 = 1_800_000_000 * SECOND;
+
+/// Orders and faults begin within this time.
+pub(crate) const BUSY_US: u64 = 60 * SECOND;
+
+pub(crate) const STATE_TIMEOUT_US: u64 = 500 * MS;
+pub(crate) const EXECUTE_TIMEOUT_US: u64 = 14 * SECOND;
+
+/// What the service does with a key that it has seen before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Duplicates {
+    /// It runs the request again. That is enough for `hold` and `ask`.
+    Run,
+    /// It repeats the key's result, or answers 409 while it still works.
+    Replayed,
+    /// It answers 422, as some providers do for a second invoice with the same number.
+    Refused,
+    /// It runs the request again, but rolls a request back if its caller hangs up.
+    RolledBack,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Faults {
+    /// The percentage of calls to a server that get lost, arrive late or arrive twice.
+    pub(crate) network: u8,
+    /// The percentage of requests with which the service has trouble.
+    pub(crate) service: u8,
+    /// Whether a proxy answers all payments with 503 for a while.
+    pub(crate) maintenance: bool,
+    /// How often a gateway is cut off from the servers, freezes, or dies.
+    pub(crate) gateways: u8,
+    /// The percentage of attempts right after which their gateway has such a fault.
+    pub(crate) after_sending: u8,
+    /// How often a server loses its store, freezes, or dies.
+    pub(crate) servers: u8,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Plan {
+    pub(crate) policy: OnAmbiguous,
+    pub(crate) duplicates: Duplicates,
+    pub(crate) manner: Manner,
+    /// `None` leaves the rule's default.
+    pub(crate) listen_ms: Option<u32>,
+    pub(crate) waits: bool,
+    pub(crate) streams: bool,
+    pub(crate) attempts_max: u32,
+    pub(crate) faults: Faults,
+    /// The percentage of payments that the service declines.
+    pub(crate) declines: u8,
+    /// The percentage of orders that a second tab pays with a new key.
+    pub(crate) second_tabs: u8,
+    /// The percentage of orders whose first key is sent by two clients, as after a double click.
+    pub(crate) twins: u8,
+    /// The safeguard that the servers lack. No seed chooses one.
+    pub(crate) without: Option<Safeguard>,
+}
+
+impl Plan {
+    pub(crate) fn draw(random: &mut Rng) -> Self {
+        let policy = one_of(random, [OnAmbiguous::Hold, OnAmbiguous::Ask, OnAmbiguous::Reexecute]);
+        let duplicates = if policy.holds() {
+            Duplicates::Run
+        } else {
+            one_of(random, [Duplicates::Replayed, Duplicates::Refused, Duplicates::RolledBack])
+        };
+        Self {
+            policy,
+            duplicates,
+            manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),
+            listen_ms: one_of(random, [None, None, Some(0), Some(20_000)]),
+            waits: random.bool(),
+            streams: random.bool(),
+            attempts_max: one_of(random, [2, 5]),
+            faults: Faults {
+                network: one_of(random, [0, 0, 10, 35]),
+                service: one_of(random, [30, 60, 90]),
+                maintenance: random.u8(..5) == 0,
+                gateways: one_of(random, [0, 0, 3]),
+                after_sending: one_of(random, [0, 5, 15]),
+                servers: one_of(random, [0, 0, 3]),
+            },
+            declines: one_of(random, [15, 50]),
+            second_tabs: one_of(random, [0, 40, 80]),
+            twins: 30,
+            without: None,
+        }
+    }
+
+    /// The same rule with the most trouble, so that rare orders of events come within a few seeds.
+    pub(crate) const fn on_a_bad_day(self) -> Self {
+        let faults = Faults {
+            network: 0,
+            service: 90,
+            maintenance: false,
+            gateways: 0,
+            after_sending: 15,
+            servers: 0,
+        };
+        Self { faults, attempts_max: 2, declines: 50, second_tabs: 40, twins: 100, ..self }
+    }
+
+    pub(crate) fn gateway_setup(&self) -> Setup {
+        let timeout_ms = EXECUTE_TIMEOUT_US / MS;
+        let mut execute = match self.manner {
+            Manner::Direct => json!({"direct": true, "timeout_ms": timeout_ms}),
+            Manner::Cluster => json!({"cluster": "inner", "timeout_ms": timeout_ms}),
+            Manner::Attached => json!({"mode": "attached"}),
+        };
+        if let Some(listen_ms) = self.listen_ms.filter(|_| self.manner != Manner::Attached) {
+            execute["listen_ms"] = json!(listen_ms);
+        }
+        let on_conflict =
+            if self.waits { json!({"wait": {"timeout_ms": 9_000}}) } else { json!({"reject": {}}) };
+        let json = json!({
+            "namespace": "shop",
+            "secrets": [{"id": "s", "env": "S"}],
+            "state": {"cluster": "state", "timeout_ms": STATE_TIMEOUT_US / MS, "stream": self.streams},
+            "rules": [{
+                "name": "payments",
+                "match": {"path_prefix": "/payments"},
+                "client": {"header": "x-client"},
+                "open_to_strangers": false,
+                "label": "body:order",
+                "execute": execute,
+                "on_conflict": on_conflict,
+                "on_ambiguous": self.policy.name(),
+                "lease_ms": 5_000,
+                "retry": {"attempts_max": self.attempts_max},
+            }]
+        });
+        let holds = self.policy.holds();
+        Setup { json, manner: self.manner, passes: false, holds, response_body_max_bytes: 1 << 20 }
+    }
+}
+
+pub(crate) fn one_of<T: Copy, const N: usize>(random: &mut Rng, choices: [T; N]) -> T {
+    choices[random.usize(..N)]
+}
