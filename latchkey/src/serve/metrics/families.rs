@@ -44,7 +44,7 @@ pub(super) const STORE_FREE: Family =
     gauge("latchkey_store_free_bytes", "What is left of that capacity.");
 pub(super) const ORDERS_PAID_TWICE: Family = counter(
     "latchkey_orders_paid_twice_total",
-    "Successes that this server has listed because another key had paid the same order.",
+    "Keys that this server has listed because another key had paid the same order.",
 );
 pub(super) const CLOCK_JUMPS: Family = counter(
     "latchkey_store_clock_jumps_total",
