@@ -1,6 +1,6 @@
 //! The night around a stuck order: your own number, an outage, and what to tell a client.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Client;
@@ -68,9 +68,13 @@ async fn fail_orders(act: &Act<'_>, time: Duration) -> anyhow::Result<u64> {
 async fn recover(act: &Act<'_>, visit: &Visit, token: &str) -> anyhow::Result<serde_json::Value> {
     let mut nth = 0;
     until("the outage has ended", async || {
-        nth += 1;
-        check_status(&pay("/orders", &format!("later-{nth}")).send(act.gateway()).await?, 201)?;
         let list = visit.api(act, token, "/outages", None).await?;
+        // Outages are found in steps of ten seconds. Successes in the failures' own step could outnumber them.
+        let now_s = UNIX_EPOCH.elapsed()?.as_secs();
+        if list["outages"][0]["to_s"].as_u64().is_some_and(|to_s| to_s <= now_s) {
+            nth += 1;
+            check_status(&pay("/orders", &format!("later-{nth}")).send(act.gateway()).await?, 201)?;
+        }
         Ok((list["outages"][0]["ongoing"] == false).then_some(list))
     })
     .await
