@@ -161,8 +161,9 @@ impl World {
         let start = json!({
             "name": "export.csv", "file": file, "choices": preview["choices"], "seen": preview["seen"], "reason": REASON,
         });
-        self.post(server, "/settlements", start).await;
-        self.within(3 * SECOND, Event::Operator(OperatorEvent::Settle(lines)));
+        if self.post(server, "/settlements", start).await["state"] == "running" {
+            self.within(3 * SECOND, Event::Operator(OperatorEvent::Settle(lines)));
+        }
     }
 
     async fn settle(&mut self, server: usize, lines: &[(usize, Booking)]) {

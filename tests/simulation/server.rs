@@ -168,7 +168,10 @@ impl Server {
         let (status, body) = (response.status(), response.into_body());
         let json: Value =
             serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap();
-        assert!(status == 200 || json["outcome"].is_string(), "{path} gets {status}: {json}");
+        // A server that finds the end of an outage gives all leases more time, also right after a preview.
+        let is_outdated = json["detail"].as_str().is_some_and(|it| it.starts_with("No key would"));
+        let is_expected = status == 200 || json["outcome"].is_string() || is_outdated;
+        assert!(is_expected, "{path} gets {status}: {json}");
         json
     }
 }

@@ -4,7 +4,7 @@ use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
 use crate::record::Record;
 use crate::time::StoreTime;
-use crate::transition::duplicates::{Cause, Finding};
+use crate::transition::duplicates::Finding;
 
 /// A success that is not its order's first.
 #[derive(Clone, Copy, Debug)]
@@ -32,17 +32,19 @@ pub fn second_successes<'a>(
             key.standing == Standing::Succeeded || record.is_some_and(hides_success)
         })
         .collect();
-    successes.sort_by_key(|(key, _)| (key.fence, &key.identity));
-
-    // A "done" that finds another success is counted and listed at once, and needs no second entry.
-    let is_listed =
+    // A "done" that finds another success lists its own key at once. That key counts as the later one, so this
+    // makes the same finding, and repeats the entry if the store has not got it.
+    let is_suspected_by_done =
         |record: &Record| record.is_said_done() && record.history.iter().any(|past| past.suspected);
-    let listed = successes.iter().filter(|(_, record)| record.is_some_and(is_listed)).count();
+    successes.sort_by_key(|(key, record)| {
+        (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
+    });
 
     let mut found = Vec::new();
-    for (key, record) in successes.iter().skip(1).skip(listed) {
+    for (key, record) in successes.iter().skip(1) {
         if let (Some(identity), Some(record)) = (Identity::from_hex(&key.identity), *record) {
-            let finding = Finding::of_latest_attempt(record, Cause::OrderPaidTwice, now);
+            let fence = record.known_success().map_or(record.fence, |attempt| attempt.fence);
+            let finding = Finding::of_second_payment(fence, now);
             found.push(SecondSuccess { identity, record, finding });
         }
     }

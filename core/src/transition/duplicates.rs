@@ -78,7 +78,7 @@ impl Finding {
             Event::Operator {
                 seen,
                 event: OperatorEvent::NoteDone { is_order_paid_twice, .. },
-            } => (Cause::of_done(*is_order_paid_twice), seen.fence),
+            } => return Some(Self::of_done(seen.fence, *is_order_paid_twice, now)),
             Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => {
                 (Cause::LateResponse, ticket.fence)
             }
@@ -127,7 +127,23 @@ impl Finding {
         if matches!(reply, Reply::Operator(OperatorReply::NotedDone)) {
             return None;
         }
-        Some(Self { cause: Cause::of_done(is_order_paid_twice), fence, at: now })
+        Some(Self::of_done(fence, is_order_paid_twice, now))
+    }
+
+    /// The finding if the service's "done" about the attempt with `fence` shows a duplicate.
+    fn of_done(fence: Fence, is_order_paid_twice: bool, now: StoreTime) -> Self {
+        if is_order_paid_twice {
+            Self::of_second_payment(fence, now)
+        } else {
+            Self { cause: Cause::LateDone, fence, at: now }
+        }
+    }
+
+    /// The attempt with `fence` has paid an order that another key has paid too. The finding has the time of
+    /// its claim, so it is the same whoever makes it, and whenever.
+    #[must_use]
+    pub fn of_second_payment(fence: Fence, now: StoreTime) -> Self {
+        Self { cause: Cause::OrderPaidTwice, fence, at: StoreTime(fence.0).min(now) }
     }
 
     /// How many such findings of the key's rule get an entry in a day. Only what a stranger can cause alone has a
@@ -141,13 +157,6 @@ impl Finding {
         } else {
             None
         }
-    }
-}
-
-impl Cause {
-    /// The cause if the service's "done" shows a duplicate.
-    const fn of_done(is_order_paid_twice: bool) -> Self {
-        if is_order_paid_twice { Self::OrderPaidTwice } else { Self::LateDone }
     }
 }
 

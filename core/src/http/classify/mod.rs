@@ -90,10 +90,15 @@ impl UpstreamResponse<'_> {
         !self.redirected && self.says("declined")
     }
 
-    /// Whether [`OUTCOME_HEADER`] is `word`, in any case.
+    /// Whether [`OUTCOME_HEADER`] is `word`.
+    ///
+    /// Releases have ignored `Retryable` and `Final`, and to follow them could run a request that was replayed, or
+    /// end a key that was held. To overlook `Declined` or `Ambiguous` would call a failure a success.
     #[must_use]
     pub fn says(&self, word: &str) -> bool {
-        self.outcome.is_some_and(|it| it.trim_ascii().eq_ignore_ascii_case(word.as_bytes()))
+        let Some(said) = self.outcome.map(<[u8]>::trim_ascii) else { return false };
+        let ignores_case = matches!(word, "declined" | "ambiguous");
+        said == word.as_bytes() || (ignores_case && said.eq_ignore_ascii_case(word.as_bytes()))
     }
 
     /// Whether the service may have done its work before this response, whatever the status says.
@@ -492,6 +497,7 @@ mod tests {
             Meaning::Failed(FailKind::Ambiguous)
         );
         assert!(saying(Some(b"DECLINED")).is_said_declined());
+        assert_eq!(means(Origin::Upstream(200), b"Retryable"), Meaning::Final);
         assert_eq!(means(Origin::Unknown, b"final"), Meaning::Failed(FailKind::Ambiguous));
     }
 

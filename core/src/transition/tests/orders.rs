@@ -10,6 +10,7 @@ use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdic
 use crate::record::Sealed;
 use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
+use crate::transition::duplicates::Finding;
 
 /// A key that has run and got its standing `number` seconds after the start.
 fn note(number: u8, standing: Standing) -> LabelledKey {
@@ -130,7 +131,7 @@ fn each_success_after_the_first_under_one_rule_is_listed_in_any_order() {
 }
 
 #[test]
-fn a_second_success_that_a_done_has_listed_is_not_listed_again() {
+fn a_later_look_repeats_the_entry_that_a_done_has_made() {
     let (paid, _) = completed();
     let (mut asked, ticket) = held();
     let execution = ticket.execution;
@@ -138,7 +139,10 @@ fn a_second_success_that_a_done_has_listed_is_not_listed_again() {
     asked.operator(asked.seen(), done);
     let keys =
         [(note(1, Succeeded), asked.record.as_ref()), (note(2, Succeeded), paid.record.as_ref())];
-    assert!(second_successes("payments", &keys, START).is_empty());
+    let found = second_successes("payments", &keys, START.plus(60_000_000));
+    let found = Vec::from_iter(found.iter().map(|second| (second.identity, second.finding)));
+    let by_done = Finding::of_second_payment(ticket.fence, START.plus(1_000_000));
+    assert_eq!(found, [(Identity([1; 32]), by_done)]);
 }
 
 #[test]
