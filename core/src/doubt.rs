@@ -82,6 +82,8 @@ pub struct OtherKey {
     pub is_same_client: bool,
     /// Whether the rules of both keys have the same name.
     pub is_same_rule: bool,
+    /// Whether the other key is an [order](crate::record::order).
+    pub is_order: bool,
     /// What the other key has done.
     pub standing: Standing,
     /// When it got that standing.
@@ -135,6 +137,8 @@ pub enum Doubt {
     },
     /// The service has said that this key's request has succeeded.
     ServiceSaidDone,
+    /// The record is an order that is paid. Without it, any key could pay the order again.
+    OrderPaid,
     /// The same order has succeeded with another key.
     OtherKeySucceeded(OtherKey),
     /// The same order has another key, which may have had an effect or may still run.
@@ -160,6 +164,13 @@ pub enum Doubt {
 /// What speaks against the decision in `case`, at the time `now`.
 #[must_use]
 pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
+    let is_paid_order = case.record.is_order() && case.record.paid_try().is_some();
+    if case.decision == Decision::Release
+        && is_paid_order
+        && !case.record.needs_decision(now, StoreTime(0))
+    {
+        return vec![Doubt::OrderPaid];
+    }
     if !case.record.unresolved() {
         // Nothing can be decided about a completed key, but to delete it would let a retry run.
         return if case.decision == Decision::Release { against_delete(case) } else { Vec::new() };
@@ -334,6 +345,7 @@ fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
     });
     other.shares == NamedBy::Label
         && !case.record.terms.label_repeats
+        && !(case.record.is_order() && other.is_order)
         && other.is_same_namespace
         && other.is_same_client
         && (other.is_same_rule || !waives_other_rules)

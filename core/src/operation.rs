@@ -3,6 +3,7 @@
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
+use crate::record::order::OrderDigest;
 use crate::record::{ExecutionId, Fence, LocationDigest, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
@@ -95,6 +96,11 @@ impl Claim {
         let knows_recipe = self.candidates.iter().any(is_made_alike);
         let mut deciding = self.candidates.iter().filter(|it| !knows_recipe || is_made_alike(it));
         deciding.any(|it| it.fingerprint == stored.fingerprint)
+    }
+
+    /// Its subject, and the previous ones.
+    pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        [&self.subject].into_iter().chain(&self.previous)
     }
 
     /// Older filters report some unknown outcomes as retryable, so their attempts never free a key.
@@ -272,6 +278,12 @@ pub enum OperatorEvent {
         /// Whether another key has paid the same order.
         is_order_paid_twice: bool,
     },
+    /// The service says that the pending payment of one try has failed, so its order is free again. The key names
+    /// that try for good, so what the operator has seen does not matter.
+    Reopen {
+        /// The try's derived key.
+        derived_key: String,
+    },
 }
 
 /// The reply to an operation.
@@ -314,6 +326,17 @@ pub enum Detour {
     Host(String),
     /// The record may have a fingerprint as the first release made it.
     FirstFraming,
+    /// The key belongs to this order. With `None`, it has a record of its own, from before the rule had `once_per`.
+    Order(Option<OrderDigest>),
+    /// Like `Name`, for an order. Unnamed orders may belong to another rule, which only the gateway can tell.
+    OrderName {
+        /// The index in [`Claim::previous`].
+        index: usize,
+        /// The stored [`Subject::rule`].
+        rule: String,
+        /// The stored [`Subject::request`].
+        request: String,
+    },
 }
 
 /// The right to run.
@@ -327,6 +350,8 @@ pub struct Claimed {
     pub sent: u32,
     /// Whether an earlier attempt may have succeeded, or may still succeed.
     pub earlier_may_have_succeeded: bool,
+    /// Whether a gateway may still have the call of an earlier attempt open, and no operator has accepted that.
+    pub may_meet_open_call: bool,
     /// Whether the execution had claimed before, and asks again. Servers count by it; gateways do
     /// not get it.
     pub repeated: bool,
@@ -380,6 +405,11 @@ pub enum Verdict<O = Sealed> {
         /// The response's status.
         status: u16,
     },
+    /// Another request has completed the order.
+    OrderCompleted {
+        /// The status of that request's result.
+        status: u16,
+    },
     /// This execution has already claimed, and has ended.
     Spent,
     /// The retry budget is spent. The key is unchanged.
@@ -409,6 +439,7 @@ impl<O> Verdict<O> {
             Self::Mismatch => Verdict::Mismatch,
             Self::RuleChanged => Verdict::RuleChanged,
             Self::Observed { status } => Verdict::Observed { status },
+            Self::OrderCompleted { status } => Verdict::OrderCompleted { status },
             Self::Spent => Verdict::Spent,
             Self::OverBudget { scope, denied, window_s } => {
                 Verdict::OverBudget { scope, denied, window_s }
@@ -436,6 +467,10 @@ pub enum OperatorReply {
     StoppedAsking,
     /// The record knows that the service has said "done".
     NotedDone,
+    /// The try counts as declined now.
+    Reopened,
+    /// The try counted as declined before.
+    AlreadyReopened,
     /// An execution is running, and `force` was not given.
     Live,
     /// The record's state does not allow it.

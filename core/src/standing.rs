@@ -143,6 +143,30 @@ impl Sealed {
 }
 
 impl Record {
+    /// What this try of an order has done, as far as it matters to the order's other keys.
+    #[must_use]
+    pub fn try_standing(&self) -> Standing {
+        let is_unfinished = self.of_order.as_ref().is_some_and(|facts| facts.is_unfinished);
+        match (&self.state, KeyStanding::of(self).standing) {
+            // A decision leaves nothing to find out, whatever its status is.
+            (State::Completed { by: CompletedBy::Operator, .. }, _) => Standing::of(self),
+            (_, Standing::WaitsForRetry) if is_unfinished => Standing::Unknown,
+            (_, standing) => standing,
+        }
+    }
+
+    /// Whether this try surely has not paid and is not running, so that another try of its order may run.
+    #[must_use]
+    pub fn frees_order(&self) -> bool {
+        matches!(self.try_standing(), Standing::Declined | Standing::WaitsForRetry)
+    }
+
+    /// The try that has paid this order.
+    #[must_use]
+    pub fn paid_try(&self) -> Option<&Self> {
+        self.tries().rfind(|tried| tried.try_standing() == Standing::Succeeded)
+    }
+
     /// When the key got its standing. The service's "done" can come long after the state has changed.
     #[must_use]
     pub fn standing_since(&self) -> StoreTime {

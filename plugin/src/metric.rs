@@ -13,6 +13,8 @@ pub enum Metric {
     Conflicts,
     /// A key was used for another request.
     Mismatches,
+    /// A request did not run, because another one has completed its order.
+    OrderCompleted,
     /// A key was stored under a configuration that this gateway does not know.
     RuleChanged,
     /// A duplicate of a request whose outcome is unknown was rejected.
@@ -65,12 +67,13 @@ pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
 
 impl Metric {
     /// All of them.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::FirstExecutions,
         Self::Reexecutions,
         Self::Replays,
         Self::Conflicts,
         Self::Mismatches,
+        Self::OrderCompleted,
         Self::RuleChanged,
         Self::Held,
         Self::Asking,
@@ -103,6 +106,7 @@ impl Metric {
             Self::Replays => "latchkey_replays",
             Self::Conflicts => "latchkey_conflicts",
             Self::Mismatches => "latchkey_mismatches",
+            Self::OrderCompleted => "latchkey_order_completed",
             Self::RuleChanged => "latchkey_rule_changed",
             Self::Held => "latchkey_held",
             Self::Asking => "latchkey_asking",

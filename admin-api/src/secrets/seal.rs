@@ -46,7 +46,8 @@ impl<'a> ResponseCipher<'a> {
     }
 
     pub(crate) fn seal(&self, outcome: Outcome) -> ApiResult<Sealed> {
-        let sealed = self.lock(&self.record.subject.key).seal(&self.secret, random(), outcome);
+        let sealed =
+            self.lock(self.record.subject.lock_key()).seal(&self.secret, random(), outcome);
         sealed.ok_or_else(|| ApiError::new(Code::Internal, "The response cannot be encrypted."))
     }
 

@@ -5,12 +5,18 @@ use serde_json::{Value, json};
 use super::profile::merge;
 use super::{OnStateFailure, Source, raw};
 
+/// A customer can come back to an old checkout page weeks later.
+const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
+
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
     let written = config.get_mut("rules").and_then(Value::as_array_mut);
     for (rule, written) in rules.iter().zip(written.into_iter().flatten()) {
         for (at, previous) in rule.previous.iter().enumerate() {
             complete_previous(rule, written, at, previous);
+        }
+        if rule.once_per.is_some() {
+            merge(written, json!({ "ttl_s": ORDER_TTL_S }));
         }
         let profile = rule.profile.map(|it| it.defaults(rule.source));
         let source = rule.source.map(Source::defaults);
@@ -38,7 +44,11 @@ fn complete_previous(
     previous: &raw::Previous,
 ) -> Option<()> {
     let unchanged = ["key", "client", "fingerprint"].map(|name| (name, written.get(name).cloned()));
+    let of_orders = ["once_per", "orders"].map(|name| (name, written.get(name).cloned()));
     let entry = written.get_mut("previous")?.get_mut(at)?.as_object_mut()?;
+    for (name, unchanged) in of_orders {
+        entry.entry(name).or_insert(unchanged.unwrap_or_default());
+    }
     let profile = if entry.contains_key("profile") { previous.profile } else { rule.profile };
     let source = if entry.contains_key("source") { previous.source } else { rule.source };
     let mut defaults = [profile.map(|it| it.defaults(source)), source.map(Source::defaults)];

@@ -23,8 +23,8 @@ pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method, 
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
-    NoStore, OnConflict, OnStateFailure, OnStoreLoss, Part, Previous, ResponseRule, RetryRule,
-    Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
+    NoStore, OnConflict, OnStateFailure, OnStoreLoss, OncePer, Part, Previous, ResponseRule,
+    RetryRule, Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
 };
 pub use senders::{Sender, Source};
 
@@ -121,8 +121,12 @@ impl Config {
     pub fn from_json(json: &[u8]) -> Result<Self, ConfigErrors> {
         let shape::Shape { mut config, mut value, mut errors } = shape::read(json)?;
         let rules = config.rules.as_deref().unwrap_or_default();
-        let inherits =
-            |it: &raw::Rule| it.profile.is_some() || it.source.is_some() || !it.previous.is_empty();
+        let inherits = |it: &raw::Rule| {
+            it.profile.is_some()
+                || it.source.is_some()
+                || it.once_per.is_some()
+                || !it.previous.is_empty()
+        };
         if rules.iter().any(inherits) {
             defaults::add_defaults(rules, &mut value);
             // As text again: code that reads values too would make the filter a sixth larger.
@@ -160,6 +164,23 @@ impl Config {
         // `/comments/../payments` matches two rules. A lenient rule for comments must not let the
         // payment pass, so the first of the strictest rules wins.
         matching.min_by_key(|(_, rule)| (rule.mode != RuleMode::Enforce, !rule.key.required))
+    }
+
+    /// Whether a stored order that `rule` finds under a previous name belongs to a rule with other orders. The
+    /// order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
+    ///
+    /// Say that a file had one rule for payments, and now also has one for refunds. Both look among the unnamed
+    /// orders, which belong to the rule that guards their path today. In doubt, an order belongs to both: that
+    /// may block a refund, but pays nothing twice.
+    #[must_use]
+    pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
+        let by_path = request.split_once(' ').and_then(|(method, path)| {
+            self.rule_for(&Target::new(vec![method.as_bytes()], b"", path.as_bytes()))
+        });
+        let mut owners = by_path.into_iter().chain(self.rule_named(rule_name.as_bytes()));
+        let owners_orders = owners.find_map(|(_, owner)| owner.once_per.as_ref());
+        let own_orders = rule.once_per.as_ref().map(|own| &own.orders);
+        owners_orders.is_some_and(|other| Some(&other.orders) != own_orders)
     }
 
     /// The rule of this name, and its index.

@@ -25,6 +25,8 @@ pub struct Rule {
     pub matches: Match,
     /// How the key is read.
     pub key: KeyRule,
+    /// Set if each order may succeed only once.
+    pub once_per: Option<OncePer>,
     /// Where the key's label can be. The first part with a value counts.
     pub label: Vec<Part>,
     /// How the client is named.
@@ -76,10 +78,21 @@ pub struct Previous {
     pub namespace: String,
     /// How the key was read.
     pub key: KeyRule,
+    /// How the order was read.
+    pub once_per: Option<OncePer>,
     /// How the client was named.
     pub client: ClientRule,
     /// As in [`Rule`].
     pub fingerprints: Vec<Recipe>,
+}
+
+/// How a rule reads orders.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OncePer {
+    /// The parts whose values together name an order.
+    pub parts: Vec<Part>,
+    /// The name of the rule's orders. Rules with the same name share them.
+    pub orders: Option<String>,
 }
 
 /// Whether rules guard requests.

@@ -5,7 +5,7 @@
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
 
-use crate::bounds::{NAME_BYTES_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
+use crate::bounds::{NAME_BYTES_MAX, PARTS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
 
 /// Printable ASCII without spaces.
 #[derive(JsonSchema)]
@@ -13,6 +13,14 @@ use crate::bounds::{NAME_BYTES_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
 pub(super) struct Name(
     #[schemars(length(min = 1, max = NAME_BYTES_MAX), regex(pattern = "^[!-~]+$"))] String,
 );
+
+/// One part, or a list of parts.
+#[derive(JsonSchema)]
+#[schemars(inline, untagged)]
+pub(super) enum OneOrMoreParts {
+    One(Name),
+    List(#[schemars(length(min = 1, max = PARTS_MAX))] Vec<Name>),
+}
 
 /// The name of a header (RFC 9110 §5.1).
 #[derive(JsonSchema)]

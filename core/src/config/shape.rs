@@ -127,6 +127,7 @@ fn expected(message: &str) -> Expected {
     } else {
         let (description, placeholder) = match choices {
             "a string" => ("a string in quotes", json!("")),
+            "a string or a list" => ("a string in quotes, or a list of them", json!("")),
             "a boolean" => ("`true` or `false`, without quotes", json!(false)),
             "a sequence" => ("a list in `[` and `]`", json!([])),
             "f64" => ("a number, without quotes", json!(0)),

@@ -310,7 +310,7 @@ impl Trace {
             {
                 Self::Kept
             }
-            Some(it) if it.execution == execution || it.history.has(&execution) => Self::Kept,
+            Some(it) if it.tries().any(|tried| tried.knows(execution)) => Self::Kept,
             Some(it) if !did_nothing(it) => Self::Repeated,
             Some(_) | None => Self::Missing,
         }
@@ -335,16 +335,30 @@ pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Cou
 pub fn ran_twice(backup: &Record, present: &Record) -> bool {
     let is_another =
         backup.execution != present.execution && backup.created_at != present.created_at;
-    is_another && !did_nothing(backup) && !did_nothing(present)
+    let is_same_order =
+        backup.is_order() && present.tries().any(|tried| tried.knows(backup.execution));
+    is_another && !is_same_order && !did_nothing(backup) && !did_nothing(present)
 }
 
-const fn did_nothing(record: &Record) -> bool {
+fn did_nothing(record: &Record) -> bool {
+    if record.is_order() {
+        return record.frees_order();
+    }
     matches!(record.state, State::Retryable { unknown: false, .. })
 }
 
 /// Whether a backup's record replaces the `present` one. An outcome that a client may have stays.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
+    if present.is_order() && present.frees_order() && !backup.frees_order() {
+        // The order could be paid again, unless the store knows what has become of the backup's try.
+        return !present
+            .tries()
+            .any(|tried| tried.knows(backup.execution) && tried.changed_at >= backup.changed_at);
+    }
+    if present.is_order() && !present.frees_order() && backup.frees_order() {
+        return false;
+    }
     let is_later = backup.changed_at > present.changed_at;
     let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
     // A retry that found the record in progress has changed it since.

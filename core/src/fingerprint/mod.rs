@@ -419,22 +419,7 @@ impl Secret {
     /// of a key, providers accept its format, and outsiders cannot guess it.
     #[must_use]
     pub fn derived_key(&self, identity: &Identity) -> String {
-        let digest = self.keyed(b"derived key", &identity.0);
-        let mut uuid = [0u8; 16];
-        for (to, from) in uuid.iter_mut().zip(digest) {
-            *to = from;
-        }
-        if let Some(byte) = uuid.get_mut(6) {
-            *byte = (*byte & 0x0f) | 0x80;
-        }
-        if let Some(byte) = uuid.get_mut(8) {
-            *byte = (*byte & 0x3f) | 0x80;
-        }
-        let mut text = hex::encode(&uuid);
-        for dash in [20, 16, 12, 8] {
-            text.insert(dash, '-');
-        }
-        text
+        uuid(self.keyed(b"derived key", &identity.0))
     }
 
     /// Signs a text of the admin plane.
@@ -455,6 +440,30 @@ impl Secret {
         mac.update(message);
         mac.finalize().into_bytes().into()
     }
+}
+
+/// The derived key of an order's requests without a key, after the order has had this many `declines`. `first` is
+/// the one before any decline.
+pub(crate) fn later_derived_key(first: &str, declines: u32) -> String {
+    uuid(framed_digest([first.as_bytes(), &declines.to_be_bytes()]))
+}
+
+fn uuid(digest: [u8; 32]) -> String {
+    let mut uuid = [0u8; 16];
+    for (to, from) in uuid.iter_mut().zip(digest) {
+        *to = from;
+    }
+    if let Some(byte) = uuid.get_mut(6) {
+        *byte = (*byte & 0x0f) | 0x80;
+    }
+    if let Some(byte) = uuid.get_mut(8) {
+        *byte = (*byte & 0x3f) | 0x80;
+    }
+    let mut text = hex::encode(&uuid);
+    for dash in [20, 16, 12, 8] {
+        text.insert(dash, '-');
+    }
+    text
 }
 
 #[cfg(test)]

@@ -22,6 +22,9 @@ pub const STANDING_HEADER: &str = "idempotency-key-standing";
 /// Has the status of the key's result, or else of its last attempt.
 const KEY_STATUS_HEADER: &str = "idempotency-key-status";
 
+/// Has the status with which another request has completed the order.
+const ORDER_STATUS_HEADER: &str = "idempotency-order-status";
+
 /// The headers of an error about an existing `key`.
 pub fn key_headers(key: KeyStanding) -> impl Iterator<Item = (String, Vec<u8>)> {
     let standing = (STANDING_HEADER.to_owned(), key.standing.name().into());
@@ -113,6 +116,12 @@ kinds! {
     /// The operation is done, but its response was not kept.
     ReplayUnavailable: "idempotency-replay-unavailable", "replay_unavailable",
         "The response was not stored", retryable: false;
+    /// The rule has `once_per`, and the request does not say which order it pays.
+    OrderMissing: "idempotency-order-missing", "order_missing",
+        "The order is missing", retryable: false;
+    /// Another request has completed the order.
+    OrderCompleted: "idempotency-order-completed", "order_completed",
+        "Another request has completed this order", retryable: false;
     /// The client has no name to keep its keys under.
     ClientUnknown: "idempotency-client-unknown", "client_unknown",
         "Unknown client", retryable: false;
@@ -172,6 +181,8 @@ pub struct Problem {
     pub retryable: bool,
     /// Where the key stands, if it exists.
     pub key: Option<KeyStanding>,
+    /// The status with which another request has completed the order.
+    pub order_status: Option<u16>,
 }
 
 #[derive(Serialize)]
@@ -185,6 +196,8 @@ struct Body<'a> {
     key_standing: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     key_status: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    order_status: Option<u16>,
     code: &'a str,
     message: &'a str,
     error: Error<'a>,
@@ -226,7 +239,8 @@ impl Problem {
     #[must_use]
     pub fn new(kind: Kind, status: u16, detail: impl Into<String>) -> Self {
         let retryable = kind.retryable();
-        Self { kind, status, detail: detail.into(), retry_after: None, retryable, key: None }
+        let detail = detail.into();
+        Self { kind, status, detail, retry_after: None, retryable, key: None, order_status: None }
     }
 
     /// Says that the same request may succeed later, although its kind says otherwise.
@@ -256,6 +270,7 @@ impl Problem {
                 retryable: self.retryable,
                 key_standing: self.key.map(|key| key.standing.name()),
                 key_status: self.key.and_then(|key| key.status),
+                order_status: self.order_status,
                 code,
                 message,
                 error: Error { r#type: "idempotency_error", code, message },
@@ -291,6 +306,9 @@ impl Problem {
             ("cache-control".to_owned(), b"no-store".to_vec()),
         ];
         headers.extend(should_retry(self.retryable));
+        if let Some(status) = self.order_status {
+            headers.push((ORDER_STATUS_HEADER.to_owned(), status.to_string().into()));
+        }
         headers
     }
 }

@@ -33,7 +33,7 @@ const NAME_ENDS: [&str; 7] = ["id", "key", "token", "nonce", "number", "referenc
 const JOINED_MIN_BYTES: usize = 8;
 
 /// The placeholder that `key` is. All operations of its client would share it.
-pub(super) fn placeholder(key: &str) -> Option<&'static str> {
+pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
     let word = WORDS.into_iter().find(|word| key == *word);
     word.or_else(|| OBJECTS.into_iter().find(|shape| inside(key, shape).is_some()))
         .or_else(|| TEMPLATES.into_iter().find(|shape| inside(key, shape).is_some_and(is_unfilled)))

@@ -12,6 +12,7 @@ pub mod identity;
 
 use std::fmt;
 
+pub(crate) use accident::placeholder;
 pub use accident::template;
 
 /// The header's standard name, in lower case.

@@ -156,6 +156,7 @@ impl LabelHistory {
             key.identity != note.identity
                 && (&key.client, &key.rule) == (&note.client, &note.rule)
                 && key.standing != Standing::Declined
+                && !(key.is_order && note.is_order)
         };
         // A label with more keys than a history names does not name one order.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)

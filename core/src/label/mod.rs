@@ -76,6 +76,10 @@ pub struct LabelledKey {
     /// Whether the key is a [stranger's](crate::retention::strangers), and leaves the history if it is dropped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_dropped: bool,
+    /// Whether it is an [order](crate::record::order). Two orders with one label are two operations, such as a
+    /// payment and its refund.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_order: bool,
 }
 
 impl LabelledKey {
@@ -104,10 +108,11 @@ impl LabelledKey {
             rule: record.subject.rule.clone(),
             standing,
             at_us: record.standing_since().0,
-            fence: record.fence.0,
+            fence: record.latest_fence().0,
             revision: record.revision,
             until_us: until.0,
             may_be_dropped: record.may_be_dropped(),
+            is_order: record.is_order(),
         }
     }
 }

@@ -27,6 +27,9 @@ pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict
     };
     let mut verdict = OtherKeysVerdict::Run;
     for OrderKey { note, is_open } in others {
+        if note.is_order && record.is_order() {
+            continue;
+        }
         // A fence is the time of its claim.
         let has_run_since = StoreTime(note.fence) > accepted_at;
         match note.standing {

@@ -32,6 +32,9 @@ pub fn second_successes<'a>(
             key.standing == Standing::Succeeded || record.is_some_and(hides_success)
         })
         .collect();
+    if successes.iter().all(|(key, _)| key.is_order) {
+        return Vec::new();
+    }
     // A "done" that finds another success lists its own key at once. That key counts as the later one, so this
     // makes the same finding, and repeats the entry if the store has not got it.
     let is_suspected_by_done =

@@ -139,6 +139,15 @@ impl Attempt {
             .then(|| last_contact.plus(SERVICE_WORKS_US))
     }
 
+    /// Whether its gateway may still have its call open, also if the service has closed it. An operator who has
+    /// cleared an attempt that may still run has accepted that.
+    #[must_use]
+    pub fn may_be_open(&self, now: StoreTime) -> bool {
+        let is_accepted = self.cleared_by == Some(ClearedBy::Operator)
+            && self.may_run_until().is_some_and(|until| until > now);
+        matches!(self.call, Call::Unreported | Call::Open { .. }) && !is_accepted
+    }
+
     /// Whether the gateway has stopped waiting for the service, or a proxy behind the gateway has said so.
     #[must_use]
     pub const fn has_timed_out(&self) -> bool {

@@ -2,6 +2,7 @@
 
 use crate::key::identity::Identity;
 use crate::record::Record;
+use crate::record::order::OrderDigest;
 use crate::time::StoreTime;
 
 /// What a key's name holds.
@@ -28,6 +29,13 @@ pub struct Mark {
 pub enum MarkKind {
     /// The key has this other name.
     Moved(Identity),
+    /// The key belongs to an order.
+    Order {
+        /// The order's digest.
+        digest: OrderDigest,
+        /// The name of the order's record.
+        identity: Identity,
+    },
     /// The request ran under a rule that only observed.
     Observed {
         /// The gateway's. Reports have no key, so a server cannot check that the name is in it.

@@ -17,12 +17,14 @@ pub mod attempts;
 pub mod counter;
 pub mod key_standing;
 pub mod mark;
+pub mod order;
 pub(crate) mod success;
 
 use crate::fingerprint::{Candidate, Secret};
-use crate::key::identity::{Identity, framed_digest};
+use crate::key::identity::framed_digest;
 use crate::time::StoreTime;
 use attempts::Attempts;
+use order::{OrderDigest, Try};
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
 /// of its messages can still arrive.
@@ -157,16 +159,8 @@ pub struct Subject {
     pub request_id: String,
     /// The user's own name for the operation, such as an order number. Empty if it has none.
     pub label: String,
-}
-
-impl Identity {
-    /// The identity of the key that `subject` names.
-    #[must_use]
-    pub fn of(subject: &Subject) -> Self {
-        let Subject { namespace, client, key, scope, .. } = subject;
-        let parts = [namespace, client, key].map(|part| part.as_bytes());
-        Self(framed_digest(parts.into_iter().chain(scope.iter().map(<[u8; 32]>::as_slice))))
-    }
+    /// Under `once_per`: the order, which then names the record. `key` is empty for a request without one.
+    pub order: Option<OrderDigest>,
 }
 
 /// An HTTP response, as it was stored and will be replayed.
@@ -344,6 +338,8 @@ pub struct Record {
     /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
     /// They do not count towards `attempts_max`.
     pub closed: u32,
+    /// Set if the record is an [order], or one of its tries.
+    pub of_order: Option<Box<Try>>,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.

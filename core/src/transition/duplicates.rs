@@ -65,6 +65,9 @@ impl Finding {
     #[must_use]
     pub fn in_step(event: &Event, was_released: bool, step: &Step, now: StoreTime) -> Option<Self> {
         let record = step.record.as_ref()?;
+        if let Some(second_payment) = Self::of_order(record, now) {
+            return Some(second_payment);
+        }
         if let Reply::Claimed(claimed) = &step.reply {
             return match cause_of_retry(claimed, was_released, step) {
                 Some(cause) => Some(Self::of_latest_attempt(record, cause, now)),
@@ -88,6 +91,17 @@ impl Finding {
         Some(Self { cause, fence, at: now })
     }
 
+    /// Set if one try of an order has succeeded, and another may have too. That takes a wrong decision, or a loss
+    /// of data. Each operation on the order makes the same finding.
+    #[must_use]
+    pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
+        order.of_order.as_ref().filter(|current| !current.earlier.is_empty())?;
+        let paid = order.paid_try()?;
+        let other =
+            order.tries().find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
+        Some(Self::of_second_payment(paid.fence.max(other.fence), now))
+    }
+
     /// Each copy of a report makes the same finding, so a server that crashes before the entry does not lose it.
     fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
         let Event::Filter { event, .. } = event else { return None };
@@ -96,7 +110,8 @@ impl Finding {
             FilterEvent::Fail(fail) => fail.fence.unwrap_or(record.fence),
             FilterEvent::Claim(_) | FilterEvent::Renew(_) => return None,
         };
-        let attempt = record.attempts.get(fence).filter(|attempt| attempt.contradicts_result)?;
+        let attempt = record.try_with_fence(fence).attempts.get(fence);
+        let attempt = attempt.filter(|attempt| attempt.contradicts_result)?;
         Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
@@ -168,7 +183,9 @@ pub const fn is_released(record: &Record) -> bool {
 
 /// Why this claim is a second run, if it is a new attempt.
 fn cause_of_retry(claimed: &Claimed, was_released: bool, step: &Step) -> Option<Cause> {
-    if claimed.attempt == 1 || claimed.repeated {
+    // After a release, an order's next attempt can be the first one of another key.
+    let is_order = step.record.as_ref().is_some_and(Record::is_order);
+    if (claimed.attempt == 1 && !is_order) || claimed.repeated {
         return None;
     }
     if step.counts.suspected_duplicates == 0 {

@@ -11,6 +11,7 @@
 //! | `answer` | What a report says about its own attempt. [`crate::standing`] has the rule for that. |
 //! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
+//! | [`order`] | Which try of an order an event belongs to, and whether that try may run. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
 //! # What is proven, and how
@@ -42,6 +43,7 @@ mod forgery;
 mod handover;
 pub mod names;
 mod operator;
+pub mod order;
 mod report;
 pub mod stored_error;
 pub mod swap;
@@ -51,6 +53,7 @@ mod tests;
 use crate::key::identity::Identity;
 use crate::operation::{Event, FilterEvent, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
+use crate::record::key_standing::KeyStanding;
 use crate::record::mark::Mark;
 use crate::record::{Record, State};
 use crate::time::StoreTime;
@@ -134,6 +137,8 @@ pub enum Safeguard {
     OpenCallBlocksRetries,
     /// A key that was held looks at its order's other keys before it runs again.
     OtherKeysCount,
+    /// A try of an order begins an attempt only while the order's other tries have surely not paid.
+    OneTryAtATime,
     /// If a key is held only because its lease was lost, its owner can return.
     OwnerReturns,
     /// Only a record at rest can be deleted, so that a fence never falls.
@@ -162,9 +167,15 @@ pub struct Step {
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
     let live_record = if expiry_counts.is_some() { None } else { record };
-    let mut step = match event {
-        Event::Filter { event, .. } => apply_filter_event(live_record, event, env),
-        Event::Operator { seen, event } => operator::apply(live_record, *seen, event, env),
+    let is_order = match (&live_record, event) {
+        (Some(record), _) => record.is_order(),
+        (None, Event::Filter { event, .. }) => event.subject().order.is_some(),
+        (None, Event::Operator { .. }) => false,
+    };
+    let mut step = if is_order {
+        order::apply(live_record, event, env)
+    } else {
+        apply_to_key(live_record, event, env)
     };
     if step.changed
         && let Some(record) = &mut step.record
@@ -179,7 +190,12 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     step
 }
 
-fn apply_filter_event(record: Option<Record>, event: &FilterEvent, env: &Env) -> Step {
+/// Applies `event` to the record of a key, or to one try of an order.
+fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
+    let event = match event {
+        Event::Filter { event, .. } => event,
+        Event::Operator { seen, event } => return operator::apply(record, *seen, event, env),
+    };
     match event {
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
@@ -197,6 +213,23 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
         return claim::claim_marked_name(&mark.kind, claim, env);
     }
     apply(None, event, env)
+}
+
+/// Where the key of `event` stands after `step`. `None` unless the step has a record, and its reply a verdict.
+#[must_use]
+pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
+    let record = step.record.as_ref()?;
+    match (&step.reply, event) {
+        (Reply::NotClaimed(verdict) | Reply::Fenced(verdict), Event::Filter { event, .. })
+            if record.is_order() =>
+        {
+            order::standing_for(record, event, verdict)
+        }
+        (Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::Unpaid(_), _) => {
+            Some(KeyStanding::of(record))
+        }
+        _ => None,
+    }
 }
 
 /// The verdict for any execution except the owner. Changes nothing.

@@ -66,6 +66,11 @@ pub fn reserve(
         {
             *target
         }
+        Some(Stored::Mark(Mark { kind: kind @ MarkKind::Order { .. }, until }))
+            if *until < needed_until =>
+        {
+            return Some(Mark { until: needed_until.plus(EXECUTION_US), kind: kind.clone() });
+        }
         Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
     // Longer than needed, so that most retries write nothing.
@@ -117,11 +122,10 @@ pub fn locate(names: &[NameInStore<'_>]) -> Home {
     let Some(winner) = name_in_use(names).or_else(|| winner_of_common_circle(names)) else {
         return Home::Here { void_mark: None };
     };
-    let previous_names = names.iter().skip(1);
-    for (index, previous) in previous_names.enumerate() {
-        if previous.name == winner {
-            return Home::Previous(index);
-        }
+    // Two subjects that differ only in their keys name the same order, and then the claim's own one counts.
+    let place = names.iter().position(|entry| entry.name == winner);
+    if let Some(index) = place.and_then(|place| place.checked_sub(1)) {
+        return Home::Previous(index);
     }
     // The claim's own name has won. It points to another name only if it has won a circle.
     Home::Here { void_mark: follow_mark(names, winner) }
@@ -197,10 +201,14 @@ impl Usage {
     fn of(stored: &Stored) -> Option<Self> {
         match stored {
             Stored::Mark(mark) => match mark.kind {
-                MarkKind::Moved(_) => None,
+                MarkKind::Moved(_) | MarkKind::Order { .. } => None,
                 MarkKind::Observed { status: Some(_), .. } => Some(Self::ObservedWithResult),
                 MarkKind::Observed { status: None, .. } => Some(Self::ObservedWithoutResult),
             },
+            // A declined order lets the next request run.
+            Stored::Record(order) if order.is_order() && order.frees_order() => {
+                Some(Self::WaitingForRetry)
+            }
             Stored::Record(record) => Some(match record.state {
                 State::Completed { .. } => Self::Completed,
                 State::Held { .. } => Self::Held,

@@ -27,6 +27,7 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         }
         OperatorEvent::Keep { for_us } => keep(record, seen, *for_us, env),
         OperatorEvent::Close => close(record, seen, env),
+        OperatorEvent::Reopen { .. } => unchanged(record, OperatorReply::NotFound),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
         OperatorEvent::NoteDone { execution, status, is_order_paid_twice } => {
             note_done(record, *execution, seen.fence, *status, *is_order_paid_twice, env)

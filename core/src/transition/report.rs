@@ -11,6 +11,7 @@ use crate::http::classify::status::may_hide_success;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
 use crate::record::attempts::{Attempt, Attempts, Call, Fate};
 use crate::record::counter::Counter;
+use crate::record::order::Try;
 use crate::record::{CompletedBy, ExecutionId, Fence, History, Past, Record, Sealed, State};
 use crate::time::StoreTime;
 
@@ -306,5 +307,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         attempts,
         kept_until: StoreTime(0),
         closed: 0,
+        of_order: Try::new(&ticket.subject),
     }
 }

@@ -1,5 +1,7 @@
 //! Converts between the core's types and the state endpoint's messages.
 
+use prost::Message as _;
+
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
 use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, state_v1 as wire};
@@ -15,6 +17,7 @@ use crate::operation::{
     Claim, Claimed, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
     Verdict,
 };
+use crate::record::order::OrderDigest;
 use crate::record::{
     LocationDigest, OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms,
 };
@@ -27,6 +30,7 @@ use crate::time::StoreTime;
 #[must_use]
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
+    let is_on_order = event.subject().order.is_some();
     let kind = match event {
         FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
         FilterEvent::Renew(ticket) => {
@@ -40,14 +44,29 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
         }
         FilterEvent::Fail(fail) => wire::operation::Kind::Fail(encode_fail(fail)),
     };
-    Some(wire::Operation { void_after_us: void_after.0, identity: Vec::new(), kind: Some(kind) })
+    let message =
+        wire::Operation { void_after_us: void_after.0, kind: Some(kind), ..Default::default() };
+    if is_on_order {
+        return Some(wire::Operation { on_order: message.encode_to_vec(), ..Default::default() });
+    }
+    Some(message)
+}
+
+/// Whether an operation on an order has failed for the reason `why` because the server does not know orders.
+#[must_use]
+pub fn is_refusal_of_orders(why: &str) -> bool {
+    why.ends_with(&WireError::Missing("kind").to_string())
 }
 
 /// A message as a filter's operation.
 ///
 /// # Errors
 /// If it is invalid.
-pub fn decode_operation(message: wire::Operation) -> Decoded<Operation> {
+pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
+    if !message.on_order.is_empty() {
+        message = wire::Operation::decode(message.on_order.as_slice())
+            .map_err(|error| WireError::Undecodable(error.to_string()))?;
+    }
     if !message.identity.is_empty() {
         return Err(WireError::OldFilter);
     }
@@ -326,6 +345,7 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         request_id: subject.request_id,
         label: subject.label,
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
+        order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
     }
 }
 
@@ -344,7 +364,12 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
             [] => None,
             scope => Some(fixed(scope, "scope")?),
         },
+        order: decode_order(&subject.order)?,
     })
+}
+
+pub(super) fn decode_order(digest: &[u8]) -> Decoded<Option<OrderDigest>> {
+    if digest.is_empty() { Ok(None) } else { Ok(Some(OrderDigest(fixed(digest, "order")?))) }
 }
 
 pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
@@ -459,12 +484,26 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             terms: Some(encode_terms(claimed.terms)),
             earlier_may_have_succeeded: (claimed.attempt > 1)
                 .then_some(claimed.earlier_may_have_succeeded),
+            may_meet_open_call: claimed.may_meet_open_call,
         }),
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
             wire::result::Kind::Unreadable(wire::Unreadable {
                 why: "a gateway with another configuration has stored the key".to_owned(),
                 verdict: Some(encode_verdict(verdict)),
+                order: Vec::new(),
             })
+        }
+        Reply::ClaimAgain(Detour::Order(Some(order))) => {
+            wire::result::Kind::Unreadable(wire::Unreadable {
+                why: "a gateway with `once_per` has stored the key".to_owned(),
+                verdict: Some(encode_verdict(Verdict::RuleChanged)),
+                order: order.0.to_vec(),
+            })
+        }
+        Reply::ClaimAgain(Detour::Order(None)) => wire::result::Kind::WithoutOrder(true),
+        Reply::ClaimAgain(Detour::OrderName { index, rule, request }) => {
+            let index = index as u32;
+            wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request })
         }
         Reply::ClaimAgain(Detour::Name(at)) => wire::result::Kind::OtherName(at as u32),
         Reply::ClaimAgain(Detour::FirstFraming) => wire::result::Kind::FirstFraming(true),
@@ -505,6 +544,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
                 let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
                 claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)
             }),
+            may_meet_open_call: claimed.may_meet_open_call,
             repeated: false,
             lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,
             candidate: decode_candidate(claimed.candidate)?,
@@ -513,6 +553,13 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::FirstFraming(_) => Reply::ClaimAgain(Detour::FirstFraming),
         wire::result::Kind::OtherName(at) => Reply::ClaimAgain(Detour::Name(at as usize)),
         wire::result::Kind::OtherHost(host) => Reply::ClaimAgain(Detour::Host(text(host, "host")?)),
+        wire::result::Kind::WithoutOrder(_) => Reply::ClaimAgain(Detour::Order(None)),
+        wire::result::Kind::OtherOrderName(wire::OtherOrderName { index, rule, request }) => {
+            Reply::ClaimAgain(Detour::OrderName { index: index as usize, rule, request })
+        }
+        wire::result::Kind::Unreadable(it) if !it.order.is_empty() => {
+            Reply::ClaimAgain(Detour::Order(decode_order(&it.order)?))
+        }
         wire::result::Kind::Refused(verdict) => Reply::NotClaimed(decode_verdict(verdict)?),
         wire::result::Kind::Renewed(renewed) => {
             Reply::Renewed { lease_left_us: micros(renewed.lease_left_us, "lease_left_us")? }
@@ -556,6 +603,7 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
         Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
         Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
         Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
+        Verdict::OrderCompleted { status } => wire::verdict::Kind::OrderCompleted(status.into()),
         Verdict::Spent => wire::verdict::Kind::Spent(wire::Spent {}),
         Verdict::OverBudget { scope, denied, window_s } => {
             wire::verdict::Kind::OverBudget(encode_over_budget(scope, denied, window_s))
@@ -583,6 +631,7 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::Mismatch(_) => Verdict::Mismatch,
         wire::verdict::Kind::RuleChanged(_) => Verdict::RuleChanged,
         wire::verdict::Kind::Observed(it) => Verdict::Observed { status: status(it)? },
+        wire::verdict::Kind::OrderCompleted(it) => Verdict::OrderCompleted { status: status(it)? },
         wire::verdict::Kind::Spent(_) => Verdict::Spent,
         wire::verdict::Kind::OverBudget(it) => decode_over_budget(it)?,
     })

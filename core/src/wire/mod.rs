@@ -9,6 +9,7 @@ mod checks;
 mod convert;
 mod first_format;
 mod key_standing;
+mod orders;
 pub mod seal;
 mod stored;
 pub mod stream;
@@ -28,7 +29,9 @@ pub mod record_v1;
 #[rustfmt::skip]
 pub mod state_v1;
 
-pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
+pub use convert::{
+    decode_operation, decode_result, encode_operation, encode_reply, is_refusal_of_orders,
+};
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use prost::Message;

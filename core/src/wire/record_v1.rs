@@ -48,6 +48,9 @@ pub struct Record {
     /// Older servers drop it. It is then derived from the other fields, as it is for a key's only attempt.
     #[prost(message, optional, tag = "24")]
     pub attempts: ::core::option::Option<Attempts>,
+    /// Only in an order, whose format older servers refuse.
+    #[prost(message, optional, tag = "25")]
+    pub of_order: ::core::option::Option<Try>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }
@@ -63,6 +66,38 @@ pub mod record {
         Retryable(super::Retryable),
         #[prost(message, tag = "15")]
         Held(super::Held),
+    }
+}
+/// What an order knows about one of its tries, besides that try's record.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Try {
+    /// The identity of the client's key. Empty for a request without a key.
+    #[prost(bytes = "vec", tag = "1")]
+    pub key: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bool, tag = "5")]
+    pub is_unfinished: bool,
+    #[prost(bool, tag = "6")]
+    pub is_reopened: bool,
+    /// Only the current try has these two. Each earlier try is an encoded `Record`.
+    #[prost(bytes = "vec", repeated, tag = "7")]
+    pub earlier: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(uint32, tag = "8")]
+    pub dropped_declines: u32,
+    /// While the order is held: what the try's own retries find.
+    #[prost(oneof = "r#try::OwnState", tags = "2, 3, 4")]
+    pub own_state: ::core::option::Option<r#try::OwnState>,
+}
+/// Nested message and enum types in `Try`.
+pub mod r#try {
+    /// While the order is held: what the try's own retries find.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum OwnState {
+        #[prost(message, tag = "2")]
+        InProgress(super::InProgress),
+        #[prost(message, tag = "3")]
+        Completed(super::Completed),
+        #[prost(message, tag = "4")]
+        Retryable(super::Retryable),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -180,6 +215,9 @@ pub struct Mark {
     pub fingerprint: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint32, tag = "5")]
     pub status: u32,
+    /// With `moved_to`: the key is a try of the order with this digest.
+    #[prost(bytes = "vec", tag = "6")]
+    pub order: ::prost::alloc::vec::Vec<u8>,
 }
 /// A value of a newer version reads as the first one, which claims the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

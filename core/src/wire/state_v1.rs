@@ -137,6 +137,10 @@ pub struct Operation {
     /// Only filters that do not encrypt outcomes send this. The server rejects their operations.
     #[prost(bytes = "vec", tag = "2")]
     pub identity: ::prost::alloc::vec::Vec<u8>,
+    /// An operation on an order, as an encoded `Operation`. `kind` is then absent, so an older server
+    /// refuses it, instead of taking it for an operation on the key.
+    #[prost(bytes = "vec", tag = "7")]
+    pub on_order: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
@@ -337,6 +341,9 @@ pub struct Subject {
     /// The user's own name for the operation. Empty if it has none.
     #[prost(string, tag = "9")]
     pub label: ::prost::alloc::string::String,
+    /// Under `once_per`: the digest of the order. It names the record, and `key` may be empty.
+    #[prost(bytes = "vec", tag = "10")]
+    pub order: ::prost::alloc::vec::Vec<u8>,
 }
 /// What an execution holds; enough to restore its record after the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -439,7 +446,7 @@ pub struct Result {
     /// The status of the key's result, or else of its last attempt. 0 if there is none.
     #[prost(uint32, tag = "15")]
     pub key_status: u32,
-    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "result::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 16, 17")]
     pub kind: ::core::option::Option<result::Kind>,
 }
 /// Nested message and enum types in `Result`.
@@ -475,7 +482,23 @@ pub mod result {
         /// Claim again, with the fingerprints of the first release.
         #[prost(bool, tag = "13")]
         FirstFraming(bool),
+        /// Claim again without the order, because the key has a record of its own.
+        #[prost(bool, tag = "16")]
+        WithoutOrder(bool),
+        #[prost(message, tag = "17")]
+        OtherOrderName(super::OtherOrderName),
     }
+}
+/// One of `previous` has an order. Claim again with that subject, or without it if the order is another rule's.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OtherOrderName {
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    /// As in the stored `Subject`.
+    #[prost(string, tag = "2")]
+    pub rule: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub request: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Claimed {
@@ -494,6 +517,9 @@ pub struct Claimed {
     /// Whether an earlier attempt may have succeeded. Absent for a first attempt, and from older servers.
     #[prost(bool, optional, tag = "7")]
     pub earlier_may_have_succeeded: ::core::option::Option<bool>,
+    /// Whether a gateway may still have the call of an earlier attempt open.
+    #[prost(bool, tag = "8")]
+    pub may_meet_open_call: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Renewed {
@@ -520,6 +546,9 @@ pub struct Unreadable {
     /// A verdict that older filters do not know. They reject the request too, whatever their rule says.
     #[prost(message, optional, tag = "2")]
     pub verdict: ::core::option::Option<Verdict>,
+    /// Claim again with this order, to which the key belongs. Older filters take `verdict` instead.
+    #[prost(bytes = "vec", tag = "3")]
+    pub order: ::prost::alloc::vec::Vec<u8>,
 }
 /// The result is too large for this reply: ask for it in a batch of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -536,7 +565,7 @@ pub struct Failed {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Verdict {
-    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8, 10, 11")]
+    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8, 10, 11, 12")]
     pub kind: ::core::option::Option<verdict::Kind>,
 }
 /// Nested message and enum types in `Verdict`.
@@ -564,6 +593,9 @@ pub mod verdict {
         /// The status of a request that was only observed.
         #[prost(uint32, tag = "11")]
         Observed(u32),
+        /// Another request has completed the order, with this status.
+        #[prost(uint32, tag = "12")]
+        OrderCompleted(u32),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

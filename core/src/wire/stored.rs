@@ -5,9 +5,10 @@ use prost::Message;
 use super::attempts::{OlderFields, decode_attempts, encode_attempts};
 use super::checks::{execution, fixed, optional_status};
 use super::convert::{
-    decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
-    encode_subject, encode_terms,
+    decode_candidate, decode_order, decode_sealed, decode_subject, decode_terms, encode_candidate,
+    encode_sealed, encode_subject, encode_terms,
 };
+use super::orders::{decode_try, encode_try};
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::attempts::Attempts;
@@ -18,6 +19,9 @@ use crate::time::StoreTime;
 /// The first byte of a stored record. A server that meets another one changes nothing.
 const FORMAT: u8 = 1;
 
+/// The first byte of an order. An older server would drop its tries.
+const ORDER_FORMAT: u8 = 2;
+
 /// The first byte of a mark. So older servers run nothing under its name either.
 const MARK: u8 = b'm';
 
@@ -27,6 +31,9 @@ pub fn encode_mark(mark: Mark) -> Vec<u8> {
     let until = wire::Mark { until_us: mark.until.0, ..wire::Mark::default() };
     let message = match mark.kind {
         MarkKind::Moved(to) => wire::Mark { moved_to: to.0.to_vec(), ..until },
+        MarkKind::Order { digest, identity } => {
+            wire::Mark { moved_to: identity.0.to_vec(), order: digest.0.to_vec(), ..until }
+        }
         MarkKind::Observed { namespace, fingerprint, status } => {
             wire::Mark { namespace, fingerprint, status: status.map_or(0, u32::from), ..until }
         }
@@ -40,9 +47,11 @@ pub fn encode_mark(mark: Mark) -> Vec<u8> {
 /// If it is corrupt or incomplete.
 pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
     let [MARK, message @ ..] = bytes else { return decode_record(bytes).map(Stored::Record) };
-    let wire::Mark { until_us, moved_to, namespace, fingerprint, status } =
+    let wire::Mark { until_us, moved_to, namespace, fingerprint, status, order } =
         wire::Mark::decode(message).map_err(|error| WireError::Undecodable(error.to_string()))?;
-    let kind = if fingerprint.is_empty() {
+    let kind = if let Some(digest) = decode_order(&order)? {
+        MarkKind::Order { digest, identity: Identity(fixed(&moved_to, "moved_to")?) }
+    } else if fingerprint.is_empty() {
         MarkKind::Moved(Identity(fixed(&moved_to, "moved_to")?))
     } else {
         MarkKind::Observed { namespace, fingerprint, status: optional_status(status)? }
@@ -53,6 +62,16 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
 /// The record as bytes.
 #[must_use]
 pub fn encode_record(record: Record) -> Vec<u8> {
+    let format = if record.is_order() { ORDER_FORMAT } else { FORMAT };
+    let message = to_message(record);
+    let mut bytes = Vec::with_capacity(1 + message.encoded_len());
+    bytes.push(format);
+    // A vector grows as needed, so there is always room.
+    let _ = message.encode(&mut bytes);
+    bytes
+}
+
+pub(super) fn to_message(record: Record) -> wire::Record {
     let past = |past: &Past| wire::Past {
         execution: past.execution.0.to_vec(),
         fence: past.fence.0,
@@ -60,7 +79,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
     };
     let OlderFields { listening, timed_out_at_us, is_said_done } = OlderFields::of(&record);
     let attempts = encode_attempts(&record);
-    let message = wire::Record {
+    wire::Record {
         subject: Some(encode_subject(record.subject)),
         candidate: Some(encode_candidate(record.candidate)),
         terms: Some(encode_terms(record.terms)),
@@ -81,12 +100,8 @@ pub fn encode_record(record: Record) -> Vec<u8> {
         closed: record.closed,
         is_said_done,
         attempts,
-    };
-    let mut bytes = Vec::with_capacity(1 + message.encoded_len());
-    bytes.push(FORMAT);
-    // A vector grows as needed, so there is always room.
-    let _ = message.encode(&mut bytes);
-    bytes
+        of_order: record.of_order.map(|facts| encode_try(*facts)),
+    }
 }
 
 /// Reads a record.
@@ -96,7 +111,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
 /// must never look like one whose lease is lost.
 pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
     let message = match bytes {
-        [FORMAT, message @ ..] => message,
+        [FORMAT | ORDER_FORMAT, message @ ..] => message,
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };
@@ -140,7 +155,11 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         attempts: Attempts::default(),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
+        of_order: record.of_order.map(decode_try).transpose()?.map(Box::new),
     };
+    if checked.subject.order.is_some() != checked.is_order() {
+        return Err(WireError::Missing("of_order"));
+    }
     checked.attempts = match &record.attempts {
         Some(stored) => decode_attempts(stored)?,
         None => older.attempts_of(&checked),
@@ -172,7 +191,7 @@ fn decode_trail(wire::Trail { may_have_acted, hops }: wire::Trail) -> Result<Tra
     Ok(Trail { may_have_acted, hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()? })
 }
 
-fn encode_state(state: State) -> wire::record::State {
+pub(super) fn encode_state(state: State) -> wire::record::State {
     match state {
         State::InProgress { claimed_at, lease_until } => {
             wire::record::State::InProgress(wire::InProgress {
@@ -203,7 +222,7 @@ fn encode_state(state: State) -> wire::record::State {
     }
 }
 
-fn decode_state(state: wire::record::State) -> Result<State, WireError> {
+pub(super) fn decode_state(state: wire::record::State) -> Result<State, WireError> {
     Ok(match state {
         wire::record::State::InProgress(it) if it.lease_until_us == 0 => {
             return Err(WireError::Missing("lease_until_us"));

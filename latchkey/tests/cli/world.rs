@@ -157,6 +157,7 @@ fn claim(key: &str) -> Claim {
             scope: None,
             host: String::new(),
             label: String::new(),
+            order: None,
         },
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),

@@ -69,7 +69,7 @@ impl Execution {
         let ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
         let lock = Lock {
             identity: &self.identity,
-            key: &ticket.subject.key,
+            key: ticket.subject.lock_key(),
             fingerprint: &ticket.candidate.fingerprint,
         };
         let sealed = lock.seal(secrets, self.salt_for(outcome), outcome.clone())?;

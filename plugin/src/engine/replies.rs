@@ -5,7 +5,7 @@ use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::OperationResult;
+use latchkey_core::wire::{OperationResult, is_refusal_of_orders};
 
 use super::client::Stored;
 use super::execution::{Execution, Need, OperationState, Stage};
@@ -32,7 +32,11 @@ impl Engine {
                 let group = self.fresh_id();
                 return self.enqueue(id, Some(group), now_us);
             }
-            OperationResult::Failed(why) => {
+            OperationResult::Failed(mut why) => {
+                if execution.claim.subject.order.is_some() && is_refusal_of_orders(&why) {
+                    "the server is too old for a rule with once_per. Upgrade all servers"
+                        .clone_into(&mut why);
+                }
                 self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
                 return self.retry_unanswered(id, now_us);
             }
@@ -132,8 +136,8 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // An operator's release starts the count again, and may well be in spite of an open call.
-        let may_meet_open_call = claimed.sent > 1 || claimed.earlier_may_have_succeeded;
+        // An older server only counts the attempts since the last release.
+        let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
@@ -183,12 +187,15 @@ impl Engine {
                 if execution.first_client.is_none() {
                     execution.first_client = Some(execution.claim.subject.client.clone());
                 }
-                let identity = request.digests.follow(
-                    detour,
-                    &mut execution.claim,
-                    &request.send,
-                    &self.secrets,
-                );
+                let claim = &mut execution.claim;
+                let identity = match detour {
+                    Detour::OrderName { index, rule: name, request: stored }
+                        if self.config.is_foreign_order(rule, &stored, &name) =>
+                    {
+                        request.digests.drop_previous(index, claim).map(|()| execution.identity)
+                    }
+                    detour => request.digests.follow(detour, claim, &request.send, &self.secrets),
+                };
                 match identity {
                     Some(identity) => execution.identity = identity,
                     None => execution.answer_with_verdict(Verdict::RuleChanged, rule, out),
@@ -301,17 +308,19 @@ impl Engine {
 
 impl Execution {
     /// Whether the state has granted the claim for this request. The recipe does not count, since older
-    /// servers do not keep it.
+    /// servers do not keep it. An order chooses the derived key of its try itself.
     fn has_candidate(&self, granted: &Candidate) -> bool {
+        let is_on_order = self.claim.subject.order.is_some();
         self.claim.candidates.iter().any(|own| {
-            own.fingerprint == granted.fingerprint && own.derived_key == granted.derived_key
+            own.fingerprint == granted.fingerprint
+                && (own.derived_key == granted.derived_key || is_on_order)
         })
     }
 
     /// The verdict with its outcome opened, if it is the outcome of this request.
     fn opened(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
         let Claim { subject, candidates, .. } = &self.claim;
-        verdict.open(|sealed| sealed.open(secrets, &self.identity, &subject.key, candidates))
+        verdict.open(|sealed| sealed.open(secrets, &self.identity, subject.lock_key(), candidates))
     }
 
     /// Whether its client still waits for an outcome.

@@ -47,6 +47,9 @@ impl Execution {
         let line = request.client_key.iter().find(|(name, _)| is_read(name));
         let sent = match line.or(request.client_key.first()) {
             Some((_, key)) => value::bytes(key).to_vec(),
+            None if self.claim.subject.key.is_empty() => {
+                self.ticket()?.candidate.derived_key.clone().into_bytes()
+            }
             None => self.claim.subject.key.clone().into_bytes(),
         };
         Some(KeyEcho {

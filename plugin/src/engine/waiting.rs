@@ -25,8 +25,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
-use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::Verdict;
+use latchkey_core::key::identity::{Identity, framed_digest};
+use latchkey_core::operation::{Claim, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome};
 
@@ -87,7 +87,7 @@ impl Engine {
     /// A retry after a failure must not join waiters that have not seen the failure yet.
     pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
         let fingerprint = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
-        self.waits.by_key.get(&request.identity).is_some_and(|wait| {
+        self.waits.by_key.get(&line_of(request.identity, &request.claim)).is_some_and(|wait| {
             wait.rule == request.rule
                 && Some(&wait.fingerprint) == fingerprint
                 && now_us.saturating_sub(wait.seen_us) < PAUSE_MIN_US
@@ -97,7 +97,7 @@ impl Engine {
     /// The store has said that the key has no result yet.
     pub(super) fn seen_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
         if let Some(execution) = self.executions.get(&id)
-            && let Some(wait) = self.waits.by_key.get_mut(&execution.identity)
+            && let Some(wait) = self.waits.by_key.get_mut(&execution.line())
         {
             wait.seen_us = now_us;
             wait.awaited = awaited;
@@ -119,7 +119,7 @@ impl Engine {
             return self.pause_leader(id, now_us);
         }
         let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
-        let others = self.waits.by_key.get(&execution.identity);
+        let others = self.waits.by_key.get(&execution.line());
         let fits_others = others.is_none_or(|wait| wait.accepts(execution));
         let fingerprint = match execution.fingerprint() {
             Some(fingerprint) if has_room && fits_others => fingerprint.clone(),
@@ -136,7 +136,7 @@ impl Engine {
             seen_us: now_us,
             awaited: Awaited::Execution,
         };
-        let wait = self.waits.by_key.entry(execution.identity).or_insert(new);
+        let wait = self.waits.by_key.entry(execution.line()).or_insert(new);
         wait.members.push_back(id);
         self.waits.waiters = self.waits.waiters.saturating_add(1);
         if wait.members.len() == 1 {
@@ -156,7 +156,7 @@ impl Engine {
     /// The leader asks again after a growing pause, with jitter.
     fn pause_leader(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
-        let Some(wait) = self.waits.by_key.get_mut(&execution.identity) else { return };
+        let Some(wait) = self.waits.by_key.get_mut(&execution.line()) else { return };
         let pause_max_us = PAUSE_MIN_US.saturating_mul(1 << wait.tries.min(10)).min(PAUSE_MAX_US);
         wait.tries = wait.tries.saturating_add(1);
         // The pause is between half of that and all of it.
@@ -169,7 +169,7 @@ impl Engine {
     /// Removes a waiter. If it was the leader, the next one leads.
     pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
-        let identity = execution.identity;
+        let identity = execution.line();
         let Some(wait) = self.waits.by_key.get_mut(&identity) else { return };
         let Some(position) = wait.members.iter().position(|member| *member == id) else { return };
         wait.members.remove(position);
@@ -226,7 +226,7 @@ impl Engine {
             if let Some(execution) = self.executions.get_mut(&id)
                 && let Some(rule) = self.config.rules.get(execution.rule)
             {
-                let awaited = self.waits.by_key.get(&execution.identity).map(|wait| wait.awaited);
+                let awaited = self.waits.by_key.get(&execution.line()).map(|wait| wait.awaited);
                 let (verdict, standing) = match awaited {
                     Some(Awaited::Answer) => {
                         (Verdict::Asking { last_status: None }, Standing::Unknown)
@@ -235,7 +235,10 @@ impl Engine {
                         (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
                     }
                 };
-                let key = Some(KeyStanding { standing, status: None });
+                // The state gives no standing to a key that waits for another try of its order.
+                let is_own =
+                    execution.claim.subject.order.is_none() || execution.key_standing.is_some();
+                let key = is_own.then_some(KeyStanding { standing, status: None });
                 let (answer, metric) = HttpResponse::verdict(verdict, rule);
                 out.push(Command::Count(metric));
                 execution.answer_client(answer.about(key, &rule.responses), out);
@@ -248,7 +251,7 @@ impl Engine {
     /// If they cannot, their leader asks the state at once.
     pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
-        let Some(wait) = self.waits.by_key.get(&finished.identity) else { return };
+        let Some(wait) = self.waits.by_key.get(&finished.line()) else { return };
         let Some(leader_id) = wait.members.front().copied() else { return };
         let Some(leader) = self.executions.get(&leader_id) else { return };
         let is_same_request =
@@ -288,7 +291,7 @@ impl Engine {
         out: &mut Vec<Command>,
     ) {
         let Some(leader) = self.executions.get(&leader_id) else { return };
-        let identity = leader.identity;
+        let identity = leader.line();
         let Some(mut wait) = self.waits.by_key.remove(&identity) else { return };
         let mut answered = Vec::new();
         for id in std::mem::take(&mut wait.members) {
@@ -319,7 +322,26 @@ impl Engine {
     }
 }
 
+/// The line in which a claim on the record `identity` waits.
+///
+/// Each request for an order has its own line. So a second tab never gets the decline of the first one's key.
+fn line_of(identity: Identity, claim: &Claim) -> Identity {
+    if claim.subject.order.is_none() {
+        return identity;
+    }
+    let request = claim.candidates.first().map(|candidate| candidate.fingerprint.digest);
+    Identity(framed_digest([
+        &identity.0,
+        claim.subject.key.as_bytes(),
+        &request.unwrap_or_default(),
+    ]))
+}
+
 impl Execution {
+    fn line(&self) -> Identity {
+        line_of(self.identity, &self.claim)
+    }
+
     fn begin_waiting(&mut self, until_us: u64) {
         let stage = std::mem::replace(&mut self.stage, Stage::Gone);
         self.stage = match stage {

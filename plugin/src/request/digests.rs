@@ -6,6 +6,7 @@ use latchkey_core::config::{Execute, Rule, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
+use latchkey_core::record::Subject;
 
 use super::Send;
 
@@ -74,8 +75,15 @@ impl Digests {
         Self { digests, by_name, host: plain_host(request.authority), body }
     }
 
-    /// For the claim's first name.
-    pub(super) fn candidates(&self, identity: &Identity, secrets: &[Secret]) -> Vec<Candidate> {
+    /// For the claim's `subject`, whose record has the name `identity`.
+    pub(super) fn candidates(
+        &self,
+        subject: &Subject,
+        identity: Identity,
+        secrets: &[Secret],
+    ) -> Vec<Candidate> {
+        // A key has the same derived key with and without `once_per`.
+        let identity = &subject.order.and_then(|_| Identity::of_key(subject)).unwrap_or(identity);
         let digests = self.by_name.iter().take(1).flatten().filter_map(|at| self.digests.get(*at));
         let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
             secrets
@@ -94,7 +102,14 @@ impl Digests {
         secrets: &[Secret],
     ) -> Option<Identity> {
         match detour {
-            Detour::Name(at) => {
+            Detour::Order(order) => {
+                for subject in claim.previous.iter_mut().chain([&mut claim.subject]) {
+                    subject.order = order;
+                }
+                // No flood of strangers may push an order out of the store.
+                claim.terms.strangers = None;
+            }
+            Detour::Name(at) | Detour::OrderName { index: at, .. } => {
                 let ((own, others), other) =
                     (self.by_name.split_first_mut()?, claim.previous.get_mut(at)?);
                 std::mem::swap(own, others.get_mut(at)?);
@@ -127,8 +142,17 @@ impl Digests {
             }
         }
         let identity = Identity::of(&claim.subject);
-        claim.candidates = self.candidates(&identity, secrets);
+        claim.candidates = self.candidates(&claim.subject, identity, secrets);
         Some(identity)
+    }
+
+    /// Takes the previous name with this `index` out of `claim`. `None` if it has no such name.
+    pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
+        let place = index.checked_add(1).filter(|place| *place < self.by_name.len())?;
+        claim.previous.get(index)?;
+        claim.previous.remove(index);
+        self.by_name.remove(place);
+        Some(())
     }
 
     /// Its memory, in bytes.

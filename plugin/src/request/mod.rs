@@ -23,7 +23,7 @@ use latchkey_core::key;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
-use latchkey_core::request::find_key;
+use latchkey_core::request::find_key::{self, OrderError};
 use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached, ours};
 use latchkey_core::request::redirect::Delivery;
 
@@ -209,14 +209,15 @@ fn decide(
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
     let is_in_body = rule.keys().any(KeyRule::reads_body);
-    if !has_key && !is_in_body && !rule.key.required {
+    let passes_without_key = !rule.key.required && rule.once_per.is_none();
+    if !has_key && !is_in_body && passes_without_key {
         return Ok(Decision::Unkeyed);
     }
     if !is_guardable(&headers) {
-        let has_no_key = is_in_body && !rule.key.required;
+        let has_no_key = is_in_body && passes_without_key;
         return if has_no_key { Ok(Decision::Unkeyed) } else { Err(not_guardable(&headers)) };
     }
-    if !has_key && !is_in_body {
+    if !has_key && !is_in_body && rule.key.required {
         return Err(key_missing(rule));
     }
     plan(index, rule, has_key, headers, attributes)
@@ -370,18 +371,33 @@ fn key_invalid(rule: &Rule, error: &key::KeyError) -> Problem {
     Problem::new(Kind::KeyInvalid, 400, detail)
 }
 
-/// Where clients put the key.
-fn name(key: &KeyRule) -> String {
-    let field = |path: &[String]| format!("`{}` in the body", path.join("."));
-    let part = |part: &Part| match part {
+fn order_missing(error: &OrderError) -> Problem {
+    let detail = format!(
+        "This request was not sent, because its order is unknown. The gateway reads the order from {}, but {error}.",
+        part_name(error.part())
+    );
+    Problem::new(Kind::OrderMissing, 400, detail)
+}
+
+fn field_name(path: &[String]) -> String {
+    format!("`{}` in the body", path.join("."))
+}
+
+fn part_name(part: &Part) -> String {
+    match part {
         Part::Header(name) => format!("the header `{name}`"),
         Part::Query(name) => format!("`{name}` in the query"),
-        Part::Field(path) => field(path),
+        Part::Field(path) => field_name(path),
         Part::Body => "a body".to_owned(),
-    };
-    let forms = key.forms.iter().map(|it| it.iter().map(part).collect::<Vec<_>>().join(" and "));
+    }
+}
+
+/// Where clients put the key.
+fn name(key: &KeyRule) -> String {
+    let forms =
+        key.forms.iter().map(|it| it.iter().map(part_name).collect::<Vec<_>>().join(" and "));
     match (&key.body, key.headers.first()) {
-        (Some(path), _) => field(path),
+        (Some(path), _) => field_name(path),
         (None, Some(header)) => format!("`{header}`"),
         (None, None) => forms.collect::<Vec<_>>().join(", or "),
     }
@@ -461,7 +477,7 @@ impl Plan {
         let claim = Claim {
             execution,
             deliveries: deliveries.chain(by_transport).collect(),
-            candidates: digests.candidates(&identity, secrets),
+            candidates: digests.candidates(&subject, identity, secrets),
             previous: subjects.collect(),
             terms,
             subject,

@@ -1,16 +1,41 @@
-//! The names of a request's key: the present one, and those from before the rule changed.
+//! The names of a request's key or order: the present one, and those from before the rule changed.
 
-use latchkey_core::config::{Config, KeyScope, Rule, Target, plain_host};
+use latchkey_core::config::{Config, KeyScope, OncePer, Rule, Target, plain_host};
 use latchkey_core::fingerprint::Recipe;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::record::Subject;
-use latchkey_core::request::find_key;
+use latchkey_core::record::order::OrderDigest;
+use latchkey_core::request::find_key::{self, Found, Order};
 use latchkey_core::wire::PREVIOUS_MAX;
 
-use super::{Plan, description, key_invalid, key_missing};
+use super::{Plan, description, key_invalid, key_missing, order_missing};
 
 /// The longest name in DNS, with a port.
 const HOST_BYTES_MAX: usize = 260;
+
+/// One way in which the rule names a request, now or before a change.
+struct Naming<'a, 'r> {
+    /// Only an order can do without a key.
+    key: Option<Found>,
+    namespace: &'a str,
+    client: Option<&'a str>,
+    scope: KeyScope,
+    orders: OrderDigests,
+    recipes: &'r [Recipe],
+}
+
+#[derive(Clone, Copy, Default)]
+struct OrderDigests {
+    own: Option<OrderDigest>,
+    /// The digest that the order had before the rule's orders got their name.
+    unnamed: Option<OrderDigest>,
+}
+
+fn digests(order: Option<&Order>, once_per: Option<&OncePer>) -> OrderDigests {
+    let (Some(order), Some(once_per)) = (order, once_per) else { return OrderDigests::default() };
+    let name = once_per.orders.as_deref();
+    OrderDigests { own: Some(order.digest(name)), unnamed: name.map(|_| order.digest(None)) }
+}
 
 impl Plan {
     /// Each name once, with the recipes of its keys. None if the request has no key and needs none.
@@ -26,39 +51,69 @@ impl Plan {
             rule.previous.iter().map(|it| request.key(&it.key).ok().flatten()).collect();
         // Clients do not move their keys at the same moment as the rule.
         let key = match (&own, old.iter().flatten().next()) {
-            (Ok(Some(key)), _) | (_, Some(key)) => key,
+            (Ok(Some(key)), _) | (_, Some(key)) => Some(key),
             (Err(error), None) => return Err(key_invalid(rule, error)),
             (Ok(None), None) if rule.key.required => return Err(key_missing(rule)),
-            (Ok(None), None) => return Ok(Vec::new()),
+            (Ok(None), None) if rule.once_per.is_none() => return Ok(Vec::new()),
+            (Ok(None), None) => None,
         };
         let client = std::mem::replace(&mut self.client, Ok(None))?;
-        let present =
-            (key.clone(), (&config.namespace, &client, rule.key.scope, &rule.fingerprints));
-        let previous = rule.previous.iter().zip(&old).zip(&self.previous_clients).map(
-            |((it, old), client)| {
-                let key = old.as_ref().unwrap_or(key).clone();
-                (key, (&it.namespace, client, it.key.scope, &it.fingerprints))
-            },
-        );
-        let namings: Vec<_> = [present].into_iter().chain(previous).collect();
-        let mut former = Vec::new();
-        for (key, rest) in &namings {
-            former.extend(key.former_names().into_iter().map(|name| (name, *rest)));
+        let order = rule.once_per.as_ref().map(|once_per| request.order(once_per)).transpose();
+        let order = order.map_err(|error| order_missing(&error))?;
+
+        let present = Naming {
+            key: key.cloned(),
+            namespace: &config.namespace,
+            client: client.as_deref(),
+            scope: rule.key.scope,
+            orders: digests(order.as_ref(), rule.once_per.as_ref()),
+            recipes: &rule.fingerprints,
+        };
+        let mut namings = Vec::with_capacity(1 + old.len());
+        for ((it, old), client) in rule.previous.iter().zip(&old).zip(&self.previous_clients) {
+            let old_rule = it.once_per.as_ref().filter(|_| order.is_some());
+            let old_order = old_rule.and_then(|once_per| request.order(once_per).ok());
+            namings.push(Naming {
+                key: old.as_ref().or(key).cloned(),
+                namespace: &it.namespace,
+                client: client.as_deref(),
+                scope: it.key.scope,
+                orders: old_order.map_or(present.orders, |old| digests(Some(&old), old_rule)),
+                recipes: &it.fingerprints,
+            });
         }
-        let label = request.label(&rule.label);
+        namings.insert(0, present);
+        let mut others = Vec::new();
+        for naming in namings.iter().filter(|naming| naming.orders.unnamed.is_some()) {
+            let orders = OrderDigests { own: naming.orders.unnamed, unnamed: None };
+            others.push(Naming { key: naming.key.clone(), orders, ..*naming });
+        }
+        for naming in &namings {
+            let former_names = naming.key.iter().flat_map(Found::former_names);
+            others.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
+        }
+
+        let label = match &order {
+            Some(order) if rule.label.is_empty() => order.label(),
+            Some(_) | None => request.label(&rule.label),
+        };
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
-        for (key, (namespace, client, scope, recipes)) in namings.into_iter().chain(former) {
-            let Some(client) = client.clone() else { continue };
+        for Naming { key, namespace, client, scope, orders, recipes } in
+            namings.into_iter().chain(others)
+        {
+            let Some(client) = client else { continue };
+            let other_parts = key.as_ref().map_or("", |key| &key.other_parts);
             let subject = Subject {
-                namespace: namespace.clone(),
+                namespace: namespace.to_owned(),
                 rule: rule.name.clone(),
-                key: key.key.as_str().to_owned(),
-                scope: key.scope(self.scope(scope).as_deref()),
+                key: key.as_ref().map_or("", |key| key.key.as_str()).to_owned(),
+                scope: key.as_ref().and_then(|key| key.scope(self.scope(scope).as_deref())),
                 host: self.unusual_host(),
-                request: description::request(rule, &self.headers, &key.other_parts),
+                request: description::request(rule, &self.headers, other_parts),
                 request_id: description::request_id(rule, &self.headers),
                 label: label.clone(),
-                client,
+                client: client.to_owned(),
+                order: orders.own,
             };
             match names.iter_mut().find(|(it, _)| *it == subject) {
                 Some((_, known)) => known.extend(recipes),

@@ -89,7 +89,8 @@ impl Plan {
         }
         match subject {
             Ok(Some((subject, recipes))) => {
-                observation.name = Identity::of(&subject).0.to_vec();
+                let Some(key) = Identity::of_key(&subject) else { return observation };
+                observation.name = key.0.to_vec();
                 let Some(recipe) = recipes.into_iter().next() else { return observation };
                 let fingerprint = digest(recipe);
                 observation.fingerprint = fingerprint.to_vec();

@@ -269,9 +269,10 @@ impl HttpResponse {
                 return (answer, Metric::OverBudget);
             }
             Verdict::Exhausted { last_status } => (exhausted(last_status), Metric::Exhausted),
-            Verdict::Held { .. } => (held(), Metric::Held),
+            Verdict::Held { .. } => (held(rule), Metric::Held),
             Verdict::Asking { .. } => (asking(rule), Metric::Asking),
             Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
+            Verdict::OrderCompleted { status } => (order_completed(status), Metric::OrderCompleted),
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };
         (Self::problem(&problem, &rule.responses), metric)
@@ -470,12 +471,13 @@ pub fn overloaded(backoff: Backoff) -> Problem {
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
     let seconds = rule.on_conflict.retry_after_s;
-    Problem::new(
-        Kind::RequestInProgress,
-        409,
-        "A request with this key is still running. Retry with the same key to get its response.",
-    )
-    .retry_after(RetryAfter::spread(seconds, seconds))
+    let detail = if rule.once_per.is_some() {
+        "A request for this order is still running. Send this request again unchanged to learn how it ends."
+    } else {
+        "A request with this key is still running. Retry with the same key to get its response."
+    };
+    Problem::new(Kind::RequestInProgress, 409, detail)
+        .retry_after(RetryAfter::spread(seconds, seconds))
 }
 
 /// The server asks the service about an earlier attempt. This has the kind and status of a running
@@ -527,7 +529,21 @@ fn exhausted(last_status: Option<u16>) -> Problem {
     )
 }
 
-fn held() -> Problem {
+/// The other request may be a refund, or a payment that is still pending. So this does not say what it has done.
+fn order_completed(status: u16) -> Problem {
+    let detail = format!(
+        "This request was not sent: another request has completed the same order, with status {status}. Look \
+         up the order. A new key does not help."
+    );
+    Problem { order_status: Some(status), ..Problem::new(Kind::OrderCompleted, 409, detail) }
+}
+
+fn held(rule: &Rule) -> Problem {
+    if rule.once_per.is_some() {
+        let detail = "We could not confirm the result of a request for this order. No other request for it runs \
+                      until that is known, whatever its key is. Look up the order, or try again later.";
+        return Problem::new(Kind::OutcomeUnknown, 409, detail);
+    }
     Problem::new(
         Kind::OutcomeUnknown,
         409,
@@ -541,7 +557,10 @@ fn mismatch(rule: &Rule) -> Problem {
     let recipe = rule.fingerprints.first();
     let with_account = recipe.and_then(|it| it.with_headers(rule.account_headers));
     let headers = with_account.as_ref().or(recipe).into_iter().flat_map(|it| &it.headers);
-    let headers: String = headers.map(|name| format!("`{name}`, ")).collect();
+    let mut headers: String = headers.map(|name| format!("`{name}`, ")).collect();
+    if rule.once_per.is_some() {
+        headers += "order, ";
+    }
     let detail = format!(
         "This key was used for a different request. A retry needs the same method, host, path, query, \
          {headers}content type, content encoding and body. Send the first request unchanged to get its \

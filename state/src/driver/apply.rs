@@ -1,14 +1,13 @@
 //! Applies a batch of operations. Every payment comes through here.
 
 use futures_util::future::join_all;
-use latchkey_core::operation::{Detour, Operation, Reply};
+use latchkey_core::operation::{Operation, Reply};
 use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::Home;
 
 use super::Driver;
 use super::decision::BatchOperation;
-use super::homes::Homes;
+use super::homes::{Homes, Way};
 use super::stamps::Inspection;
 use super::turn::Turn;
 use crate::incidents::Incident;
@@ -53,11 +52,12 @@ impl Driver {
         }
         // The steps below replace each of these results.
         let mut results = vec![Err(busy()); operations.len()];
+        let mut standings = vec![None; results.len()];
 
         // 1. A key can have previous names. If its record belongs under one of them, the gateway is told
-        //    to claim that name instead, and the claim takes no further step.
+        //    to claim that name instead, and the claim takes no further step. The key of an order gets its mark.
         let homes = self.find_homes(&operations).await;
-        let mut operations = redirect_claims(operations, &homes, &mut results);
+        let mut operations = redirect_claims(operations, &homes, &mut results, &mut standings);
 
         // 2. All operations on one key share a turn. The sort is stable, so they stay in their order.
         operations.sort_by_key(BatchOperation::identity);
@@ -79,7 +79,6 @@ impl Driver {
 
         // 6. Each reply goes to the place of its operation.
         let store_time = turns.iter().filter_map(Turn::store_time).min().or(homes.store_time);
-        let mut standings = vec![None; results.len()];
         let mut incidents = Vec::new();
         for turn in turns {
             turn.hand_over(&mut results, &mut standings, &mut incidents, &self.bookkeeping);
@@ -220,22 +219,23 @@ impl Driver {
     }
 }
 
-/// Writes the results of the claims that belong under a previous name, or whose names could not be read.
+/// Writes the results of the claims that belong under another name, or whose names could not be read.
 /// Returns the other operations.
 fn redirect_claims(
     operations: Vec<Operation>,
     homes: &Homes,
     results: &mut [Result<Reply, StoreError>],
+    standings: &mut [Option<KeyStanding>],
 ) -> Vec<BatchOperation> {
     let mut remaining = Vec::with_capacity(operations.len());
     for (place, operation) in operations.into_iter().enumerate() {
         match homes.by_place.get(&place) {
             None => remaining.push(BatchOperation { place, operation, void_mark: None }),
-            Some(&Ok(Home::Here { void_mark })) => {
+            Some(&Ok(Way::Here { void_mark })) => {
                 remaining.push(BatchOperation { place, operation, void_mark });
             }
-            Some(&Ok(Home::Previous(index))) => {
-                results[place] = Ok(Reply::ClaimAgain(Detour::Name(index)));
+            Some(Ok(Way::Back(reply, standing))) => {
+                (results[place], standings[place]) = (Ok(Reply::clone(reply)), *standing);
             }
             Some(Err(error)) => results[place] = Err(error.clone()),
         }

@@ -106,12 +106,15 @@ impl Question<'_> {
             {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));
             }
-            let has_verdict =
-                matches!(step.reply, Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::Unpaid(_));
-            standings.push(match &step.record {
-                _ if !has_verdict => None,
-                Some(record) => Some(KeyStanding::of(record)),
-                None => mark.and_then(KeyStanding::of_mark),
+            let is_refused_by_mark =
+                step.record.is_none() && matches!(step.reply, Reply::NotClaimed(_));
+            standings.push(if is_refused_by_mark {
+                // An order's mark is about another key, unless this request gets its result.
+                let is_other_key =
+                    matches!(step.reply, Reply::NotClaimed(Verdict::OrderCompleted { .. }));
+                mark.filter(|_| !is_other_key).and_then(KeyStanding::of_mark)
+            } else {
+                transition::standing_after(&operation.event, &step)
             });
             record = step.record;
             has_changed |= step.changed;
@@ -133,8 +136,9 @@ impl Question<'_> {
                 news.completed = Some(names());
             }
             // Releases without the index wrote no trail either. A record with a trail is in the index.
+            // But if a crash has kept an order out of it, its service could never reopen it.
             if replies.iter().any(is_replay) {
-                news.replayed = if record.trail.is_none() {
+                news.replayed = if record.trail.is_none() || record.is_order() {
                     Some(names())
                 } else {
                     // But an older server, or a crash, may have left out the name of its rule and status.
@@ -191,5 +195,5 @@ pub(super) fn begins_attempt(replies: &[Reply]) -> bool {
 }
 
 const fn is_replay(reply: &Reply) -> bool {
-    matches!(reply, Reply::NotClaimed(Verdict::Completed(_)))
+    matches!(reply, Reply::NotClaimed(Verdict::Completed(_) | Verdict::OrderCompleted { .. }))
 }

@@ -8,15 +8,19 @@
 //!   does not run the request again.
 //! * If `old` has a record, it keeps the record, and the gateway is told to claim `old` instead.
 //!
-//! [`latchkey_core::transition::names`] decides both. This file reads and writes for it.
+//! [`latchkey_core::transition::names`] decides both. This file reads and writes for it, and in the same request
+//! for [`order::names`], which marks the key of a claim on an order.
 
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply, Verdict};
+use latchkey_core::record::Subject;
+use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::mark::{Mark, MarkKind, Stored};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::names::{Home, NameInStore, locate, reserve, reserve_for_stranger};
+use latchkey_core::transition::order::{self, names::Obstacle};
 
 use super::Driver;
 use super::marks::Marked;
@@ -26,13 +30,21 @@ use crate::{Name, StoreError};
 /// Where the claims of a batch belong.
 #[derive(Default)]
 pub(super) struct Homes {
-    /// By the place of the claim in its batch. Only claims with previous names are here.
-    pub(super) by_place: BTreeMap<usize, Result<Home, StoreError>>,
+    /// By the place of the claim in its batch. Only claims with several names are here.
+    pub(super) by_place: BTreeMap<usize, Result<Way, StoreError>>,
     /// The earliest clock in the store's answers, if it was asked and has answered.
     pub(super) store_time: Option<StoreTime>,
 }
 
-/// A claim whose key has previous names.
+/// How a claim with several names goes on.
+pub(super) enum Way {
+    /// To the record that it names. See [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
+    Here { void_mark: Option<Identity> },
+    /// Not at all. The gateway gets this reply, and perhaps the standing of its key.
+    Back(Box<Reply>, Option<KeyStanding>),
+}
+
+/// A claim with previous names, or with both an order and a key.
 #[derive(Clone, Copy)]
 struct RenamedClaim<'a> {
     place: usize,
@@ -47,6 +59,8 @@ enum NameUse<'a> {
     Own,
     /// It is a previous name in `namespace`, which gets a mark that leads to the claim's own name.
     Previous { of: RenamedClaim<'a>, namespace: &'a str },
+    /// It is a name of the key in `namespace`, which gets a mark that leads to the claim's order.
+    KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
 type MarkedNames = BTreeMap<Identity, Result<Marked, StoreError>>;
@@ -65,7 +79,7 @@ impl Driver {
 
         let mut by_place = BTreeMap::new();
         for renamed in claims {
-            by_place.insert(renamed.place, self.home_of(renamed.claim, &marked));
+            by_place.insert(renamed.place, self.way_of(renamed.claim, &marked).await);
         }
         let store_time = marked.values().flatten().map(|marked| marked.now).min();
         Homes { by_place, store_time }
@@ -73,7 +87,17 @@ impl Driver {
 
     /// The mark that a name should get, which now holds `found`.
     fn mark_for(&self, name: &NameUse<'_>, found: Option<&Stored>, now: StoreTime) -> Option<Mark> {
-        let NameUse::Previous { of, namespace } = name else { return None };
+        let (of, namespace) = match name {
+            NameUse::Own => return None,
+            NameUse::KeyOfOrder { claim, namespace } => {
+                return order::names::reserve(
+                    self.unless_expired(found, namespace, now),
+                    claim,
+                    now,
+                );
+            }
+            NameUse::Previous { of, namespace } => (of, namespace),
+        };
         let found = self.unless_expired(found, namespace, now);
         let terms = &of.claim.terms;
         if terms.strangers.is_some() {
@@ -103,19 +127,42 @@ impl Driver {
     }
 
     /// Lets `core` choose among the names of `claim`, by what each of them holds now.
-    fn home_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Home, StoreError> {
-        let mut contents = Vec::new();
-        for subject in std::iter::once(&claim.subject).chain(&claim.previous) {
-            let name = Identity::of(subject);
-            let marked = match marked.get(&name) {
-                Some(Ok(marked)) => marked,
-                Some(Err(error)) => return Err(error.clone()),
-                None => return Err(busy()),
-            };
-            let stored = self.unless_expired(marked.current(), &subject.namespace, marked.now);
-            contents.push(NameInStore { name, stored });
+    async fn way_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Way, StoreError> {
+        let (mut records, mut keys) = (Vec::new(), Vec::new());
+        for subject in claim.subjects() {
+            records.push(self.name_in_store(Identity::of(subject), subject, marked)?);
+            if let Some(key) = Identity::of_key(subject) {
+                keys.push(self.name_in_store(key, subject, marked)?);
+            }
         }
-        Ok(locate(&contents))
+        let back = |reply| Way::Back(Box::new(reply), None);
+        Ok(match (order::names::obstacle(claim, &keys, &records), locate(&records)) {
+            (Some(Obstacle::Detour(detour)), _) => back(Reply::ClaimAgain(detour)),
+            (Some(Obstacle::UnknownName), _) => back(Reply::NotClaimed(Verdict::RuleChanged)),
+            (Some(Obstacle::OtherOrder(identity)), _) => {
+                let other_order = Box::pin(self.get(identity)).await?;
+                let standing = other_order.and_then(|other| {
+                    keys.iter().find_map(|key| order::standing_of_key(&other, key.name))
+                });
+                Way::Back(Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing)
+            }
+            (None, Home::Previous(index)) => {
+                let stored = records.get(index + 1).and_then(|previous| previous.stored);
+                back(Reply::ClaimAgain(order::names::detour_to(index, stored)))
+            }
+            (None, Home::Here { void_mark }) => Way::Here { void_mark },
+        })
+    }
+
+    fn name_in_store<'m>(
+        &self,
+        name: Identity,
+        subject: &Subject,
+        marked: &'m MarkedNames,
+    ) -> Result<NameInStore<'m>, StoreError> {
+        let marked = marked.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
+        let stored = self.unless_expired(marked.current(), &subject.namespace, marked.now);
+        Ok(NameInStore { name, stored })
     }
 
     /// `None` if `stored` has expired, or is the mark of an observation in another namespace.
@@ -134,7 +181,8 @@ fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     let mut claims = Vec::new();
     for (place, operation) in operations.iter().enumerate() {
         if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
-            && !claim.previous.is_empty()
+            && (!claim.previous.is_empty()
+                || (claim.subject.order.is_some() && !claim.subject.key.is_empty()))
         {
             claims.push(RenamedClaim { place, own_name: operation.identity, claim });
         }
@@ -149,7 +197,21 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
         names.entry(renamed.own_name).or_insert(NameUse::Own);
         for previous in &renamed.claim.previous {
             let name_use = NameUse::Previous { of: *renamed, namespace: &previous.namespace };
-            names.insert(Identity::of(previous), name_use);
+            // Two subjects that differ only in their keys name the same order.
+            if Identity::of(previous) != renamed.own_name {
+                names.insert(Identity::of(previous), name_use);
+            }
+        }
+        let claim = renamed.claim;
+        for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
+            if let Some(key) = Identity::of_key(subject) {
+                // If one batch has the key with two orders, the first claim gets it.
+                let name_use = NameUse::KeyOfOrder { claim, namespace: &subject.namespace };
+                let known = names.entry(key).or_insert(NameUse::Own);
+                if matches!(known, NameUse::Own) {
+                    *known = name_use;
+                }
+            }
         }
     }
     names

@@ -178,7 +178,7 @@ fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, Resu
         Some(Ok(reply)) => (ResultKind::of(&reply), encode_reply(reply)),
         Some(Err(StoreError::Unreadable(why))) => (
             ResultKind::Unreadable,
-            message_of(result::Kind::Unreadable(Unreadable { why, verdict: None })),
+            message_of(result::Kind::Unreadable(Unreadable { why, ..Unreadable::default() })),
         ),
         Some(Err(error)) => failed(error.reason().to_owned()),
         None => failed("the store gave no result".to_owned()),

@@ -196,7 +196,9 @@ impl ResultKind {
             Reply::NotClaimed(verdict) => match verdict {
                 Verdict::InProgress { .. } => Self::InProgress,
                 Verdict::Asking { .. } => Self::Asking,
-                Verdict::Completed(_) | Verdict::Observed { .. } => Self::Completed,
+                Verdict::Completed(_)
+                | Verdict::Observed { .. }
+                | Verdict::OrderCompleted { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,
                 Verdict::Held { .. } => Self::Held,

@@ -102,6 +102,7 @@ impl Duplicate {
     /// The entry for a `finding` about the key with this `record`.
     #[must_use]
     pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
+        let record = record.try_with_fence(finding.fence);
         let subject = &record.subject;
         Self {
             identity: identity.to_hex(),

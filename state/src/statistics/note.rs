@@ -200,7 +200,9 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
         Verdict::InProgress { .. } => Statistic::Conflicts,
         Verdict::Asking { .. } => Statistic::Asking,
-        Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
+        Verdict::Completed(_) | Verdict::Observed { .. } | Verdict::OrderCompleted { .. } => {
+            Statistic::Replays
+        }
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,
         Verdict::Held { .. } => Statistic::Held,

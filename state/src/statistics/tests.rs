@@ -134,6 +134,7 @@ fn claimed(attempt: u32, repeated: bool) -> Reply {
         attempt,
         sent: attempt,
         earlier_may_have_succeeded: false,
+        may_meet_open_call: false,
         repeated,
         lease_left_us: LEASE_US - 1,
         candidate,

@@ -41,6 +41,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         attempts: Attempts::default(),
         kept_until: StoreTime::default(),
         closed: 0,
+        of_order: None,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }

@@ -29,6 +29,11 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             let fact = "The service has answered that this request is done, so it may have paid. Its answer is in the key's history.";
             (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
         }
+        doubt::Doubt::OrderPaid => {
+            let fact =
+                format!("Order {order} is paid. Without its record, any key can pay it again.");
+            (DoubtKind::OtherKeySucceeded, fact, None)
+        }
         doubt::Doubt::OtherKeySucceeded(other) => {
             let fact = if other.is_same_rule {
                 format!("Order {order} was paid with another key at {}.", time(other.at))

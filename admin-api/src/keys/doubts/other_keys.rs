@@ -264,7 +264,7 @@ impl Gatherer<'_> {
         } else {
             // A completed record no longer has its key, but its identity is made of the key.
             let key = self.record.subject.key.clone();
-            Identity::of(&Subject { key, ..other.subject.clone() }) == identity
+            Identity::of_key(&Subject { key, ..other.subject.clone() }) == Some(identity)
         };
         let is_known = |key: &OtherKey| key.identity == Some(identity) && key.shares == shares;
         let is_new = identity != self.identity && !self.others.keys.iter().any(is_known);
@@ -280,6 +280,7 @@ impl Gatherer<'_> {
             is_same_namespace: other.subject.namespace == own.namespace,
             is_same_client: other.subject.client == own.client,
             is_same_rule: other.subject.rule == own.rule,
+            is_order: other.subject.order.is_some(),
             standing: other.standing,
             at: other.since,
             identity: Some(identity),
@@ -293,6 +294,7 @@ impl Gatherer<'_> {
             is_same_namespace: true,
             is_same_client: key.client == own.client,
             is_same_rule: key.rule == own.rule,
+            is_order: key.is_order,
             standing: key.standing.without_record(),
             at: StoreTime(key.at_us),
             identity: None,
@@ -320,6 +322,8 @@ impl Gatherer<'_> {
             is_same_namespace: true,
             is_same_client: success.has_client(&own.client),
             is_same_rule: success.has_rule(&own.rule),
+            // The index does not say. The label's history has every key that could matter to an order.
+            is_order: true,
             standing: Standing::Succeeded,
             at: success.at,
             identity: None,

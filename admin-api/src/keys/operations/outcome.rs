@@ -75,8 +75,10 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         Reply::Operator(reply) => match reply {
             OperatorReply::Released => OperationOutcome::Released,
             OperatorReply::AlreadyReleased => OperationOutcome::AlreadyReleased,
-            OperatorReply::Resolved => OperationOutcome::Resolved,
-            OperatorReply::AlreadyCompleted => OperationOutcome::AlreadyCompleted,
+            OperatorReply::Resolved | OperatorReply::Reopened => OperationOutcome::Resolved,
+            OperatorReply::AlreadyCompleted | OperatorReply::AlreadyReopened => {
+                OperationOutcome::AlreadyCompleted
+            }
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
             OperatorReply::Kept | OperatorReply::StoppedAsking | OperatorReply::NotedDone => {
                 OperationOutcome::Kept

@@ -3,6 +3,7 @@
 //!
 //! The published schema and the fields in `docs/filter.md` are made from these comments.
 
+mod parts;
 mod retry;
 mod rule;
 
@@ -14,6 +15,7 @@ use super::{OnUnmatched, RuleMode};
 #[cfg(feature = "schema")]
 use crate::bounds::*;
 
+pub(super) use parts::Parts;
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{
     Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe, Rule,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Retry;
+use super::{Parts, Retry};
 #[cfg(feature = "schema")]
 use crate::bounds::*;
 use crate::config::{
@@ -67,6 +67,27 @@ pub(in crate::config) struct Rule {
     /// Where the idempotency key is, and what it may look like.
     #[serde(default)]
     pub(in crate::config) key: Key,
+    /// Lets each order of a client succeed only once, even if the client changes its key or sends none. Name
+    /// the order with one part or a list of up to 8, as in `key.parts`. A request without an order gets 400.
+    /// The order is also the label, unless the rule has a `label`.
+    ///
+    /// ```json
+    /// "once_per": "body:order.id"
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<OneOrMoreParts>"))]
+    pub(in crate::config) once_per: Option<Parts>,
+    /// Names the orders of `once_per`. Rules with the same name share their orders, as card and wallet should.
+    /// Refunds need another name. Each rule with `once_per` needs this field if there are several such rules.
+    /// A rule that gets a name still finds the orders that it had without one.
+    ///
+    /// ```json
+    /// "once_per": "body:order.id",
+    /// "orders": "payments"
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) orders: Option<String>,
     /// Where your own number for the operation is, such as an order number. Operators can find a key by its
     /// label. `reference` means the header of that name, or else that field of the body.
     /// `body:order.id` means only the field, and `query:order` a query parameter. Latchkey stores the first
@@ -108,10 +129,10 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) fingerprint: Fingerprint,
     /// Lets the rule find the keys that it stored before you changed it. Each entry has the old values of
-    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `client` or `fingerprint`.
+    /// the fields that you changed: `namespace`, `profile`, `source`, `key`, `once_per`, `orders`, `client` or `fingerprint`.
     /// Copy each of these fields as a whole, and write `null` for a field that the rule did not have.
     ///
-    /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace`.
+    /// Put the latest change first. A rule can have 7 entries, or 3 together with `previous_namespace` or `orders`.
     ///
     /// ```json
     /// "client": { "header": "x-tenant" },
@@ -131,7 +152,7 @@ pub(in crate::config) struct Rule {
     #[cfg_attr(feature = "schema", schemars(range(min = LEASE_ACCEPTED_MIN_MS, max = LEASE_MAX_MS)))]
     pub(in crate::config) lease_ms: u64,
     /// How long a key is kept after its last change, in seconds. A retry after this time runs again. Use at
-    /// least as long as `lease_ms`, and at most 90 days. The default is one day.
+    /// least as long as `lease_ms`, and at most 90 days. The default is one day, or 30 days with `once_per`.
     #[serde(default = "Rule::ttl_s")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = TTL_MAX_S)))]
     pub(in crate::config) ttl_s: u64,
@@ -209,6 +230,12 @@ pub(in crate::config) struct Previous {
     pub(in crate::config) source: Option<Source>,
     /// All of the old `key`.
     pub(in crate::config) key: Option<Key>,
+    /// The old `once_per`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<OneOrMoreParts>"))]
+    pub(in crate::config) once_per: Option<Parts>,
+    /// The old `orders`.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) orders: Option<String>,
     /// All of the old `client`.
     pub(in crate::config) client: Option<Client>,
     /// All of the old `fingerprint`.
@@ -301,7 +328,8 @@ pub(in crate::config) struct Key {
     pub(in crate::config) fallback: Vec<Vec<String>>,
     /// Where a key has to be unique.
     pub(in crate::config) scope: KeyScope,
-    /// With `true`, a request without a key gets 400. With `false`, it passes unguarded.
+    /// With `true`, a request without a key gets 400. With `false`, it passes unguarded, unless the rule
+    /// has `once_per`.
     pub(in crate::config) required: bool,
     /// How Latchkey treats quotes around a key.
     pub(in crate::config) syntax: KeySyntax,

@@ -49,10 +49,12 @@ fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
             add_namespace(&mut rule, old);
         }
         field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX);
+        rule::orders::keeps_promise(&field, &rule);
         outlasts(&field, &rule, &state);
         recognises(&field, &rule, secrets.len());
         rules.push(rule);
     }
+    rule::orders::say_who_shares(&root.at("rules"), &rules);
     keep_realms_apart(&mut rules);
     Config {
         namespace: raw.namespace,
@@ -78,8 +80,8 @@ fn keep_realms_apart(rules: &mut [Rule]) {
 
 /// Each name of a rule's keys can also be in the `old` namespace.
 fn add_namespace(rule: &mut Rule, old: &str) {
-    let Rule { key, client, fingerprints, previous, .. } = rule.clone();
-    rule.previous.push(Previous { namespace: old.to_owned(), key, client, fingerprints });
+    let Rule { key, once_per, client, fingerprints, previous, .. } = rule.clone();
+    rule.previous.push(Previous { namespace: old.to_owned(), key, once_per, client, fingerprints });
     let others = previous.into_iter().filter(|it| it.namespace != old);
     rule.previous.extend(others.map(|it| Previous { namespace: old.to_owned(), ..it }));
 }

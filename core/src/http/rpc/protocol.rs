@@ -120,6 +120,7 @@ fn code_of(problem: &Problem) -> Code {
         Kind::KeyMissing
             | Kind::KeyInvalid
             | Kind::KeyReused
+            | Kind::OrderMissing
             | Kind::PayloadTooLarge
             | Kind::HeaderInvalid
             | Kind::NotGuardable

@@ -1,5 +1,9 @@
 //! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
 
+mod order;
+
+pub use order::{Order, OrderError};
+
 use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
@@ -128,11 +132,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
             let field = field.unwrap_or_default();
             let value = self.value(part, &field, self.body)?.ok()?;
-            let value = value.trim_ascii();
-            let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
-            let mut text = text.replace(char::is_control, " ");
-            text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
-            Some(text.trim().to_owned()).filter(|it| !it.is_empty())
+            Some(one_line(&value)).filter(|it| !it.is_empty())
         };
         parts.iter().find_map(value).unwrap_or_default()
     }
@@ -242,6 +242,15 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let named = self.headers.iter().filter(move |(it, _)| it.as_ref() == name.as_bytes());
         named.map(|(_, value)| value.as_ref())
     }
+}
+
+/// `value` as a label.
+fn one_line(value: &[u8]) -> String {
+    let value = value.trim_ascii();
+    let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
+    let mut text = text.replace(char::is_control, " ");
+    text.truncate(text.floor_char_boundary(LABEL_BYTES_MAX));
+    text.trim().to_owned()
 }
 
 /// The key of a request that has these `values` for all parts of `form`.

@@ -4,6 +4,7 @@ use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
 use crate::record::attempts::{Attempts, ClearedBy};
 use crate::record::counter::{Counter, Counts};
+use crate::record::order::Try;
 use crate::record::{Fence, History, OnAmbiguous, Record, State, Terms, Trail};
 use crate::time::StoreTime;
 use crate::transition::{
@@ -47,6 +48,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         attempts: Attempts::default(),
         kept_until: StoreTime(0),
         closed: 0,
+        of_order: Try::new(&claim.subject),
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)
@@ -208,6 +210,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
         attempt: record.attempt,
         sent: record.sent,
         earlier_may_have_succeeded: record.may_have_succeeded(),
+        may_meet_open_call: record.attempts.iter().any(|attempt| attempt.may_be_open(env.now)),
         repeated: false,
         lease_left_us: record.lease_left_us(env.now),
         candidate: record.candidate.clone(),

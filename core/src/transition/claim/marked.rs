@@ -11,6 +11,9 @@ use crate::transition::{Env, Step};
 pub(in crate::transition) fn claim_marked_name(mark: &MarkKind, claim: &Claim, env: &Env) -> Step {
     match mark {
         MarkKind::Moved(target) => claim_moved_key(*target, claim, env),
+        MarkKind::Order { digest, .. } => {
+            Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(*digest))))
+        }
         MarkKind::Observed { fingerprint, status, .. } => {
             claim_observed_key(fingerprint, *status, claim, env)
         }
@@ -35,7 +38,12 @@ fn claim_observed_key(digest: &[u8], status: Option<u16>, claim: &Claim, env: &E
     let is_same_request =
         claim.candidates.iter().any(|candidate| candidate.fingerprint.digest == digest);
     if !is_same_request {
-        return Step::unchanged(None, Reply::NotClaimed(Verdict::Mismatch));
+        let verdict = match (claim.subject.order, status) {
+            (None, _) => Verdict::Mismatch,
+            (Some(_), Some(status)) => Verdict::OrderCompleted { status },
+            (Some(_), None) => Verdict::Held { last_status: None },
+        };
+        return Step::unchanged(None, Reply::NotClaimed(verdict));
     }
     match status {
         Some(status) => Step::unchanged(None, Reply::NotClaimed(Verdict::Observed { status })),

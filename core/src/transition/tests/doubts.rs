@@ -50,6 +50,7 @@ fn sibling(store: &Store, standing: Standing) -> OtherKey {
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,
+        is_order: false,
         standing,
         at: store.env.now,
         identity: None,

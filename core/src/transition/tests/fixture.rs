@@ -72,6 +72,7 @@ pub(super) fn subject() -> Subject {
         label: String::new(),
         scope: None,
         host: String::new(),
+        order: None,
     }
 }
 

@@ -25,6 +25,7 @@ fn note(number: u8, standing: Standing) -> LabelledKey {
         revision: 1,
         until_us: at_us + TTL,
         may_be_dropped: false,
+        is_order: false,
     }
 }
 

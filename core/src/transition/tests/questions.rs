@@ -369,6 +369,7 @@ fn other_keys_of_the_order_speak_against_not_done_but_not_against_done() {
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,
+        is_order: false,
         standing: Standing::Succeeded,
         at: store.env.now,
         identity: None,

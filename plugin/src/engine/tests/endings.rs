@@ -152,6 +152,7 @@ fn the_records_policy_holds_where_it_is_stricter_than_the_rules() {
         attempt,
         sent,
         earlier_may_have_succeeded: false,
+        may_meet_open_call: false,
         repeated: false,
         lease_left_us: LEASE,
         candidate,

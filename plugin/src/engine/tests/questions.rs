@@ -68,6 +68,7 @@ fn first_response(
     let call = it.call();
     let claimed = Claimed {
         earlier_may_have_succeeded: false,
+        may_meet_open_call: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: sent,

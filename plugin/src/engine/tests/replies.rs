@@ -51,6 +51,7 @@ pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wir
     let FilterEvent::Claim(claim) = event(&call.operations[at]) else { panic!("a claim") };
     encode_reply(Reply::Claimed(Claimed {
         earlier_may_have_succeeded: false,
+        may_meet_open_call: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: 1,

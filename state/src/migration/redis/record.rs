@@ -33,6 +33,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         })
     };
     let record = Record {
+        of_order: None,
         trail: None,
         listening: Vec::new(),
         timed_out_at_us: 0,

@@ -89,7 +89,7 @@ fn forms(field: &Field<'_>, raw: &raw::Key) -> Vec<Vec<Part>> {
     forms
 }
 
-fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
+pub(super) fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
     let parts = field.some_items(parts, PARTS_MAX);
     let form: Vec<_> = parts.iter().map(|(item, text)| part(item, text)).collect();
     if form.last() == Some(&Part::Body) {
@@ -98,7 +98,7 @@ fn form(field: &Field<'_>, parts: Vec<String>) -> Vec<Part> {
     form
 }
 
-fn part(field: &Field<'_>, text: &str) -> Part {
+pub(super) fn part(field: &Field<'_>, text: &str) -> Part {
     if text == "body" {
         return Part::Body;
     }

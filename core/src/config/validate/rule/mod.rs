@@ -2,6 +2,7 @@
 
 mod key;
 mod matching;
+pub(super) mod orders;
 mod retry;
 
 use super::field::Field;
@@ -23,6 +24,7 @@ use crate::record::{OnAmbiguous, Terms};
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
 use key::{key, label};
 use matching::matches;
+use orders::once_per;
 use retry::retry;
 
 /// Most examples for `jwt_authn` use this name.
@@ -50,6 +52,9 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     // The keys of an earlier profile are only recognised with its headers.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
+    if raw.orders.is_some() && raw.once_per.is_none() {
+        field.at("orders").error("only works with `once_per`");
+    }
     let written_listen_ms = raw.execute.listen_ms;
     let mut rule = Rule {
         name,
@@ -59,6 +64,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         mode: raw.mode.unwrap_or(mode),
         matches: matches(field, raw.matches, raw.paths),
         key,
+        once_per: once_per(field, raw.once_per, raw.orders),
         label: raw.label.map(|it| label(&field.at("label"), &it)).unwrap_or_default(),
         client: client(&field.at("client"), raw.client, raw.source),
         open_to_strangers: raw.open_to_strangers,
@@ -161,7 +167,8 @@ fn previous(list: &Field<'_>, raw: Vec<raw::Previous>, namespace: &str) -> Vec<P
         let client = client(&field.at("client"), raw.client, raw.source);
         let fingerprints =
             fingerprints(&field.at("fingerprint"), raw.fingerprint.unwrap_or_default(), &key);
-        entries.push(Previous { namespace, key, client, fingerprints });
+        let once_per = once_per(&field, raw.once_per, raw.orders);
+        entries.push(Previous { namespace, key, once_per, client, fingerprints });
     }
     entries
 }

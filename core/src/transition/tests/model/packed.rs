@@ -128,6 +128,7 @@ impl Packed {
             attempts: self.attempts.unpack(&fences),
             kept_until: StoreTime(0),
             closed: 0,
+            of_order: None,
         }
     }
 

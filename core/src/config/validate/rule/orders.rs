@@ -1,0 +1,102 @@
+//! Checks `once_per`, and rejects each setting that would break its promise.
+
+use super::Field;
+use super::key::{form, part};
+use crate::bounds::PREVIOUS_MAX;
+use crate::config::{ClientName, MissingClient, OnStateFailure, OncePer, Part, Rule, raw};
+use crate::fingerprint::BodyMode;
+
+/// `parent` is a rule, or an entry of `previous`.
+pub(super) fn once_per(
+    parent: &Field<'_>,
+    parts: Option<raw::Parts>,
+    orders: Option<String>,
+) -> Option<OncePer> {
+    let field = parent.at("once_per");
+    let parts = match parts? {
+        raw::Parts::One(text) => vec![part(&field, &text)],
+        raw::Parts::List(texts) => form(&field, texts),
+    };
+    if parts.contains(&Part::Body) {
+        field.error("has the whole `body`, so another card would be another order. Name a field, such as `body:order.id`");
+    }
+    if let Some(name) = &orders {
+        parent.at("orders").name(name);
+    }
+    Some(OncePer { parts, orders })
+}
+
+pub(in crate::config::validate) fn keeps_promise(field: &Field<'_>, rule: &Rule) {
+    let Some(once_per) = &rule.once_per else { return };
+    if rule.is_for_events() {
+        field.at("once_per").error(
+            "does not work for events, which anyone can forge. Their ids are their keys already",
+        );
+        return;
+    }
+    if rule.on_state_failure == OnStateFailure::Pass {
+        field
+            .at("on_state_failure")
+            .error("`pass` could pay an order twice, which once_per forbids. Use `reject`");
+    }
+    if rule.client.missing == MissingClient::Bypass {
+        field
+            .at("client.missing")
+            .error("`bypass` could pay an order twice, which once_per forbids. Use `reject`");
+    }
+    if rule.recipes().iter().any(|recipe| recipe.body == BodyMode::Ignore) {
+        field.at("fingerprint.body").error("`ignore` does not work with once_per: another card or amount would get the first one's receipt. Compare the body");
+    }
+    if rule.terms.label_repeats && rule.label.is_empty() {
+        field.at("label_repeats").error("says that an order has several payments, and once_per allows one. Remove it, and add the instalment's number to once_per");
+    }
+    let is_key =
+        |part: &Part| matches!(part, Part::Header(name) if rule.key.headers.contains(name));
+    if once_per.parts.iter().any(is_key) {
+        field.at("once_per").error("has the key's header, so a new key would be a new order. Name your order's number, such as `body:order.id`");
+    }
+    let shares_client = matches!(rule.client.name, ClientName::Fixed(_))
+        || rule.client.missing == MissingClient::Anonymous;
+    if rule.open_to_strangers.unwrap_or(shares_client) {
+        field.at("open_to_strangers").error(
+            "must be `false` with once_per. Where callers share a client's name, whoever guesses an order's \
+             number can block that order. Name each client, or make the numbers unguessable and set this to `false`",
+        );
+    }
+    // Each name of an order is also looked for among the unnamed orders.
+    if once_per.orders.is_some() {
+        field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX / 2);
+    }
+}
+
+/// Sharing would block refunds, and not sharing would let card and wallet both pay. So there is no default.
+pub(in crate::config::validate) fn say_who_shares(list: &Field<'_>, rules: &[Rule]) {
+    if rules.iter().filter(|rule| rule.once_per.is_some()).count() < 2 {
+        return;
+    }
+    for (index, rule) in rules.iter().enumerate() {
+        let Some(once_per) = &rule.once_per else { continue };
+        let field = list.item(index);
+        if once_per.orders.is_none() {
+            field.at("orders").error(
+                "is missing, and several rules have once_per. Give rules that pay the same orders one name, such \
+                 as \"payments\" for card and wallet, and the others another, such as \"refunds\"",
+            );
+            continue;
+        }
+        let differs = |other: &&Rule| {
+            other.once_per.as_ref().is_some_and(|its| {
+                its.orders == once_per.orders
+                    && (its.parts.len() != once_per.parts.len()
+                        || other.client.realm != rule.client.realm)
+            })
+        };
+        if let Some(other) = rules.iter().take(index).find(differs) {
+            field.at("orders").error(format!(
+                "is also the name in the rule `{}`, but the two rules would never find each other's orders. Give \
+                 them the same number of parts in once_per, and the same client.realm",
+                other.name
+            ));
+        }
+    }
+}

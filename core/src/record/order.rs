@@ -1,0 +1,126 @@
+//! What is stored for an order, under a rule with `once_per`.
+//!
+//! The order is the record, so one compare-and-swap decides whether a request may pay it. Each key that has run
+//! for the order is a *try*, with a whole [`Record`] of its own. The stored record is the current try, and
+//! carries the earlier ones. So whatever works for a key works for an order's current try.
+
+use super::{ExecutionId, Fence, Record, State, Subject};
+use crate::key::identity::{Identity, framed_digest};
+
+/// How many tries an order keeps. Its pauses let fewer begin within the longest retention.
+pub const TRIES_MAX: usize = 1_200;
+
+/// Names an order among those of one client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct OrderDigest(pub [u8; 32]);
+
+impl OrderDigest {
+    /// The order with these `values`, among the orders with this name. A rule's own name has no part in it.
+    #[must_use]
+    pub fn new(orders: Option<&str>, values: &[Vec<u8>]) -> Self {
+        // A value can be a large body, and BLAKE3 is much faster than SHA-256 in the filter.
+        let mut hash = blake3::Hasher::new();
+        let name = orders.unwrap_or_default().as_bytes();
+        for part in [name].into_iter().chain(values.iter().map(Vec::as_slice)) {
+            hash.update(&(part.len() as u64).to_be_bytes()).update(part);
+        }
+        Self(hash.finalize().into())
+    }
+}
+
+/// What an order knows about one of its tries, besides that try's record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Try {
+    /// The name of the client's key. `None` for a request without a key.
+    pub key: Option<Identity>,
+    /// Set while the order is held only for the sake of other keys: what the try's own retries find.
+    pub own_state: Option<State>,
+    /// Whether the service may have done a part of the work, and has asked for the next request.
+    pub is_unfinished: bool,
+    /// Whether the service has said that this payment has failed after all.
+    pub is_reopened: bool,
+    /// In the current try: the order's other tries, oldest first.
+    pub earlier: Vec<Record>,
+    /// In the current try: how many declined tries have expired.
+    pub dropped_declines: u32,
+}
+
+impl Try {
+    /// For a new record. `None` unless `subject` names an order.
+    pub(crate) fn new(subject: &Subject) -> Option<Box<Self>> {
+        subject.order.map(|_| Box::new(Self { key: Identity::of_key(subject), ..Self::default() }))
+    }
+}
+
+impl Identity {
+    /// The name of the record: that of the order if `subject` has one, and otherwise that of the key.
+    #[must_use]
+    pub fn of(subject: &Subject) -> Self {
+        let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
+        // No key is empty, so no key has this name.
+        Self(framed_digest([subject.namespace.as_bytes(), subject.client.as_bytes(), b"", order]))
+    }
+
+    /// The name of the client's key, also if it is a try of an order. `None` for a request without a key.
+    #[must_use]
+    pub fn of_key(subject: &Subject) -> Option<Self> {
+        (!subject.key.is_empty()).then(|| Self::of_plain_key(subject))
+    }
+
+    fn of_plain_key(subject: &Subject) -> Self {
+        let Subject { namespace, client, key, scope, .. } = subject;
+        let parts = [namespace, client, key].map(|part| part.as_bytes());
+        Self(framed_digest(parts.into_iter().chain(scope.iter().map(<[u8; 32]>::as_slice))))
+    }
+}
+
+impl Subject {
+    /// The key that encrypts outcomes. An order has none, because its success is replayed to other keys too.
+    #[must_use]
+    pub fn lock_key(&self) -> &str {
+        if self.order.is_some() { "" } else { &self.key }
+    }
+}
+
+impl Record {
+    /// Whether it is an order, or one of an order's tries.
+    #[must_use]
+    pub const fn is_order(&self) -> bool {
+        self.of_order.is_some()
+    }
+
+    /// An order's tries, with the current one last. A key's record is its only try.
+    pub fn tries(&self) -> impl DoubleEndedIterator<Item = &Self> {
+        self.of_order.iter().flat_map(|current| &current.earlier).chain([self])
+    }
+
+    /// The name of the key of this try. `None` without a key, or if it is no try of an order.
+    #[must_use]
+    pub fn try_key(&self) -> Option<Identity> {
+        self.of_order.as_ref()?.key
+    }
+
+    /// Whether the service has said that this try's payment has failed after all.
+    #[must_use]
+    pub fn is_reopened(&self) -> bool {
+        self.of_order.as_ref().is_some_and(|facts| facts.is_reopened)
+    }
+
+    /// The try that has made the attempt with `fence`, or else the current one.
+    #[must_use]
+    pub fn try_with_fence(&self, fence: Fence) -> &Self {
+        let has_it = |tried: &&Self| tried.fence == fence || tried.attempts.get(fence).is_some();
+        self.tries().rfind(has_it).unwrap_or(self)
+    }
+
+    /// The highest fence of all tries. An earlier try becomes the current one again if it succeeds late.
+    #[must_use]
+    pub fn latest_fence(&self) -> Fence {
+        self.tries().map(|tried| tried.fence).max().unwrap_or(self.fence)
+    }
+
+    /// Whether `execution` has claimed this try.
+    pub(crate) fn knows(&self, execution: ExecutionId) -> bool {
+        self.execution == execution || self.history.has(&execution)
+    }
+}

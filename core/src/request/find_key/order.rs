@@ -1,0 +1,87 @@
+//! Finds the order that a request pays, under a rule with `once_per`.
+
+use super::{Field, Reading, Request, one_line};
+use crate::config::{OncePer, Part};
+use crate::key::{FieldError, KeyError, placeholder};
+use crate::record::order::OrderDigest;
+
+/// A request's order: the value of each part of `once_per`. A number is its text, so `1001` is `"1001"`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Order(Vec<Vec<u8>>);
+
+/// Why a request has no order.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OrderError {
+    /// This part has no value.
+    #[error("the request lacks it")]
+    Missing(Part),
+    /// This part has what a program sends if it has no value.
+    #[error("`{1}` is a placeholder, which different orders would share")]
+    Placeholder(Part, &'static str),
+    /// Servers could read this part differently.
+    #[error("{1}")]
+    Unreadable(Part, KeyError),
+}
+
+impl OrderError {
+    /// The part of `once_per` that it is about.
+    #[must_use]
+    pub const fn part(&self) -> &Part {
+        let (Self::Missing(part) | Self::Placeholder(part, _) | Self::Unreadable(part, _)) = self;
+        part
+    }
+}
+
+impl Order {
+    /// Its digest among the orders with this name.
+    #[must_use]
+    pub fn digest(&self, orders: Option<&str>) -> OrderDigest {
+        OrderDigest::new(orders, &self.0)
+    }
+
+    /// Its values as a label.
+    #[must_use]
+    pub fn label(&self) -> String {
+        let values: Vec<_> = self.0.iter().map(|value| one_line(value)).collect();
+        one_line(values.join(" ").as_bytes())
+    }
+}
+
+impl<T: AsRef<[u8]>> Request<'_, T> {
+    /// The request's order.
+    ///
+    /// # Errors
+    /// If a part has no value, or one that servers could read differently.
+    pub fn order(&self, rule: &OncePer) -> Result<Order, OrderError> {
+        let paths: Vec<_> = rule.parts.iter().filter_map(Part::path).collect();
+        let (fields, reading) = if paths.is_empty() {
+            (Vec::new(), Reading::Complete)
+        } else {
+            self.with_body(|body| {
+                let fields = body.read(&paths);
+                (fields.values, fields.reading)
+            })
+        };
+        let mut fields = fields.into_iter();
+        let mut values = Vec::new();
+        for part in &rule.parts {
+            let unreadable = |error| OrderError::Unreadable(part.clone(), error);
+            let field = match (part.path().and_then(|_| fields.next()), reading) {
+                (Some(_), Reading::Unreadable(error)) => return Err(unreadable(error.into())),
+                (Some(Field::Flag(_)), _) if rule.parts.len() == 1 => {
+                    return Err(unreadable(FieldError::Invalid.into()));
+                }
+                (Some(field), Reading::Complete) => field,
+                (Some(_) | None, _) => Field::Missing,
+            };
+            let value = self.value(part, &field, self.body).transpose().map_err(unreadable)?;
+            let value = value.as_deref().map(<[u8]>::trim_ascii).filter(|value| !value.is_empty());
+            let value = value.ok_or_else(|| OrderError::Missing(part.clone()))?;
+            if let Some(placeholder) = std::str::from_utf8(value).ok().and_then(placeholder) {
+                return Err(OrderError::Placeholder(part.clone(), placeholder));
+            }
+            values.push(value.to_vec());
+        }
+        Ok(Order(values))
+    }
+}

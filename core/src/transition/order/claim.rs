@@ -1,0 +1,182 @@
+//! Claim: may this request pay its order?
+//!
+//! | the other tries | the request |
+//! |---|---|
+//! | all free the order | runs, after a pause if there were many |
+//! | one is running | is a duplicate of a running request |
+//! | one is unknown | hears that, and the order is [stuck](super::stuck) |
+//! | one has succeeded | gets the replay if it is the same request, and otherwise [`Verdict::OrderCompleted`] |
+//!
+//! A request whose own try has a result, or may have one, hears of that instead.
+
+use std::borrow::Cow;
+
+use super::tries::Tries;
+use super::{Decided, stuck};
+use crate::fingerprint::{Candidate, later_derived_key};
+use crate::key::identity::Identity;
+use crate::operation::{Claim, Reply, Verdict};
+use crate::record::counter::Counter;
+use crate::record::key_standing::{KeyStanding, Standing};
+use crate::record::{Fence, Record, State};
+use crate::time::StoreTime;
+use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
+
+/// How many tries of an order need no pause.
+const TRIES_WITHOUT_PAUSE: usize = 8;
+
+/// The pause is this times the square of the further tries, in µs: 3 s after 20 tries, and 3 minutes after 100.
+const PAUSE_UNIT_US: u64 = 20_000;
+
+pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
+    let place = own_place(tries, claim);
+    let own = tries.get(place);
+    let holder = tries.holder_besides(place).filter(|_| env.holds(Safeguard::OneTryAtATime));
+    let has_nothing_to_hear = own.is_none_or(|own| {
+        own.try_standing() == Standing::WaitsForRetry && !own.knows(claim.execution)
+    });
+    if let Some(holder) = holder.filter(|_| has_nothing_to_hear) {
+        return turn_away(tries, holder, claim, env);
+    }
+
+    let is_current = place.is_some() && place == tries.current();
+    let own_claim = as_claim_of(own, is_current, tries.declines(), claim);
+    let mut step =
+        stuck::as_own_key_sees_it(own.cloned(), |own| key_claim::claim(own, &own_claim, env));
+    let begins_attempt = matches!(&step.reply, Reply::Claimed(claimed) if !claimed.repeated);
+    if begins_attempt || matches!(step.reply, Reply::Unpaid(_)) {
+        if let Some(holder) = holder {
+            return turn_away(tries, holder, claim, env);
+        }
+        let after_us = next_try_at(tries).since(env.now);
+        if !is_current && after_us > 0 {
+            return Decided::unchanged(Reply::NotClaimed(Verdict::RetryLater { after_us }));
+        }
+    }
+    if begins_attempt {
+        begin_attempt(&mut step, own, tries.latest_fence());
+    }
+    tries.change(place, |_| step)
+}
+
+/// The try that `claim` belongs to. `None` if it would be a new one.
+fn own_place(tries: &Tries, claim: &Claim) -> Option<usize> {
+    // The network can repeat a claim. Without a key, that copy would look like the try after a decline.
+    tries.place_of(claim.execution).or_else(|| {
+        let place = tries.last_place(|tried| is_own(tried, claim));
+        // Without a key, only the current try goes on. An earlier one may have another derived key.
+        place.filter(|_| !claim.subject.key.is_empty() || place == tries.current())
+    })
+}
+
+/// Whether `claim` is a retry of `tried`.
+///
+/// Without a key, the same request is a retry until it is declined. After that, the customer may try it again.
+pub(super) fn is_own(tried: &Record, claim: &Claim) -> bool {
+    if tried.knows(claim.execution) {
+        return true;
+    }
+    if let Some(key) = tried.try_key() {
+        return claim.subjects().any(|subject| Identity::of_key(subject) == Some(key));
+    }
+    let is_over = tried.try_standing() == Standing::Declined && !claim.waited;
+    if !claim.subject.key.is_empty() || is_over {
+        return false;
+    }
+    let follows_redirect = matches!(stuck::own_state(tried), State::Completed { outcome, .. }
+        if outcome.redirect.as_ref().is_some_and(|redirect| claim.deliveries.contains(&redirect.to)));
+    let mut requests = tried.hops().iter().map(|hop| &hop.candidate).chain([&tried.candidate]);
+    follows_redirect || requests.any(|request| is_same_request(claim, request))
+}
+
+fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
+    with_derived_key_of(stored, claim).is_request_of(stored)
+}
+
+/// Fingerprints are compared by their recipes only if they belong to one derived key.
+fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
+    let mut claim = claim.clone();
+    for candidate in &mut claim.candidates {
+        if candidate.fingerprint.secret == stored.fingerprint.secret {
+            candidate.derived_key.clone_from(&stored.derived_key);
+        }
+    }
+    claim
+}
+
+/// `claim` as its `own` try has to see it. The order has had this many `declines`.
+fn as_claim_of<'c>(
+    own: Option<&Record>,
+    is_current: bool,
+    declines: u32,
+    claim: &'c Claim,
+) -> Cow<'c, Claim> {
+    let mut own_claim = Cow::Borrowed(claim);
+    let has_key = !claim.subject.key.is_empty();
+    match own {
+        Some(own) if !has_key => own_claim = Cow::Owned(with_derived_key_of(&own.candidate, claim)),
+        // A service that removes duplicates would answer the old derived key with the old decline.
+        None if !has_key && declines > 0 => {
+            for candidate in &mut own_claim.to_mut().candidates {
+                candidate.derived_key = later_derived_key(&candidate.derived_key, declines);
+            }
+        }
+        Some(_) | None => {}
+    }
+    if claim.waited && !is_current {
+        // It has waited for another try, whose failure is not its own.
+        own_claim.to_mut().waited = false;
+    }
+    own_claim
+}
+
+/// When another try than the current one may begin an attempt.
+fn next_try_at(tries: &Tries) -> StoreTime {
+    let further = tries.count().saturating_sub(TRIES_WITHOUT_PAUSE) as u64;
+    let pause_us = further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US);
+    let after_pause =
+        if pause_us > 0 { StoreTime(tries.latest_fence().0).plus(pause_us) } else { StoreTime(0) };
+    // A new key must not get around the service's `Retry-After`.
+    match tries.get(tries.current()).map(|current| &current.state) {
+        Some(State::Retryable { not_before, .. }) => after_pause.max(*not_before),
+        Some(_) | None => after_pause,
+    }
+}
+
+/// Completes a `step` that grants a new attempt. `before` is its try before the step.
+fn begin_attempt(step: &mut Step, before: Option<&Record>, latest_fence: Fence) {
+    let (Some(tried), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
+        return;
+    };
+    // Fences rise over all tries, also if the clock stands still.
+    tried.fence = tried.fence.max(Fence(latest_fence.0.saturating_add(1)));
+    claimed.fence = tried.fence;
+    if before.is_some_and(|before| before.hops().len() < tried.hops().len()) {
+        // A handler can do its work before it redirects.
+        tried.facts().is_unfinished = true;
+    }
+}
+
+/// Answers `claim` while the try at `place` has the order.
+fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decided {
+    let refused = |verdict| Decided::unchanged(Reply::NotClaimed(verdict));
+    let Some(holder) = tries.get(Some(place)) else { return refused(Verdict::Spent) };
+    if holder.try_standing() == Standing::Succeeded {
+        // A replay would confirm a card or an amount that was never charged.
+        if !is_same_request(claim, &holder.candidate) {
+            let status = KeyStanding::of(holder).status.unwrap_or(200);
+            return refused(Verdict::OrderCompleted { status });
+        }
+        return refused(verdict(holder, env));
+    }
+    if !stuck::needs_person_for_other_keys(holder, env) {
+        return refused(verdict(holder, env));
+    }
+    if Some(place) != tries.current() {
+        return refused(Verdict::Held { last_status: holder.last_status() });
+    }
+    let mut held = holder.clone();
+    stuck::hold(&mut held, env);
+    let reply = Reply::NotClaimed(verdict(&held, env));
+    tries.change(Some(place), |_| Step::changed(Some(held), reply).counting(Counter::Holds))
+}

@@ -1,0 +1,204 @@
+//! Everything that can happen to an [order](crate::record::order).
+//!
+//! Each event belongs to one try, and the transitions for keys decide it there. This module adds one rule: **a try
+//! begins an attempt only while every other try [frees the order](Record::frees_order).**
+//!
+//! | file | decides |
+//! |---|---|
+//! | `claim` | Which try a request belongs to, and what it gets if another try has the order. |
+//! | `tries` | Which try is the current one, and how long earlier tries stay. |
+//! | `stuck` | When an order needs a person although its try does not. |
+//! | [`names`] | Whether a key belongs to the order that its request names. |
+
+mod claim;
+pub mod names;
+mod stuck;
+mod tries;
+
+use super::duplicates::Finding;
+use super::{Env, Step, apply_to_key, verdict};
+use crate::key::identity::Identity;
+use crate::operation::{
+    Event, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict,
+};
+use crate::record::attempts::ClearedBy;
+use crate::record::counter::{Counter, Counts};
+use crate::record::key_standing::{KeyStanding, Standing};
+use crate::record::{CompletedBy, ExecutionId, Record, Sealed, State};
+use tries::Tries;
+
+/// What the key of a reopened try hears.
+const REOPENED_STATUS: u16 = 402;
+
+/// A [`Step`] whose record is among the [`Tries`].
+struct Decided {
+    reply: Reply,
+    changed: bool,
+    counts: Counts,
+}
+
+impl Decided {
+    fn unchanged(reply: Reply) -> Self {
+        Self { reply, changed: false, counts: Counts::default() }
+    }
+}
+
+/// Applies `event` to the `order`, which is `None` if it does not exist.
+pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
+    let is_paid_twice = |order: Option<&Record>| {
+        order.and_then(|order| Finding::of_order(order, env.now)).is_some()
+    };
+    let was_paid_twice = is_paid_twice(order.as_ref());
+    let mut tries = Tries::open(order);
+    let Decided { mut reply, changed, mut counts } = match event {
+        Event::Filter { event: FilterEvent::Claim(claim), .. } => {
+            claim::claim(&mut tries, claim, env)
+        }
+        Event::Filter { event: report, .. } => apply_report(&mut tries, report, event, env),
+        Event::Operator { event: decision, .. } => apply_decision(&mut tries, decision, event, env),
+    };
+    if changed {
+        tries.settle(&mut counts, env);
+    }
+    let record = tries.close();
+    if !was_paid_twice && counts.suspected_duplicates == 0 && is_paid_twice(record.as_ref()) {
+        counts.add(Counter::SuspectedDuplicates, 1);
+    }
+    if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = &mut reply
+        && let Verdict::Completed(outcome) = verdict
+        && outcome.text.is_empty()
+    {
+        // The try was reopened, or the order had no room for its response.
+        *verdict = Verdict::Observed { status: outcome.status };
+    }
+    Step { record, changed, reply, counts }
+}
+
+const fn execution_of(event: &FilterEvent) -> ExecutionId {
+    match event {
+        FilterEvent::Claim(claim) => claim.execution,
+        FilterEvent::Renew(ticket) | FilterEvent::Complete { ticket, .. } => ticket.execution,
+        FilterEvent::Fail(fail) => fail.execution,
+    }
+}
+
+/// An execution that no try knows gets a try of its own: the store has lost it, and its success must still count.
+fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
+    let place = tries.place_of(execution_of(report));
+    if let Some(reopened) = tries.get(place).filter(|tried| tried.is_reopened()) {
+        // A late copy of the report of its success must not close the order again.
+        return Decided::unchanged(Reply::Fenced(verdict(reopened, env)));
+    }
+    tries.change(place, |tried| {
+        let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
+        let asks_again =
+            matches!(report, FilterEvent::Fail(fail) if fail.kind == FailKind::SendAgain);
+        if let Some(tried) = &mut step.record {
+            let waits = matches!(tried.state, State::Retryable { released: false, .. });
+            if step.changed && asks_again && waits && !tried.is_closed() {
+                tried.facts().is_unfinished = true;
+            }
+            // Operators find a held order by its key, which a result has removed.
+            if step.changed && stuck::has_unclear_result(tried) {
+                tried.subject.key.clone_from(&report.subject().key);
+            }
+        }
+        step
+    })
+}
+
+fn apply_decision(
+    tries: &mut Tries,
+    decision: &OperatorEvent,
+    event: &Event,
+    env: &Env,
+) -> Decided {
+    let place = match decision {
+        OperatorEvent::Reopen { derived_key } => return reopen(tries, derived_key, env),
+        OperatorEvent::NoteDone { execution, .. } => tries.place_of(*execution),
+        OperatorEvent::Release { .. }
+        | OperatorEvent::Resolve { .. }
+        | OperatorEvent::Forget
+        | OperatorEvent::ForgetError { .. }
+        | OperatorEvent::Keep { .. }
+        | OperatorEvent::Close
+        | OperatorEvent::StopAsking => tries.current(),
+    };
+    let is_answer = matches!(decision, OperatorEvent::NoteDone { .. });
+    if is_answer && tries.get(place).is_some_and(Record::is_reopened) {
+        return Decided::unchanged(Reply::Operator(OperatorReply::NotedDone));
+    }
+    let decided = tries.change(place, |tried| {
+        let revision_before = tried.as_ref().map(|tried| tried.revision);
+        let mut step = apply_to_key(tried, event, env);
+        if let Some(tried) = &mut step.record
+            && revision_before != Some(tried.revision)
+        {
+            // The decision counts for the try's own key too.
+            let facts = tried.facts();
+            (facts.own_state, facts.is_unfinished) = (None, false);
+        }
+        step
+    });
+    if *decision == OperatorEvent::Forget && decided.changed {
+        *tries = Tries::open(None);
+    }
+    decided
+}
+
+/// Turns the answer that the try with `derived_key` has got into a decline.
+fn reopen(tries: &mut Tries, derived_key: &str, env: &Env) -> Decided {
+    let replied = |reply| Decided::unchanged(Reply::Operator(reply));
+    // Requests without a key share a derived key until one of them is declined, so the last one speaks for it.
+    let place = tries.last_place(|tried| tried.candidate.derived_key == derived_key);
+    let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
+    if tried.try_standing() == Standing::Declined {
+        return replied(OperatorReply::AlreadyReopened);
+    }
+    if !matches!(stuck::own_state(tried), State::Completed { .. }) {
+        return replied(OperatorReply::Live);
+    }
+    tries.change(place, |mut tried| {
+        if let Some(tried) = &mut tried {
+            tried.attempts.clear(ClearedBy::Operator, |_| true);
+            let outcome =
+                Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
+            tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
+            let facts = tried.facts();
+            (facts.own_state, facts.is_reopened) = (None, true);
+        }
+        Step::changed(tried, Reply::Operator(OperatorReply::Reopened))
+    })
+}
+
+/// Where the key with this name stands, if it is a try of `order`.
+#[must_use]
+pub fn standing_of_key(order: &Record, key: Identity) -> Option<KeyStanding> {
+    order.tries().rfind(|tried| tried.try_key() == Some(key)).map(stuck::own_standing)
+}
+
+/// Where the key of `event` stands, if `order` has given it `verdict`.
+///
+/// `None` for a key that is only turned away. The standing of another try would be taken for its own.
+pub(super) fn standing_for(
+    order: &Record,
+    event: &FilterEvent,
+    verdict: &Verdict,
+) -> Option<KeyStanding> {
+    let own = match event {
+        FilterEvent::Claim(claim) => order.tries().rfind(|tried| claim::is_own(tried, claim)),
+        FilterEvent::Renew(_) | FilterEvent::Complete { .. } | FilterEvent::Fail(_) => {
+            order.tries().rfind(|tried| tried.knows(execution_of(event)))
+        }
+    };
+    let is_replay = matches!(verdict, Verdict::Completed(_) | Verdict::Observed { .. });
+    let has_own_result =
+        own.is_some_and(|own| matches!(stuck::own_state(own), State::Completed { .. }));
+    if is_replay && !has_own_result {
+        return order.paid_try().or(own).map(stuck::own_standing);
+    }
+    // A key without an effect would hear that it only waits for a retry.
+    let is_turned_away = own.is_some_and(|own| own.try_standing() == Standing::WaitsForRetry)
+        && !order.tries().all(Record::frees_order);
+    own.filter(|_| !is_turned_away).map(stuck::own_standing)
+}

@@ -1,0 +1,108 @@
+//! Whether a key belongs to an order, and to which.
+//!
+//! Before a key claims an order, the key's own name gets a mark that leads to that order. So the key cannot pay
+//! a second order, and a gateway without `once_per` does not run it again. A crash after the mark leaves nothing
+//! that blocks the order.
+//!
+//! | the key's name holds | the request names | it |
+//! |---|---|---|
+//! | a mark to this order | this order | claims the order |
+//! | a mark to another order | an order | is rejected |
+//! | a mark to an order | none, since `once_per` was switched off | claims that order |
+//! | a record, from before `once_per` was switched on | an order | claims that record |
+
+use crate::key::identity::Identity;
+use crate::operation::{Claim, Detour};
+use crate::record::mark::{Mark, MarkKind, Stored};
+use crate::record::order::OrderDigest;
+use crate::record::{Record, State};
+use crate::time::StoreTime;
+use crate::transition::names::{self, NameInStore};
+
+/// Why a claim does not go to the record that it names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The gateway has to claim again.
+    Detour(Detour),
+    /// The key belongs to the order with this name.
+    OtherOrder(Identity),
+    /// The key has a name that the gateway does not know.
+    UnknownName,
+}
+
+/// The mark to write under a name of the key of `claim`, which has `found`. `None` if the name stays as it is.
+#[must_use]
+pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Mark> {
+    let (digest, identity) = (claim.subject.order?, Identity::of(&claim.subject));
+    let kind = match found {
+        None => MarkKind::Order { digest, identity },
+        Some(Stored::Mark(mark)) => mark.kind.clone(),
+        Some(Stored::Record(_)) => return None,
+    };
+    let retention_us = claim.terms.ttl_us.max(claim.terms.held_ttl_us);
+    let until = names::reserve(found, identity, retention_us, now)?.until;
+    Some(Mark { until, kind })
+}
+
+/// What keeps `claim` from its record. `keys` has the names of its key, and `records` those of its record.
+#[must_use]
+pub fn obstacle(
+    claim: &Claim,
+    keys: &[NameInStore<'_>],
+    records: &[NameInStore<'_>],
+) -> Option<Obstacle> {
+    let own_records = || keys.iter().filter_map(|key| key.stored).filter(|it| is_in_use(it));
+    let marks = || keys.iter().filter_map(|key| mark_kind(key.stored?));
+    if claim.subject.order.is_none() {
+        let digest = marks().find_map(order_of).filter(|_| own_records().next().is_none())?;
+        return Some(Obstacle::Detour(Detour::Order(Some(digest))));
+    }
+
+    // A key that only waits for a retry would run, so it has to respect what the order's tries have done.
+    let is_order_in_the_way = records.iter().filter_map(|order| order.stored).any(|order| {
+        let Stored::Record(order) = order else { return is_in_use(order) };
+        let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
+        order.tries().any(|tried| !tried.frees_order() || is_this_key(tried))
+    });
+    let would_run = |stored: &Stored| {
+        matches!(stored, Stored::Record(Record { state: State::Retryable { .. }, .. }))
+    };
+    if own_records().any(|stored| !(would_run(stored) && is_order_in_the_way)) {
+        return Some(Obstacle::Detour(Detour::Order(None)));
+    }
+
+    let is_known = |name: Identity| keys.iter().chain(records).any(|known| known.name == name);
+    marks().find_map(|kind| match kind {
+        MarkKind::Order { digest, identity } => {
+            let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
+            (!is_named).then_some(Obstacle::OtherOrder(*identity))
+        }
+        MarkKind::Moved(target) => (!is_known(*target)).then_some(Obstacle::UnknownName),
+        MarkKind::Observed { .. } => None,
+    })
+}
+
+/// How a claim gets to the previous name with this `index`, which holds `stored`.
+#[must_use]
+pub fn detour_to(index: usize, stored: Option<&Stored>) -> Detour {
+    match stored {
+        Some(Stored::Record(order)) if order.is_order() => Detour::OrderName {
+            index,
+            rule: order.subject.rule.clone(),
+            request: order.subject.request.clone(),
+        },
+        Some(_) | None => Detour::Name(index),
+    }
+}
+
+const fn is_in_use(stored: &Stored) -> bool {
+    matches!(stored, Stored::Record(_) | Stored::Mark(Mark { kind: MarkKind::Observed { .. }, .. }))
+}
+
+const fn mark_kind(stored: &Stored) -> Option<&MarkKind> {
+    if let Stored::Mark(mark) = stored { Some(&mark.kind) } else { None }
+}
+
+const fn order_of(kind: &MarkKind) -> Option<OrderDigest> {
+    if let MarkKind::Order { digest, .. } = kind { Some(*digest) } else { None }
+}

@@ -1,0 +1,84 @@
+//! An order that needs a person although its try does not.
+//!
+//! Key A gets a final 409, which is neither a success nor a decline. A's retries get that 409, so nothing about A
+//! is open. But nobody knows whether the order is paid, and no other key may run. So the order is held, which
+//! lets operators and the service decide it like any held key. The try keeps its *own state* next to that, and
+//! A's own retries still find that state.
+//!
+//! The same goes for a try that only waits for its own next request, as under `reexecute` or after a redirect.
+//! That request usually comes at once. So such an order is held only after it has turned another key away.
+
+use crate::http::classify::status::only_redirects;
+use crate::record::attempts::{Attempt, Call, Fate};
+use crate::record::key_standing::{KeyStanding, Standing};
+use crate::record::{Record, State};
+use crate::transition::{Env, Step, lease_left_us};
+
+/// The state that the try's own key finds.
+pub(super) fn own_state(tried: &Record) -> &State {
+    tried.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&tried.state)
+}
+
+/// What the try's own key hears about itself.
+pub(super) fn own_standing(tried: &Record) -> KeyStanding {
+    match own_state(tried) {
+        own if *own == tried.state => KeyStanding::of(tried),
+        own => KeyStanding::of(&Record { state: own.clone(), ..tried.clone() }),
+    }
+}
+
+/// Lets `decide` work on the try in its own state. The order stays held unless that state changes.
+pub(super) fn as_own_key_sees_it(
+    mut tried: Option<Record>,
+    decide: impl FnOnce(Option<Record>) -> Step,
+) -> Step {
+    let states = tried.as_mut().and_then(|tried| {
+        let own = tried.facts().own_state.take()?;
+        Some((std::mem::replace(&mut tried.state, own.clone()), own))
+    });
+    let mut step = decide(tried);
+    if let (Some((held, own)), Some(tried)) = (states, &mut step.record)
+        && tried.state == own
+        && !tried.frees_order()
+    {
+        tried.state = held;
+        tried.facts().own_state = Some(own);
+    }
+    step
+}
+
+/// Whether the try has a final answer that says nothing about the order, and that no client will follow.
+pub(super) fn has_unclear_result(tried: &Record) -> bool {
+    matches!(&tried.state, State::Completed { outcome, .. } if !only_redirects(outcome.status))
+        && tried.try_standing() == Standing::Unknown
+}
+
+/// Whether nothing but the `holder`'s own key could still free its order, which is not held yet.
+pub(super) fn needs_person_for_other_keys(holder: &Record, env: &Env) -> bool {
+    match holder.state {
+        State::Held { .. } => false,
+        State::InProgress { .. } => lease_left_us(holder, env) == 0,
+        State::Retryable { .. } => holder.open_call_until(env.now).is_none(),
+        State::Completed { .. } => true,
+    }
+}
+
+/// Holds the order of the current try.
+pub(super) fn hold(tried: &mut Record, env: &Env) {
+    let own = tried.state.clone();
+    let last_status = tried.last_status();
+    if matches!(own, State::Completed { .. }) {
+        // Without its result, only its attempts say what the try has done.
+        let attempt = tried.attempt_with(tried.fence, env);
+        if attempt.fate != Fate::Declined || last_status.is_some_and(only_redirects) {
+            let (fate, call) = (Fate::Unknown, Call::Ended);
+            tried.attempts.put(Attempt { fate, call, status: last_status, ..attempt });
+        }
+    }
+    let lost_lease = matches!(own, State::InProgress { .. });
+    tried.enter(State::Held { last_status, lost_lease }, env);
+    // Under a rule that holds, a lost lease holds the try's own key too.
+    if !(lost_lease && tried.holds_on_ambiguous()) {
+        tried.facts().own_state = Some(own);
+    }
+}

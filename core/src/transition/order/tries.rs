@@ -1,0 +1,166 @@
+//! The tries of an order, while a transition works on them.
+
+use super::{Decided, stuck};
+use crate::record::counter::{Counter, Counts};
+use crate::record::key_standing::Standing;
+use crate::record::order::{TRIES_MAX, Try};
+use crate::record::{ExecutionId, Fence, Record, State};
+use crate::transition::{Env, Step};
+
+/// How much of the responses of earlier tries an order keeps, since every renewal writes them again.
+const EARLIER_RESPONSES_BYTES_MAX: usize = 64 * 1024;
+
+pub(super) struct Tries {
+    /// Oldest first, but the current one is last. None of them carries earlier tries.
+    list: Vec<Record>,
+    dropped_declines: u32,
+    /// The revision of the stored order.
+    revision: u64,
+    /// Whether another try than the current one has changed.
+    has_other_changed: bool,
+}
+
+impl Tries {
+    pub(super) fn open(order: Option<Record>) -> Self {
+        let mut tries =
+            Self { list: Vec::new(), dropped_declines: 0, revision: 0, has_other_changed: false };
+        if let Some(mut current) = order {
+            tries.list = std::mem::take(&mut current.facts().earlier);
+            tries.dropped_declines = std::mem::take(&mut current.facts().dropped_declines);
+            tries.revision = current.revision;
+            tries.list.push(current);
+        }
+        tries
+    }
+
+    /// The order to store. `None` if it has no try.
+    pub(super) fn close(mut self) -> Option<Record> {
+        let mut current = self.list.pop()?;
+        if self.has_other_changed {
+            // Whoever saw the order before must look at it again.
+            current.revision = current.revision.max(self.revision.saturating_add(1));
+        }
+        let facts = current.facts();
+        (facts.earlier, facts.dropped_declines) = (self.list, self.dropped_declines);
+        Some(current)
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.list.len()
+    }
+
+    pub(super) const fn current(&self) -> Option<usize> {
+        self.list.len().checked_sub(1)
+    }
+
+    pub(super) fn get(&self, place: Option<usize>) -> Option<&Record> {
+        self.list.get(place?)
+    }
+
+    pub(super) fn last_place(&self, is_wanted: impl Fn(&Record) -> bool) -> Option<usize> {
+        self.list.iter().rposition(is_wanted)
+    }
+
+    /// The try that `execution` has claimed.
+    pub(super) fn place_of(&self, execution: ExecutionId) -> Option<usize> {
+        self.last_place(|tried| tried.knows(execution))
+    }
+
+    /// The try that keeps the one at `place` from running. A success comes first.
+    pub(super) fn holder_besides(&self, place: Option<usize>) -> Option<usize> {
+        let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != place);
+        let holders = others.filter(|(_, tried)| !tried.frees_order());
+        let (holder, _) =
+            holders.max_by_key(|(_, tried)| tried.try_standing() == Standing::Succeeded)?;
+        Some(holder)
+    }
+
+    pub(super) fn latest_fence(&self) -> Fence {
+        self.list.iter().map(|tried| tried.fence).max().unwrap_or_default()
+    }
+
+    /// How many tries the order has ever had declined.
+    pub(super) fn declines(&self) -> u32 {
+        let kept = self.list.iter().filter(|tried| tried.try_standing() == Standing::Declined);
+        self.dropped_declines.saturating_add(kept.count() as u32)
+    }
+
+    /// Lets `decide` change the try at `place`, or make a new one. That try does not become the current one yet.
+    pub(super) fn change(
+        &mut self,
+        place: Option<usize>,
+        decide: impl FnOnce(Option<Record>) -> Step,
+    ) -> Decided {
+        let is_current = place == self.current();
+        let before_current = self.current().unwrap_or(0);
+        let place = place.filter(|place| *place < self.list.len());
+        let Step { record, changed, reply, counts } =
+            decide(place.map(|place| self.list.remove(place)));
+        self.has_other_changed |= changed && (!is_current || record.is_none());
+        if let Some(tried) = record {
+            self.list.insert(place.unwrap_or(before_current), tried);
+        }
+        Decided { reply, changed, counts }
+    }
+
+    /// Call this after a change. The try that has the order becomes the current one, so that lists, questions
+    /// and operators see it.
+    pub(super) fn settle(&mut self, counts: &mut Counts, env: &Env) {
+        if self.list.last().is_some_and(Record::frees_order)
+            && let Some(holder) = self.holder_besides(self.current())
+        {
+            let holder = self.list.remove(holder);
+            self.list.push(holder);
+            self.has_other_changed = true;
+        }
+        let Some(mut current) = self.list.pop() else { return };
+        if stuck::has_unclear_result(&current) {
+            stuck::hold(&mut current, env);
+            counts.add(Counter::Holds, 1);
+        }
+        self.drop_expired(env);
+        self.drop_old_responses();
+        self.list.push(current);
+    }
+
+    /// An earlier try stays as long as a key of its own would.
+    fn drop_expired(&mut self, env: &Env) {
+        let mut too_many = self.list.len().saturating_sub(TRIES_MAX - 1);
+        self.list.retain(|tried| {
+            let is_dropped = tried.frees_order()
+                && (too_many > 0 || tried.has_expired(env.now, env.is_clock_in_doubt));
+            if is_dropped {
+                too_many = too_many.saturating_sub(1);
+                let is_decline = tried.try_standing() == Standing::Declined;
+                self.dropped_declines = self.dropped_declines.saturating_add(is_decline.into());
+            }
+            !is_dropped
+        });
+    }
+
+    /// An old decline without its response still has its status, and never runs again.
+    fn drop_old_responses(&mut self) {
+        let mut room = EARLIER_RESPONSES_BYTES_MAX;
+        for tried in self.list.iter_mut().rev().filter(|tried| tried.frees_order()) {
+            let result = if let State::Completed { outcome, .. } = &mut tried.state {
+                Some(outcome)
+            } else {
+                None
+            };
+            let hops = tried.trail.iter_mut().flat_map(|trail| &mut trail.hops);
+            for outcome in result.into_iter().chain(hops.map(|hop| &mut hop.outcome)) {
+                match room.checked_sub(outcome.text.len()) {
+                    Some(left) => room = left,
+                    None => outcome.text = Vec::new(),
+                }
+            }
+        }
+    }
+}
+
+impl Record {
+    /// What the order knows about this try.
+    pub(super) fn facts(&mut self) -> &mut Try {
+        self.of_order.get_or_insert_default()
+    }
+}
